@@ -1,4 +1,4 @@
-/** Guards that a run switches off, so that the remaining ones must keep the promises alone. */
+/** The safeguards that a run disables, to show that the remaining ones uphold the guarantees alone. */
 
 export interface Ablation {
   readonly fencer: boolean;

@@ -1,9 +1,8 @@
 /**
- * A simulated agent process: the state machine of production, its mailbox, and a performer that carries out its commands in the
- * simulated world.
+ * A simulated agent process: the production state machine, its event queue, and an executor for its commands.
  *
- * - An agent that restarts has lost its state. An agent that was paused keeps its state, and gets the time before the events that
- *   have piled up.
+ * - A restarted agent has lost its state. A paused agent keeps it, and gets a clock event before the queued
+ *   events.
  * - After a conflicting write, `record-changed` with the current record arrives before the reply.
  */
 
@@ -35,25 +34,25 @@ import type { RegionParts } from "./region-parts.ts";
 import { type Shape, storeName } from "./shapes.ts";
 import type { SharedStore, Stored } from "./shared-store.ts";
 
-/** More wake-ups in a row without progress of the clock than any correct plan needs: a busy loop. */
+/** More consecutive wake-ups than this at one instant count as a busy loop. */
 const spinsMax = 200;
 const inspectEvery = millis(inspectEveryMs);
 /** `RestartSec` of its unit, and the start of a process. */
 export const restartAfter = millis(600);
 /** The delays of a long-running agent on an idle machine. */
-const measuredBefore = { hours: [30], longestMs: 0 };
+const initialDelays = { hours: [30], longestMs: 0 };
 /** How long the fencer's client waits for a response. */
 const fencerTimeout = millis(500);
 
 /** The world beyond the agent's own region, and the observers of the agent. */
-interface Surroundings extends ProbedWorld {
+interface Environment extends ProbedWorld {
   readonly store: SharedStore;
   readonly options: { readonly shape: Shape };
   askPeer(
     from: string,
     to: string,
-    question: { readonly dataStore: string; readonly epoch: number; readonly revision: number },
-    answer: (promised: boolean, because: string) => void,
+    request: { readonly dataStore: string; readonly epoch: number; readonly revision: number },
+    respond: (promised: boolean, because: string) => void,
   ): void;
   sendToPeer(from: string, to: string, event: AgentEventBody): void;
   /** Whether a probe from `from` reaches the service in `region`. */
@@ -72,9 +71,9 @@ interface Surroundings extends ProbedWorld {
 }
 
 export interface AgentOptions {
-  readonly world: Surroundings;
+  readonly world: Environment;
   readonly site: RegionParts;
-  /** The topology file that the agent reads in each of its lives, counted from 1. */
+  /** Returns the topology that the agent reads at its n-th start, counted from 1. */
   readonly topologyIn: (life: number) => Topology;
   readonly hasher: Hasher;
   /** Whether the agent reports no version, like 0.1.0. The others then write nothing to the store that 0.1.0 would refuse. */
@@ -88,24 +87,24 @@ export class Agent {
   boots = 0;
   /** Number of member operations, for SAFE-16. */
   operations = 0;
-  readonly #world: Surroundings;
+  readonly #world: Environment;
   readonly #site: RegionParts;
   readonly #kernel: Kernel;
   readonly #host: Host;
   readonly #topologyIn: AgentOptions["topologyIn"];
   readonly #hasher: Hasher;
   readonly #isFirstVersion: boolean;
-  readonly #chance: Random;
+  readonly #random: Random;
   #wakeAt: Micros = Number.POSITIVE_INFINITY;
   #spins = 0;
   #spunAt: Micros = -1;
-  #findRival = createDuplicateAgentWatch("", "");
-  #questions = new Map<number, (promised: boolean, because: string) => void>();
-  #nextQuestion = 1;
-  /** The last order that the fencer accepted: the epoch for which it is armed, or `disarmed`. */
-  #guardedFor: number | "disarmed" | null = null;
-  #ordersUnderWay = 0;
-  #onAnswered: (() => void)[] = [];
+  #detectDuplicate = createDuplicateAgentWatch("", "");
+  #peerRequests = new Map<number, (promised: boolean, because: string) => void>();
+  #nextPeerRequestId = 1;
+  /** The last command that the fencer accepted: the epoch for which it is armed, or `disarmed`. */
+  #fencerState: number | "disarmed" | null = null;
+  #pendingFencerCommands = 0;
+  #onFencerIdle: (() => void)[] = [];
 
   constructor(options: AgentOptions) {
     this.#world = options.world;
@@ -116,22 +115,22 @@ export class Agent {
     this.#hasher = options.hasher;
     this.#isFirstVersion = options.isFirstVersion;
     this.region = options.site.region;
-    this.#chance = this.#kernel.chance(`agent ${this.region}`);
+    this.#random = this.#kernel.chance(`agent ${this.region}`);
   }
 
   start(): void {
     this.process.start();
     this.boots++;
     this.#wakeAt = Number.POSITIVE_INFINITY;
-    this.#questions.clear();
-    this.#guardedFor = null;
-    this.#ordersUnderWay = 0;
-    this.#onAnswered = [];
-    // Unlike the count of lives, this value is not shared with a clone of this agent.
+    this.#peerRequests.clear();
+    this.#fencerState = null;
+    this.#pendingFencerCommands = 0;
+    this.#onFencerIdle = [];
+    // Unlike the boot count, this value is not shared with a clone of this agent.
     const boot = `${this.region}-${this.#kernel.acts}`;
-    this.#findRival = createDuplicateAgentWatch(this.region, boot);
+    this.#detectDuplicate = createDuplicateAgentWatch(this.region, boot);
     const at = this.#host.monotonicMs();
-    const { hours, longestMs } = this.state?.delays ?? measuredBefore;
+    const { hours, longestMs } = this.state?.delays ?? initialDelays;
     this.state = initialState({
       self: this.region,
       boot,
@@ -144,13 +143,13 @@ export class Agent {
     this.#load(life);
     const member = this.#site.postgres;
     const firedEpoch = this.#site.fencer?.firedEpoch ?? 0;
-    if (member && firedEpoch > 0 && this.#chance.chance(0.8))
-      this.#kernel.after(millis(this.#chance.between(1, 300)), () =>
+    if (member && firedEpoch > 0 && this.#random.chance(0.8))
+      this.#kernel.after(millis(this.#random.between(1, 300)), () =>
         this.process.deliverTo(life, () =>
-          this.#take({ kind: "fencer-fired", member: member.name, epoch: firedEpoch }),
+          this.#handleEvent({ kind: "fencer-fired", member: member.name, epoch: firedEpoch }),
         ),
       );
-    if (member) this.#inspectLater(life, millis(this.#chance.between(1, 20)));
+    if (member) this.#inspectLater(life, millis(this.#random.between(1, 20)));
     this.#probeLater(life);
     if (this.#world.options.shape.probesPorts) startPortProbes(this.#world, this.#site, this);
     if (this.#world.options.shape.hasReadOnlyFallback)
@@ -166,30 +165,30 @@ export class Agent {
     this.process.stop();
   }
 
-  /** Resumes the process. It gets the time first, and then what it missed. */
+  /** Resumes the process, which gets a `woken` event before the queued events. */
   resume(): void {
-    this.process.resume(() => this.#take({ kind: "woken" }));
+    this.process.resume(() => this.#handleEvent({ kind: "woken" }));
   }
 
   /** Passes an event to the machine, now or when the process resumes. */
   dispatch(body: AgentEventBody): void {
-    this.process.deliver(() => this.#take(body));
+    this.process.deliver(() => this.#handleEvent(body));
   }
 
   /** A request from another agent (LEASE-6). */
   ask(
-    question: {
+    request: {
       readonly from: string;
       readonly dataStore: string;
       readonly epoch: number;
       readonly revision: number;
     },
-    answer: (promised: boolean, because: string) => void,
+    respond: (promised: boolean, because: string) => void,
   ): void {
     this.process.deliver(() => {
-      const id = this.#nextQuestion++;
-      this.#questions.set(id, answer);
-      this.#take({ kind: "peer-asked", id, ...question });
+      const id = this.#nextPeerRequestId++;
+      this.#peerRequests.set(id, respond);
+      this.#handleEvent({ kind: "peer-asked", id, ...request });
     });
   }
 
@@ -202,17 +201,17 @@ export class Agent {
         this.process.deliverTo(life, () => {
           if (loaded) return;
           loaded = true;
-          for (const stored of records) if (stored.record) this.#hear(stored);
-          this.#take({ kind: "store-loaded" });
+          for (const stored of records) if (stored.record) this.#onWatchEvent(stored);
+          this.#handleEvent({ kind: "store-loaded" });
           if (this.#world.options.shape.unsuited === "latency" && this.region === "central")
-            this.#take({ kind: "neighbours-heard", neighbours: {}, roundTripMs: { east: 200 } });
+            this.#handleEvent({ kind: "neighbours-heard", neighbours: {}, roundTripMs: { east: 200 } });
           store.watch(
             {
               region: this.region,
               process: this.process,
               life,
-              onChange: (stored) => this.#hear(stored),
-              onHeard: () => this.#take({ kind: "store-heard" }),
+              onChange: (stored) => this.#onWatchEvent(stored),
+              onHeard: () => this.#handleEvent({ kind: "store-heard" }),
             },
             next,
           );
@@ -227,10 +226,13 @@ export class Agent {
    * Handles a watch event from the store. RIVAL-2: an agent that finds an earlier instance of itself exits,
    * and its service manager restarts it.
    */
-  #hear(stored: Stored): void {
-    const rival = this.#findRival({ kind: "record-changed", ...stored }, this.state?.heartbeat.sequence ?? 0);
-    if (rival !== null) this.#world.onDuplicateAgent(this);
-    if (rival === null || rival === "later") return this.#takeStored(stored);
+  #onWatchEvent(stored: Stored): void {
+    const duplicate = this.#detectDuplicate(
+      { kind: "record-changed", ...stored },
+      this.state?.heartbeat.sequence ?? 0,
+    );
+    if (duplicate !== null) this.#world.onDuplicateAgent(this);
+    if (duplicate === null || duplicate === "later") return this.#handleRecord(stored);
     this.kill();
     const { life } = this.process;
     this.#kernel.after(restartAfter, () => {
@@ -238,11 +240,11 @@ export class Agent {
     });
   }
 
-  #takeStored({ key, revision, record }: Stored): void {
-    this.#take({ kind: "record-changed", key, revision, record });
+  #handleRecord({ key, revision, record }: Stored): void {
+    this.#handleEvent({ kind: "record-changed", key, revision, record });
   }
 
-  #take(body: AgentEventBody): void {
+  #handleEvent(body: AgentEventBody): void {
     const before = this.state;
     if (before === null) return;
     const event = { ...body, at: this.#host.monotonicMs(), wall: this.#host.wallMs() } as AgentEvent;
@@ -276,7 +278,7 @@ export class Agent {
       this.process.deliverTo(life, () => {
         if (this.#wakeAt !== at) return;
         this.#wakeAt = Number.POSITIVE_INFINITY;
-        this.#take({ kind: "woken" });
+        this.#handleEvent({ kind: "woken" });
       });
     });
   }
@@ -291,27 +293,30 @@ export class Agent {
     });
   }
 
-  #inspect(life: number, then: () => void): void {
+  #inspect(life: number, onDone: () => void): void {
     const member = this.#site.postgres;
     if (!member) return;
     const hangs = member.process.alive && (member.process.stopped || member.isUnreadable);
-    const slow = hangs ? 1000 : this.#chance.chance(0.1) ? this.#chance.skewed(5, 300) : 0;
+    const delayMs = hangs ? 1000 : this.#random.chance(0.1) ? this.#random.skewed(5, 300) : 0;
     const startedAt = this.#host.monotonicMs();
     const isMeasured = this.state?.topology.storageFailover && !this.#isFirstVersion && !member.isWalCopy;
-    const tell = (found: ReturnType<typeof member.inspect>, at: number) =>
+    const report = (inspection: ReturnType<typeof member.inspect>, at: number) =>
       this.process.deliverTo(life, () => {
-        const runs = found.state === "primary" || found.state === "standby" || found.state === "hung";
+        const runs =
+          inspection.state === "primary" || inspection.state === "standby" || inspection.state === "hung";
         const seen =
-          isMeasured && runs ? { ...found, storage: member.volume.sample(found.state === "primary") } : found;
-        this.#take({ kind: "member-inspected", member: member.name, startedAt: at, seen });
-        then();
+          isMeasured && runs
+            ? { ...inspection, storage: member.volume.sample(inspection.state === "primary") }
+            : inspection;
+        this.#handleEvent({ kind: "member-inspected", member: member.name, startedAt: at, seen });
+        onDone();
       });
-    if (slow === 0) return tell(member.inspect(), startedAt - 2);
+    if (delayMs === 0) return report(member.inspect(), startedAt - 2);
     // A late result may have been measured early or late; both happen.
-    const early = this.#chance.chance(0.5) ? member.inspect() : null;
-    this.#kernel.after(Math.round(millis(slow)), () => {
+    const early = this.#random.chance(0.5) ? member.inspect() : null;
+    this.#kernel.after(Math.round(millis(delayMs)), () => {
       const seen = early ?? member.inspect();
-      tell(hangs && seen.state !== "stopped" ? { ...seen, state: "hung" } : seen, startedAt);
+      report(hangs && seen.state !== "stopped" ? { ...seen, state: "hung" } : seen, startedAt);
     });
   }
 
@@ -319,7 +324,7 @@ export class Agent {
   #probeLater(life: number, windows: ReadonlyMap<string, Window> = new Map()): void {
     const services = this.state?.topology.services ?? [];
     if (services.length === 0) return;
-    this.#kernel.after(millis(this.#chance.between(900, 1100)), () => {
+    this.#kernel.after(millis(this.#random.between(900, 1100)), () => {
       if (life !== this.process.life) return;
       const next = new Map<string, Window>();
       const targets = services.flatMap(({ name, endpoints }) =>
@@ -358,7 +363,7 @@ export class Agent {
       case "apply-table": {
         const { edge, gate } = this.#site;
         const { table } = command.table;
-        kernel.after(millis(this.#chance.between(1, 5)), () => {
+        kernel.after(millis(this.#random.between(1, 5)), () => {
           gate?.process.deliver(() => {
             for (const route of Object.values(table.stores))
               if (route.writer?.member !== this.#site.postgres?.name) gate.see(route.epoch);
@@ -367,24 +372,24 @@ export class Agent {
           edge.process.deliver(() => {
             if (edge.apply(table))
               this.process.deliverTo(life, () =>
-                this.#take({ kind: "table-applied", generation: table.generation }),
+                this.#handleEvent({ kind: "table-applied", generation: table.generation }),
               );
           });
         });
         return;
       }
       case "keepalive":
-        return this.#orderFencer(this.#chance.between(100, 900), (fencer) =>
+        return this.#sendFencerCommand(this.#random.between(100, 900), (fencer) =>
           fencer.keepAlive(command.epoch, command.deadline) ? command.epoch : null,
         );
       case "disarm":
-        this.#guardedFor = null;
-        return this.#orderFencer(this.#chance.between(900, 1200), (fencer) =>
+        this.#fencerState = null;
+        return this.#sendFencerCommand(this.#random.between(900, 1200), (fencer) =>
           fencer.disarm(command.epoch) ? "disarmed" : null,
         );
       case "gate": {
         const { gate } = this.#site;
-        // Orders use one connection, so they arrive in order.
+        // Commands use one connection, so they arrive in order.
         kernel.after(300, () => gate?.process.deliver(() => gate.order(command)));
         return;
       }
@@ -392,7 +397,7 @@ export class Agent {
       case "expect":
         return;
       case "remember":
-        return kernel.after(millis(this.#chance.skewed(1, 50)), () => {
+        return kernel.after(millis(this.#random.skewed(1, 50)), () => {
           const { postgres } = this.#site;
           if (life !== this.process.life || this.process.stopped || !postgres || postgres.diskFull) return;
           const { disk } = postgres;
@@ -400,7 +405,7 @@ export class Agent {
             disk.publication = Math.max(disk.publication, command.publication);
         });
       case "look":
-        return kernel.after(millis(this.#chance.between(3, 8)), () => {
+        return kernel.after(millis(this.#random.between(3, 8)), () => {
           if (life === this.process.life && !this.process.stopped) this.#inspect(life, () => {});
         });
       case "renew-passwords":
@@ -412,7 +417,7 @@ export class Agent {
         for (const region of regions)
           world.askPeer(this.region, region, { dataStore, epoch, revision }, (promised, because) =>
             this.process.deliverTo(life, () =>
-              this.#take({ kind: "peer-answered", id, from: region, promised, because }),
+              this.#handleEvent({ kind: "peer-answered", id, from: region, promised, because }),
             ),
           );
         return;
@@ -427,16 +432,16 @@ export class Agent {
         return;
       case "answer-peer": {
         if (command.promised) world.onPromised();
-        const answer = this.#questions.get(command.id);
-        this.#questions.delete(command.id);
-        answer?.(command.promised, command.because);
+        const respond = this.#peerRequests.get(command.id);
+        this.#peerRequests.delete(command.id);
+        respond?.(command.promised, command.because);
         return;
       }
       case "validate":
-        kernel.after(millis(this.#chance.between(20, 200)), () => {
+        kernel.after(millis(this.#random.between(20, 200)), () => {
           const because = world.whyNotServing(this.region, command.dataStore);
           this.process.deliverTo(life, () =>
-            this.#take({ kind: "validated", id: command.id, ok: because === "", because }),
+            this.#handleEvent({ kind: "validated", id: command.id, ok: because === "", because }),
           );
         });
         return;
@@ -465,8 +470,8 @@ export class Agent {
       this.process.deliverTo(life, () => {
         if (done) return;
         done = true;
-        if (current) this.#takeStored(current);
-        this.#take({ kind: "write-replied", id, outcome });
+        if (current) this.#handleRecord(current);
+        this.#handleEvent({ kind: "write-replied", id, outcome });
       });
     this.#world.store.compareAndSwap(this.region, { key, expect, record, over }, finish);
     this.#kernel.at(this.#host.whenMonotonic(this.#host.monotonicMs() + timeoutMs), () => {
@@ -474,25 +479,25 @@ export class Agent {
     });
   }
 
-  /** Sends an order to the fencer. `#guardedFor` changes only when the fencer has responded. */
-  #orderFencer(span: Micros, ask: (fencer: Fencer) => number | "disarmed" | null): void {
+  /** `#fencerState` changes only when the fencer has responded. */
+  #sendFencerCommand(span: Micros, send: (fencer: Fencer) => number | "disarmed" | null): void {
     const { fencer } = this.#site;
     if (!fencer) return;
     const { life } = this.process;
-    let isAnswered = false;
-    const answer = (taken: number | "disarmed" | null) =>
+    let hasResponded = false;
+    const respond = (accepted: number | "disarmed" | null) =>
       this.process.deliverTo(life, () => {
-        if (isAnswered) return;
-        isAnswered = true;
-        if (taken !== null) this.#guardedFor = taken;
-        if (--this.#ordersUnderWay > 0) return;
-        for (const go of this.#onAnswered.splice(0)) go();
+        if (hasResponded) return;
+        hasResponded = true;
+        if (accepted !== null) this.#fencerState = accepted;
+        if (--this.#pendingFencerCommands > 0) return;
+        for (const proceed of this.#onFencerIdle.splice(0)) proceed();
       });
-    this.#ordersUnderWay++;
+    this.#pendingFencerCommands++;
     this.#kernel.after(span, () => {
-      if (!fencer.process.alive) return answer(null);
-      if (fencer.process.stopped) this.#kernel.after(fencerTimeout, () => answer(null));
-      fencer.process.deliver(() => answer(ask(fencer)));
+      if (!fencer.process.alive) return respond(null);
+      if (fencer.process.stopped) this.#kernel.after(fencerTimeout, () => respond(null));
+      fencer.process.deliver(() => respond(send(fencer)));
     });
   }
 
@@ -502,21 +507,22 @@ export class Agent {
    */
   #operate(life: number, command: Extract<Command, { kind: "member" }>): void {
     const { op } = command;
-    const leads = op.kind === "promote" || op.kind === "initialize";
-    const returns = op.kind === "rejoin" || op.kind === "start-sealed";
-    if ((!leads && !returns) || this.#site.postgres?.isWalCopy) return this.#begin(life, command);
-    const wanted = leads ? op.epoch : "disarmed";
-    const go = () => {
-      if (this.#guardedFor === wanted) return this.#begin(life, command);
+    const becomesPrimary = op.kind === "promote" || op.kind === "initialize";
+    const startsAsStandby = op.kind === "rejoin" || op.kind === "start-sealed";
+    if ((!becomesPrimary && !startsAsStandby) || this.#site.postgres?.isWalCopy)
+      return this.#startOperation(life, command);
+    const requiredState = becomesPrimary ? op.epoch : "disarmed";
+    const proceed = () => {
+      if (this.#fencerState === requiredState) return this.#startOperation(life, command);
       this.#kernel.hit("refused without its fencer");
       const outcome: MemberOutcome = { kind: "failed", op: op.kind, because: "its fencer has not answered" };
-      this.#take({ kind: "member-replied", member: command.member, id: command.id, outcome });
+      this.#handleEvent({ kind: "member-replied", member: command.member, id: command.id, outcome });
     };
-    if (this.#ordersUnderWay > 0) this.#onAnswered.push(go);
-    else this.#kernel.after(0, () => this.process.deliverTo(life, go));
+    if (this.#pendingFencerCommands > 0) this.#onFencerIdle.push(proceed);
+    else this.#kernel.after(0, () => this.process.deliverTo(life, proceed));
   }
 
-  #begin(life: number, command: Extract<Command, { kind: "member" }>): void {
+  #startOperation(life: number, command: Extract<Command, { kind: "member" }>): void {
     const { postgres, operations, gate } = this.#site;
     const { id, op, member, timeoutMs } = command;
     if (!postgres || !operations) return;
@@ -526,7 +532,7 @@ export class Agent {
       this.process.deliverTo(life, () => {
         if (done) return;
         done = true;
-        this.#take({ kind: "member-replied", member, id, outcome });
+        this.#handleEvent({ kind: "member-replied", member, id, outcome });
       });
     if (op.kind === "drain") gate?.process.deliver(() => gate.drain());
     if (this.#kernel.story && op.kind !== "drain")

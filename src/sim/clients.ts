@@ -7,14 +7,14 @@ import type { RegionParts } from "./region-parts.ts";
 import type { Timeline } from "./timeline.ts";
 
 /** The part of the world that a client uses. */
-interface Surroundings {
+interface Environment {
   readonly kernel: Kernel;
   readonly network: Network;
   /** The site that gets a write from `region`, or null if no edge knows one. */
   writerFor(region: string): RegionParts | null;
   onAcknowledged(site: RegionParts, timeline: Timeline, position: number, releasedAt: Micros): void;
   /** SESSIONMOVE-3. */
-  onMoved(told: Write, now: Write): void;
+  onMoved(previous: Write, current: Write): void;
 }
 
 /** A write's position in a member's history. */
@@ -29,49 +29,49 @@ interface Session {
 }
 
 const retryEvery: Micros = millis(200);
-/** Shorter than any promised time, so that the runs measure the service and not the patience of its clients. */
+/** Shorter than any guaranteed recovery time, so that runs measure the service and not the client's timeout. */
 const timeout: Micros = millis(600);
 
-/** Writes, thinks, and writes again. A `pooled` client keeps its session until it is cut. */
+/** Writes in a loop, with think time in between. A `pooled` client keeps its session until it is closed. */
 export class Client {
   readonly region: string;
   readonly pooled: boolean;
   /** When an acknowledgement last reached this client, however long it took. */
   committedAt: Micros = 0;
-  readonly #world: Surroundings;
+  readonly #world: Environment;
   readonly #kernel: Kernel;
   readonly #network: Network;
-  readonly #chance: Random;
+  readonly #random: Random;
   readonly #thinkMs: number;
   #session: Session | null = null;
   /** The last write acknowledged to its session. Null if there is none, or the session has closed. */
-  #told: (Write & { readonly site: RegionParts }) | null = null;
-  #turn = 0;
+  #lastAcknowledged: (Write & { readonly site: RegionParts }) | null = null;
+  #attempt = 0;
 
-  constructor(world: Surroundings, region: string, pooled: boolean, thinkMs: number) {
+  constructor(world: Environment, region: string, pooled: boolean, thinkMs: number) {
     this.#world = world;
     this.#kernel = world.kernel;
     this.#network = world.network;
-    this.#chance = world.kernel.chance(`client ${region}`);
+    this.#random = world.kernel.chance(`client ${region}`);
     this.region = region;
     this.pooled = pooled;
     this.#thinkMs = thinkMs;
   }
 
   begin(): void {
-    this.#kernel.after(millis(this.#chance.below(this.#thinkMs * 2)), () => this.#write());
+    this.#kernel.after(millis(this.#random.below(this.#thinkMs * 2)), () => this.#write());
   }
 
   #think(): void {
-    this.#turn++;
-    this.#kernel.after(millis(this.#thinkMs * (0.5 + this.#chance.fraction())), () => this.#write());
+    this.#attempt++;
+    this.#kernel.after(millis(this.#thinkMs * (0.5 + this.#random.fraction())), () => this.#write());
   }
 
   #write(): void {
     const session = this.#openSession();
     if (!session) return this.#kernel.after(retryEvery, () => this.#write());
     const { site, number } = session;
-    const turn = ++this.#turn;
+    const attempt = ++this.#attempt;
     const isBlocked = this.#network.isBlocked(this.region, site.region, "gate");
     const sent =
       !isBlocked &&
@@ -81,7 +81,7 @@ export class Client {
         gate.process.deliver(() => {
           if (number !== gate.sessions || !gate.admits() || !postgres.isPrimary) {
             this.#session = null;
-            return this.#fail(turn, retryEvery);
+            return this.#fail(attempt, retryEvery);
           }
           postgres.process.deliver(() =>
             postgres.commit((timeline, position) => {
@@ -90,10 +90,10 @@ export class Client {
                 this.#world.onAcknowledged(site, timeline, position, releasedAt);
                 if (this.#network.reaches(site.region, this.region)) this.committedAt = this.#kernel.now;
                 // After a timeout, the reply belongs to a session that the client has closed.
-                if (turn !== this.#turn) return;
-                if (this.#told && this.#told.site !== site)
-                  this.#world.onMoved(this.#told, { timeline, position });
-                this.#told = this.pooled ? { timeline, position, site } : null;
+                if (attempt !== this.#attempt) return;
+                if (this.#lastAcknowledged && this.#lastAcknowledged.site !== site)
+                  this.#world.onMoved(this.#lastAcknowledged, { timeline, position });
+                this.#lastAcknowledged = this.pooled ? { timeline, position, site } : null;
                 this.#think();
               });
             }),
@@ -102,26 +102,31 @@ export class Client {
       });
     if (!sent) {
       this.#session = null;
-      return this.#fail(turn, retryEvery);
+      return this.#fail(attempt, retryEvery);
     }
     this.#kernel.after(timeout, () => {
-      if (turn !== this.#turn) return;
+      if (attempt !== this.#attempt) return;
       this.#session = null;
-      this.#told = null;
-      this.#fail(turn, 0);
+      this.#lastAcknowledged = null;
+      this.#fail(attempt, 0);
     });
   }
 
-  #fail(turn: number, pause: Micros): void {
-    if (turn !== this.#turn) return;
-    this.#turn++;
+  #fail(attempt: number, pause: Micros): void {
+    if (attempt !== this.#attempt) return;
+    this.#attempt++;
     this.#kernel.after(pause, () => this.#write());
   }
 
   #openSession(): Session | null {
-    const kept = this.#session;
-    if (kept && this.pooled && kept.site.gate?.process.alive && kept.number === kept.site.gate.sessions)
-      return kept;
+    const existing = this.#session;
+    if (
+      existing &&
+      this.pooled &&
+      existing.site.gate?.process.alive &&
+      existing.number === existing.site.gate.sessions
+    )
+      return existing;
     this.#session = null;
     const site = this.#world.writerFor(this.region);
     if (!site?.gate?.process.alive) return null;

@@ -12,20 +12,17 @@ export class Coverage {
     this.#count(eventName(event));
     for (const command of commands) this.#count(commandName(command));
     for (const name in after.dataStores) {
-      const now = after.dataStores[name] as DataStoreState;
-      const was = before.dataStores[name];
-      if (now === was) continue;
-      const is = modeOf(now);
-      const had = was ? modeOf(was) : is;
-      if (is !== had) this.#count(`${had} -> ${is}`);
-      else this.#count(is);
+      const current = after.dataStores[name] as DataStoreState;
+      const previous = before.dataStores[name];
+      if (current === previous) continue;
+      const mode = modeOf(current);
+      const previousMode = previous ? modeOf(previous) : mode;
+      if (mode !== previousMode) this.#count(`${previousMode} -> ${mode}`);
+      else this.#count(mode);
     }
   }
 
-  /**
-   * `reached`: number of declared ones that were reached; `missing`: declared and not reached; `undeclared`: reached and not
-   * declared.
-   */
+  /** Counts the declared items that were reached, and lists those that were missed or are not declared. */
   summary(): {
     readonly reached: number;
     readonly declared: number;
@@ -71,21 +68,21 @@ function commandName(command: Command): string {
 }
 
 /** The state of a data store, as the agent knows it, in a few words. */
-export function modeOf(known: DataStoreState): string {
-  const { lease, holderState, local } = known;
-  if (!lease) return known.write ? "bootstrapping" : "no lease";
+export function modeOf(state: DataStoreState): string {
+  const { lease, holderState, local } = state;
+  if (!lease) return state.write ? "bootstrapping" : "no lease";
   const { record } = lease;
-  const mine = known.member !== null && record.holder === known.member && record.phase !== "vacant";
-  if (mine && holderState) {
+  const isHolder = state.member !== null && record.holder === state.member && record.phase !== "vacant";
+  if (isHolder && holderState) {
     if (holderState.giveUpReason) return holderState.isMemberStopped ? "vacating" : "giving up";
     if (record.phase === "claimed") return holderState.promoted ? "committing" : "promoting";
     if (holderState.frozen) return `frozen (${holderState.frozen})`;
     if (holderState.change) return "changing";
     return holderState.extendedAt > holderState.renewedAt ? "extended" : "leading";
   }
-  if (known.leaseEndedAt !== null) {
-    if (known.write?.purpose === "claim") return "claiming";
-    if (known.member === null) return "voting";
+  if (state.leaseEndedAt !== null) {
+    if (state.write?.purpose === "claim") return "claiming";
+    if (state.member === null) return "voting";
     return local.inspection?.sealedBasis ? "sealed" : "sealing";
   }
   if (record.phase === "claimed") return "awaiting";

@@ -21,12 +21,9 @@ export interface Disk {
   acknowledgements: number;
   standbys: readonly string[];
   damage: PageCorruption | null;
-  /**
-   * End of the WAL that it received by itself, before it took over that of the WAL copy. Null if it received
-   * all of its WAL itself.
-   */
+  /** The end of the member's own WAL before it fetched more from the WAL copy, or null if it fetched none. */
   ownEnd: number | null;
-  /** Where the WAL begins that it has: more than 0 only for the copy of the WAL. */
+  /** The start of the retained WAL. It is above 0 only for the WAL copy. */
   begins: number;
 }
 

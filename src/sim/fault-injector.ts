@@ -12,10 +12,10 @@ import type { Cause } from "./storage.ts";
 import type { Site, World } from "./world.ts";
 
 /** WAL bytes that a primary writes in a second or two while no standby confirms them. */
-const writtenUnseenMax = 20_000;
+const unconfirmedWalBytesMax = 20_000;
 
 export class FaultInjector {
-  /** Kind -> number of times. */
+  /** The number of injected faults of each kind. */
   readonly inflicted = new Map<string, number>();
   #requests = 0;
   #backup: ReturnType<World["store"]["snapshot"]> | null = null;
@@ -23,7 +23,7 @@ export class FaultInjector {
   #moments = new Map<string, number>();
   readonly #world: World;
   readonly #reactive: Fault[] = [];
-  readonly #undoing = new Set<() => void>();
+  readonly #pendingUndos = new Set<() => void>();
 
   constructor(world: World) {
     this.#world = world;
@@ -53,7 +53,7 @@ export class FaultInjector {
     if (!postgres || postgres.volume.stall) return;
     const { volume } = postgres;
     volume.stall = { since: kernel.now, cause };
-    this.#until(lasts, () => {
+    this.#undoAfter(lasts, () => {
       volume.endStall();
       site.wokeAt = kernel.now;
       postgres.unhang();
@@ -64,7 +64,7 @@ export class FaultInjector {
     if (!postgres || postgres.volume.slow) return;
     const { volume } = postgres;
     volume.slow = { ms: size, cause };
-    this.#until(lasts, () => {
+    this.#undoAfter(lasts, () => {
       volume.slow = null;
       if (cause === "fault") volume.faultEndedAt.slow = this.#world.kernel.now;
     });
@@ -86,15 +86,15 @@ export class FaultInjector {
   healAll(): void {
     this.#healed = true;
     const world = this.#world;
-    for (const undo of [...this.#undoing]) undo();
-    this.#undoing.clear();
+    for (const undo of [...this.#pendingUndos]) undo();
+    this.#pendingUndos.clear();
     world.network.mendAll();
     world.store.down = false;
     world.store.slowness = 1;
     world.store.loseReplies = 0;
     world.store.deaf.clear();
     world.store.mute.clear();
-    for (const site of world.siteList) if (!this.lost.has(site)) this.#restore(site);
+    for (const site of world.siteList) if (!this.lost.has(site)) this.#restartSite(site);
     world.store.reconsider();
   }
 
@@ -106,7 +106,7 @@ export class FaultInjector {
     this.#healed = true;
   }
 
-  #restore(site: Site): void {
+  #restartSite(site: Site): void {
     site.wokeAt = this.#world.kernel.now;
     if (!site.host.up) return this.#powerOn(site);
     if (!site.agent.process.alive) site.agent.start();
@@ -131,7 +131,7 @@ export class FaultInjector {
       case "kill-region":
         if (!site.host.up) return;
         this.#powerOff(site);
-        return this.#until(fault.lasts, () => this.#powerOn(site));
+        return this.#undoAfter(fault.lasts, () => this.#powerOn(site));
       case "pause-region": {
         // Shuffled, because the processes resume in any order.
         const parts = [postgres, gate?.process, fencer?.process, agent, edge?.process];
@@ -141,7 +141,7 @@ export class FaultInjector {
         for (const part of processes) "stop" in part ? part.stop() : part.pause();
         store.voters.get(site.region)?.stop();
         network.changed();
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           site.wokeAt = kernel.now;
           for (const part of processes) part.resume();
           store.voters.get(site.region)?.resume();
@@ -151,16 +151,16 @@ export class FaultInjector {
       case "crash-agent":
         if (!agent.process.alive) return;
         agent.kill();
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           if (site.host.up && !agent.process.alive) agent.start();
         });
       case "pause-agent":
         agent.stop();
-        return this.#until(fault.lasts, () => agent.resume());
+        return this.#undoAfter(fault.lasts, () => agent.resume());
       case "clone": {
         const copy = world.copyOf(site);
         copy.start();
-        return this.#until(fault.lasts, () => copy.kill());
+        return this.#undoAfter(fault.lasts, () => copy.kill());
       }
       case "kill-postgres":
         postgres?.kill();
@@ -168,70 +168,70 @@ export class FaultInjector {
       case "pause-postgres":
         if (!postgres) return;
         postgres.pause();
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           site.wokeAt = kernel.now;
           postgres.resume();
         });
       case "kill-fencer":
         if (!fencer?.process.alive) return;
         fencer.process.kill();
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           site.wokeAt = kernel.now;
           if (site.host.up && !fencer.process.alive) fencer.start(false);
         });
       case "pause-fencer":
         if (!fencer) return;
         fencer.process.stop();
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           site.wokeAt = kernel.now;
           fencer.process.resume();
         });
       case "kill-gate":
         if (!gate?.process.alive) return;
         gate.kill();
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           if (site.host.up && !gate.process.alive) gate.start();
         });
       case "pause-gate":
         if (!gate) return;
         gate.process.stop();
-        return this.#until(fault.lasts, () => gate.process.resume());
+        return this.#undoAfter(fault.lasts, () => gate.process.resume());
       case "kill-edge":
         if (!edge?.process.alive) return;
         edge.process.kill();
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           if (site.host.up && !edge.process.alive) edge.process.start();
         });
       case "cut":
         if (site === other) return;
-        return this.#cut(around(site, [other]), fault.lasts);
+        return this.#cut(linksBetween(site, [other]), fault.lasts);
       case "cut-one-way":
         if (site === other) return;
         return this.#cut([[site, other]], fault.lasts);
       case "isolate":
         return this.#cut(
-          around(
+          linksBetween(
             site,
-            sites.filter((far) => far !== site),
+            sites.filter((peer) => peer !== site),
           ),
           fault.lasts,
         );
       case "delay": {
         const extra = millis(fault.size);
         network.slow(site.region, other.region, extra);
-        return this.#until(fault.lasts, () => network.slow(site.region, other.region, -extra));
+        return this.#undoAfter(fault.lasts, () => network.slow(site.region, other.region, -extra));
       }
       case "loss":
         network.lose(site.region, other.region, fault.size);
-        return this.#until(fault.lasts, () => network.lose(site.region, other.region, 0));
+        return this.#undoAfter(fault.lasts, () => network.lose(site.region, other.region, 0));
       case "resend":
         network.resend(site.region, other.region, fault.size);
-        return this.#until(fault.lasts, () => network.resend(site.region, other.region, 0));
+        return this.#undoAfter(fault.lasts, () => network.resend(site.region, other.region, 0));
       case "flap": {
         const span = Math.max(millis(10), millis(fault.size));
         for (let at = 0; at < fault.lasts && at < span * 400; at += 2 * span)
           kernel.after(at, () => {
-            if (!this.#healed) this.#cut(around(site, [other]), span);
+            if (!this.#healed) this.#cut(linksBetween(site, [other]), span);
           });
         return;
       }
@@ -239,31 +239,31 @@ export class FaultInjector {
       case "replication-blocked": {
         if (site === other) return;
         const port = fault.kind === "gate-blocked" ? "gate" : "replication";
-        return this.#until(fault.lasts, network.block(other.region, site.region, port));
+        return this.#undoAfter(fault.lasts, network.block(other.region, site.region, port));
       }
       case "store-down":
         store.down = true;
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           store.down = false;
           store.reconsider();
         });
       case "store-deaf":
         store.deaf.add(site.region);
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           store.deaf.delete(site.region);
           store.reconsider();
         });
       case "store-mute":
         store.mute.add(site.region);
-        return this.#until(fault.lasts, () => store.mute.delete(site.region));
+        return this.#undoAfter(fault.lasts, () => store.mute.delete(site.region));
       case "store-slow":
         store.slowness = fault.size;
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           store.slowness = 1;
         });
       case "store-loses-replies":
         store.loseReplies = fault.size;
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           store.loseReplies = 0;
         });
       case "store-voter":
@@ -272,7 +272,7 @@ export class FaultInjector {
         if (fault.kind === "store-leader") store.electedFrom = kernel.now + millis(fault.size);
         voter?.stop();
         store.reconsider();
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           voter?.resume();
           store.reconsider();
         });
@@ -280,13 +280,13 @@ export class FaultInjector {
       case "disk-slow":
         if (!postgres) return;
         postgres.diskSlowness = fault.size;
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           postgres.diskSlowness = 1;
         });
       case "disk-hung":
         if (!postgres) return;
         postgres.isUnreadable = true;
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           site.wokeAt = kernel.now;
           postgres.isUnreadable = false;
           postgres.unhang();
@@ -303,7 +303,7 @@ export class FaultInjector {
       case "disk-full":
         if (!postgres) return;
         postgres.diskFull = true;
-        return this.#until(fault.lasts, () => {
+        return this.#undoAfter(fault.lasts, () => {
           postgres.diskFull = false;
         });
       case "wipe":
@@ -333,18 +333,19 @@ export class FaultInjector {
         world.oracle.onWiped();
         if (site.host.up) this.#powerOff(site);
         Object.assign(postgres.disk, snapshot);
-        return this.#until(fault.lasts, () => this.#powerOn(site));
+        return this.#undoAfter(fault.lasts, () => this.#powerOn(site));
       }
       case "resume": {
         const snapshot = this.#snapshots.get(fault);
         if (!postgres?.isPrimary || snapshot?.ledEpoch !== postgres.disk.ledEpoch) return;
-        // With a setting from before its standbys had joined, it would acknowledge writes alone until its agent looks.
+        // With settings from before its standbys joined, it would acknowledge writes alone until its agent
+        // inspects it.
         const isAlone = snapshot.acknowledgements < postgres.disk.acknowledgements;
         if (isAlone || !this.#isKnownToBeOld(snapshot)) return;
         world.oracle.onWiped();
         agent.kill();
         postgres.resumeFrom(snapshot);
-        return this.#until(restartAfter, () => {
+        return this.#undoAfter(restartAfter, () => {
           if (site.host.up && !agent.process.alive) agent.start();
         });
       }
@@ -375,10 +376,10 @@ export class FaultInjector {
           // Only the member that was promoted last, or that saw the last publication, shows that the store is too old. So its
           // agent starts first, or no agent could notice.
           const { floor = 0, publication = 0 } = each.postgres?.disk ?? {};
-          const knows =
+          const canDetectRestore =
             floor > world.oracle.highestCommitted ||
             (floor === world.oracle.highestCommitted && publication >= lastPublication);
-          const waitMs = fault.kind === "store-restored" && !knows ? 5000 : 0;
+          const waitMs = fault.kind === "store-restored" && !canDetectRestore ? 5000 : 0;
           kernel.after(millis(waitMs + kernel.chance("restart").skewed(1, 5000)), () => {
             if (!each.host.up) this.#powerOn(each);
           });
@@ -399,15 +400,15 @@ export class FaultInjector {
   }
 
   /**
-   * No agent knows what standbys have confirmed since the last renewal, but no real snapshot is that recent.
-   * Nor does a primary write as much as it has lost before its agent inspects it. `standby` names the
-   * snapshot's member, and is omitted for the primary.
+   * Whether the lease shows that the snapshot is outdated. Newer snapshots would be undetectable, but are
+   * unrealistic: none is more recent than the last renewal, and a primary does not rewrite as much WAL as it
+   * lost before its agent inspects it. `standby` names the snapshot's member, and is omitted for the primary.
    */
   #isKnownToBeOld({ incarnation, position }: Disk, standby?: string): boolean {
     const lease = this.#world.store.records.get(recordKeys.lease(storeName))?.record as LeaseRecord | null;
     return (lease?.durable.standbys ?? []).some(({ flushed = 0, ...copy }) =>
       standby === undefined
-        ? position + writtenUnseenMax < flushed
+        ? position + unconfirmedWalBytesMax < flushed
         : copy.member === standby && copy.incarnation === incarnation && position < flushed,
     );
   }
@@ -444,7 +445,7 @@ export class FaultInjector {
   #cut(pairs: readonly (readonly [Site, Site])[], lasts: Micros): void {
     const { network } = this.#world;
     for (const [from, to] of pairs) network.cut(from.region, to.region);
-    this.#until(lasts, () => {
+    this.#undoAfter(lasts, () => {
       for (const [from, to] of pairs) network.mend(from.region, to.region);
     });
   }
@@ -461,45 +462,45 @@ export class FaultInjector {
 
   #powerOn(site: Site): void {
     if (site.host.up) return;
-    const chance = this.#world.kernel.chance("boot");
-    site.host.boot(chance.between(1000, 100_000));
+    const random = this.#world.kernel.chance("boot");
+    site.host.boot(random.between(1000, 100_000));
     if (site.postgres) {
       site.postgres.isUnreadable = false;
       site.postgres.volume.endStall();
     }
-    this.#world.startSite(site, chance.between(50, 2000));
+    this.#world.startSite(site, random.between(50, 2000));
     this.#world.network.changed();
   }
 
   /** SAFE-15: ends a lasting fault after its duration, and only once. */
-  #until(lasts: Micros, undo: () => unknown): void {
+  #undoAfter(lasts: Micros, undo: () => unknown): void {
     let done = false;
     const once = () => {
       if (done) return;
       done = true;
-      this.#undoing.delete(once);
+      this.#pendingUndos.delete(once);
       undo();
     };
     if (lasts >= forever) return;
-    this.#undoing.add(once);
+    this.#pendingUndos.add(once);
     this.#world.kernel.after(lasts, once);
   }
 }
 
-/** Both ways between a site and each of the others. */
-function around(site: Site, others: readonly Site[]): readonly (readonly [Site, Site])[] {
-  return others.flatMap((far): [Site, Site][] => [
-    [site, far],
-    [far, site],
+/** Returns both directions of the link between a site and each of the others. */
+function linksBetween(site: Site, others: readonly Site[]): readonly (readonly [Site, Site])[] {
+  return others.flatMap((peer): [Site, Site][] => [
+    [site, peer],
+    [peer, site],
   ]);
 }
 
 export function describeFault(fault: Fault, a: string, b: string): string {
   const lasts = fault.lasts > 0 ? ` for ${(fault.lasts / 1_000_000).toFixed(2)} s` : "";
   const size = fault.size > 0 ? ` (${Number(fault.size.toFixed(2))})` : "";
-  const between =
+  const isLinkFault =
     /^cut|-blocked$/.test(fault.kind) || ["delay", "loss", "resend", "flap"].includes(fault.kind);
-  return `${fault.kind} ${between ? `${a} - ${b}` : fault.kind.startsWith("store-") || fault.kind === "restart-all" ? "" : a}${size}${lasts}`.replace(
+  return `${fault.kind} ${isLinkFault ? `${a} - ${b}` : fault.kind.startsWith("store-") || fault.kind === "restart-all" ? "" : a}${size}${lasts}`.replace(
     "  ",
     " ",
   );

@@ -10,19 +10,23 @@ export interface Fault {
     readonly moment: "claimed" | "promoted" | "committed" | "vacant";
     readonly count: number;
   };
-  /** Index of a region; -1: the region that holds the lease when the fault begins. */
+  /** The index of the affected region, or -1 for the region that holds the lease when the fault begins. */
   readonly a: number;
   /** Index of the second region, if the fault is between two. */
   readonly b: number;
-  /** Duration, after which the fault ends by itself (SAFE-15); 0: it happens once and has no duration. */
+  /** The duration after which the fault heals by itself (SAFE-15), or 0 for an instantaneous fault. */
   readonly lasts: Micros;
   /** The severity: a share, a factor or milliseconds, depending on the kind. */
   readonly size: number;
 }
 
 /** Omitted fields default to 0. */
-export function fault(kind: FaultKind, at: Micros, more: Partial<Omit<Fault, "kind" | "at">> = {}): Fault {
-  return { kind, at, a: 0, b: 0, lasts: 0, size: 0, ...more };
+export function fault(
+  kind: FaultKind,
+  at: Micros,
+  overrides: Partial<Omit<Fault, "kind" | "at">> = {},
+): Fault {
+  return { kind, at, a: 0, b: 0, lasts: 0, size: 0, ...overrides };
 }
 
 /** A fault that lasts this long or longer is not healed at the end. The other regions must work without that region. */

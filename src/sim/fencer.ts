@@ -5,7 +5,7 @@ import type { Postgres } from "./postgres.ts";
 import { Process } from "./process.ts";
 
 /** How soon a fired fencer kills a member that was started again. */
-const patrolEvery = millis(50);
+const rekillDelay = millis(50);
 
 export class Fencer {
   readonly process = new Process();
@@ -19,8 +19,8 @@ export class Fencer {
   readonly #host: Host;
   readonly #postgres: Postgres;
   readonly #onFired: (epoch: number) => void;
-  #watching = Number.POSITIVE_INFINITY;
-  #confirmed = true;
+  #timerAt = Number.POSITIVE_INFINITY;
+  #isKillConfirmed = true;
 
   constructor(
     kernel: Kernel,
@@ -38,32 +38,32 @@ export class Fencer {
 
   start(hostBooted: boolean): void {
     this.process.start();
-    this.#watching = Number.POSITIVE_INFINITY;
+    this.#timerAt = Number.POSITIVE_INFINITY;
     if (hostBooted && this.kind === "armed") this.kind = "disarmed";
-    this.#look();
-    if (this.kind === "armed") this.#watch();
+    this.#checkDeadline();
+    if (this.kind === "armed") this.#scheduleCheck();
     if (this.kind === "fired") this.#fire();
   }
 
   /** Returns true if the keepalive was accepted. */
   keepAlive(epoch: number, deadlineMs: number): boolean {
-    this.#look();
+    this.#checkDeadline();
     if (epoch < this.epoch || epoch <= this.firedEpoch) return false;
-    if (this.kind === "fired" && !this.#confirmed) return false;
+    if (this.kind === "fired" && !this.#isKillConfirmed) return false;
     const now = this.#host.monotonicMs();
     if (deadlineMs < now) return false;
     if (this.kind === "armed" && epoch === this.epoch && deadlineMs < this.deadlineMs) return false;
     this.kind = "armed";
     this.epoch = epoch;
     this.deadlineMs = deadlineMs;
-    this.#watch();
+    this.#scheduleCheck();
     return true;
   }
 
   /** Returns true if the order was accepted. */
   disarm(epoch: number): boolean {
-    this.#look();
-    if (this.kind === "fired" && !this.#confirmed) return false;
+    this.#checkDeadline();
+    if (this.kind === "fired" && !this.#isKillConfirmed) return false;
     if (this.kind !== "disarmed" && epoch < this.epoch) return false;
     this.kind = "disarmed";
     return true;
@@ -72,46 +72,46 @@ export class Fencer {
   /** Called when PostgreSQL was started: a fencer that has fired kills it again. */
   seeStart(): void {
     if (this.kind !== "fired") return;
-    this.#kernel.after(patrolEvery, () =>
+    this.#kernel.after(rekillDelay, () =>
       this.process.deliver(() => {
         if (this.kind === "fired" && this.#postgres.process.alive) this.#fire();
       }),
     );
   }
 
-  #watch(): void {
+  #scheduleCheck(): void {
     const at = this.#host.whenMonotonic(this.deadlineMs) + 500;
     // The timer only moves to earlier instants, so that a keepalive needs no new one. If it fires too early, it checks again.
-    if (this.#watching <= at) return;
-    this.#watching = at;
+    if (this.#timerAt <= at) return;
+    this.#timerAt = at;
     const { life } = this.process;
     this.#kernel.at(at, () =>
       this.process.deliverTo(life, () => {
-        this.#watching = Number.POSITIVE_INFINITY;
-        this.#look();
-        if (this.kind === "armed") this.#watch();
+        this.#timerAt = Number.POSITIVE_INFINITY;
+        this.#checkDeadline();
+        if (this.kind === "armed") this.#scheduleCheck();
       }),
     );
   }
 
-  #look(): void {
+  #checkDeadline(): void {
     if (this.kind === "armed" && this.deadlineMs < this.#host.monotonicMs()) this.#fire();
   }
 
   #fire(): void {
-    const first = this.kind !== "fired";
+    const isFirstFiring = this.kind !== "fired";
     this.kind = "fired";
     this.firedEpoch = Math.max(this.firedEpoch, this.epoch);
     if (this.disabled) return;
-    this.#confirmed = false;
+    this.#isKillConfirmed = false;
     const { life } = this.process;
     this.#kernel.after(millis(this.#kernel.chance("fencer").between(3, 25)), () => {
-      const end = () => {
+      const killMember = () => {
         if (this.#postgres.diskHung && this.#postgres.process.alive) {
-          this.#kernel.after(millis(20), () => this.process.deliverTo(life, end));
+          this.#kernel.after(millis(20), () => this.process.deliverTo(life, killMember));
           return;
         }
-        if (first) {
+        if (isFirstFiring) {
           this.#kernel.hit("fencer fired");
           this.#kernel.dispatch(
             "part",
@@ -120,10 +120,10 @@ export class Fencer {
           );
         }
         this.#postgres.kill();
-        this.#confirmed = true;
-        if (first) this.#onFired(this.epoch);
+        this.#isKillConfirmed = true;
+        if (isFirstFiring) this.#onFired(this.epoch);
       };
-      this.process.deliverTo(life, end);
+      this.process.deliverTo(life, killMember);
     });
   }
 }

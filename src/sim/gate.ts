@@ -15,10 +15,10 @@ import { Process } from "./process.ts";
 
 export class Gate {
   readonly process = new Process();
-  /** Rises whenever all sessions are cut. A session with a lower number is dead. */
+  /** Incremented whenever all sessions are closed. A session with a lower number is dead. */
   sessions = 0;
   state: GateState = closedGate;
-  /** Ablation: the gate follows orders, and does not check its own clock. */
+  /** Ablation: the gate follows commands, but does not check its own clock. */
   readonly disabled: boolean;
   readonly #kernel: Kernel;
   readonly #host: Host;
@@ -34,13 +34,13 @@ export class Gate {
   start(): void {
     this.process.start();
     this.state = closedGate;
-    this.#cut();
+    this.#closeSessions();
   }
 
   kill(): void {
     this.process.kill();
     this.#polling = false;
-    this.#cut();
+    this.#closeSessions();
   }
 
   verdict(): ForwardingMode {
@@ -56,14 +56,14 @@ export class Gate {
       return;
     }
     this.state = outcome.state;
-    if (outcome.closesSessions) this.#cut();
+    if (outcome.closesSessions) this.#closeSessions();
     this.#release();
   }
 
   see(epoch: number): void {
     if (epoch <= this.state.epoch) return;
     this.state = observeEpoch(this.state, epoch);
-    this.#cut();
+    this.#closeSessions();
   }
 
   drain(): void {
@@ -84,7 +84,7 @@ export class Gate {
       if (verdict === "pass" || verdict === "finish") return pass();
       if (verdict === "cut") {
         this.#kernel.hit("gate closed a session at the lease deadline");
-        return this.#cut();
+        return this.#closeSessions();
       }
       this.#kernel.hit("gate held a reply");
       this.#held.push({ session, pass });
@@ -92,21 +92,21 @@ export class Gate {
     });
   }
 
-  #cut(): void {
+  #closeSessions(): void {
     this.sessions++;
     this.#held = [];
   }
 
   #release(): void {
     const verdict = this.verdict();
-    if (verdict === "cut") return void (this.#held.length > 0 && this.#cut());
+    if (verdict === "cut") return void (this.#held.length > 0 && this.#closeSessions());
     if (verdict === "hold") return;
     const held = this.#held;
     this.#held = [];
     for (const { session, pass } of held) if (session === this.sessions) pass();
   }
 
-  /** Cuts held replies by the gate's own clock, even if all other processes are dead. */
+  /** Drops held replies by the gate's own clock, even if all other processes are dead. */
   #poll(): void {
     if (this.#polling) return;
     this.#polling = true;

@@ -26,7 +26,7 @@ const layouts = [
 ];
 
 /** After the first start, when all standbys are published. */
-const from = seconds(3);
+const faultsFrom = seconds(3);
 
 export function shapeWith(layout: readonly string[], survive: "zone" | "region"): Shape {
   const members = layout.slice(0, -1).join("").length;
@@ -35,13 +35,13 @@ export function shapeWith(layout: readonly string[], survive: "zone" | "region")
 }
 
 export function hostPlan(seed: number, tellStory: boolean): Plan {
-  const chance = new Random(seed, "hosts");
-  const layout = chance.pick(layouts).split(" ");
-  const variant = chance.below(10);
+  const random = new Random(seed, "hosts");
+  const layout = random.pick(layouts).split(" ");
+  const variant = random.below(10);
   const shape: Shape = {
     ...shapeWith(layout, variant < 5 ? "zone" : "region"),
     profile: "fast",
-    strict: chance.chance(0.2),
+    strict: random.chance(0.2),
     ...(variant === 8 && { hasWalCopy: true }),
     ...(variant === 9 && { replication: "asynchronous", rpoMs: 2000 }),
   };
@@ -53,24 +53,24 @@ export function hostPlan(seed: number, tellStory: boolean): Plan {
     ablation: nothingAblated,
     asText: seed % 50 === 0,
     clients: shape.members,
-    thinkMs: chance.pick([50, 200, 200]),
-    drift: chance.pick([0, 0.0049]),
+    thinkMs: random.pick([50, 200, 200]),
+    drift: random.pick([0, 0.0049]),
   };
   const hosts = layout.flatMap((zones, region) => zones.split("").map((zone) => ({ region, zone })));
-  const scene: Scene = {
-    chance,
+  const context: ScenarioContext = {
+    chance: random,
     world,
-    at: from + chance.below(millis(300)),
+    at: faultsFrom + random.below(millis(300)),
     where: (test) => hosts.flatMap((host, index) => (test(host) ? [index] : [])),
   };
-  const scenes =
+  const scenarios =
     seed % 20 === 19
       ? [lateRenewal, slowNeighbour, onlyStandbyLost, unsuitedRegion, newStandby]
-      : [oneLoss, split, split, lagThenLoss, mixed, mixed];
-  return { ...noTimingGuarantees, world, ...chance.pick(scenes)(scene) };
+      : [oneLoss, networkPartition, networkPartition, lagThenLoss, mixedFaults, mixedFaults];
+  return { ...noTimingGuarantees, world, ...random.pick(scenarios)(context) };
 }
 
-interface Scene {
+interface ScenarioContext {
   readonly chance: Random;
   readonly world: WorldOptions;
   /** When the first fault begins. */
@@ -82,8 +82,8 @@ interface Scene {
 type Faults = Pick<Plan, "faults" | "healAt"> & Partial<Plan>;
 
 /** The primary's host, zone or region is lost, or the second region. Writes must continue. */
-function oneLoss({ chance, world: { shape }, at, where }: Scene): Faults {
-  const scope = chance.pick(["host", "zone", "region", "other region"] as const);
+function oneLoss({ chance: random, world: { shape }, at, where }: ScenarioContext): Faults {
+  const scope = random.pick(["host", "zone", "region", "other region"] as const);
   const lost = {
     host: [0],
     zone: where(({ region, zone }) => region === 0 && zone === "a"),
@@ -94,7 +94,7 @@ function oneLoss({ chance, world: { shape }, at, where }: Scene): Faults {
   const isSynchronous = shape.replication === "synchronous";
   const faults = lost.map((a) => fault("kill-region", at, { a, lasts }));
   // A neighbour that misses the last commits, or whose agent is late.
-  if (scope === "host" && chance.chance(0.5))
+  if (scope === "host" && random.chance(0.5))
     faults.push(
       shape.survive
         ? fault("pause-agent", at, { a: 1, lasts: seconds(2.4) })
@@ -110,19 +110,22 @@ function oneLoss({ chance, world: { shape }, at, where }: Scene): Faults {
   };
 }
 
-/** Two sides that ignore the borders of regions. That of the primary loses the control store, and relies on promises. */
-function split({ chance, world, at, where }: Scene): Faults {
-  const side = [...new Set([0, ...where(() => chance.chance(0.5))])];
+/**
+ * Partitions the hosts regardless of regions. The primary's side loses the control store, and relies on
+ * promises.
+ */
+function networkPartition({ chance: random, world, at, where }: ScenarioContext): Faults {
+  const side = [...new Set([0, ...where(() => random.chance(0.5))])];
   const others = where(() => true).filter((index) => !side.includes(index));
-  const lasts = millis(chance.between(1200, 4000));
-  const cuts = chance.chance(0.5)
+  const lasts = millis(random.between(1200, 4000));
+  const cuts = random.chance(0.5)
     ? side.flatMap((a) => others.map((b) => fault("cut", at, { a, b, lasts })))
     : [];
   const faults = [...cuts, ...side.map((a) => fault("store-deaf", at, { a, lasts }))];
-  if (chance.chance(0.7)) return { faults, healAt: at + lasts };
+  if (random.chance(0.7)) return { faults, healAt: at + lasts };
   // Meanwhile a host is added: agents read the new file one after the other.
   const restarts = where(() => true).map((a) =>
-    fault("crash-agent", at - seconds(2) + chance.below(lasts + seconds(1.5)), { a, lasts: millis(50) }),
+    fault("crash-agent", at - seconds(2) + random.below(lasts + seconds(1.5)), { a, lasts: millis(50) }),
   );
   return {
     world: { ...world, shape: { ...world.shape, addedHosts: 1 } },
@@ -132,27 +135,27 @@ function split({ chance, world, at, where }: Scene): Faults {
 }
 
 /** Some standbys fall behind, and then the primary is lost, alone or with its region. */
-function lagThenLoss({ chance, at, where }: Scene): Faults {
-  const lostAt = at + millis(chance.between(100, 4000));
+function lagThenLoss({ chance: random, at, where }: ScenarioContext): Faults {
+  const lostAt = at + millis(random.between(100, 4000));
   const healAt = lostAt + seconds(4);
-  const kind = chance.pick(["cut", "delay"] as const);
-  const lags = where(({ region }) => region < 2 && chance.chance(region === 0 ? 0.3 : 0.8))
+  const kind = random.pick(["cut", "delay"] as const);
+  const lags = where(({ region }) => region < 2 && random.chance(region === 0 ? 0.3 : 0.8))
     .filter((b) => b > 0)
-    .map((b) => fault(kind, at, { b, lasts: healAt - at, size: chance.between(100, 4000) }));
-  const lost = chance.chance(0.3) ? [0] : where(({ region }) => region === 0);
+    .map((b) => fault(kind, at, { b, lasts: healAt - at, size: random.between(100, 4000) }));
+  const lost = random.chance(0.3) ? [0] : where(({ region }) => region === 0);
   const kills = lost.map((a) =>
-    fault("kill-region", lostAt + chance.below(millis(50)), { a, lasts: seconds(4) }),
+    fault("kill-region", lostAt + random.below(millis(50)), { a, lasts: seconds(4) }),
   );
   return { faults: [...lags, ...kills], healAt };
 }
 
 /** Faults of every kind around a change of primary. */
-function mixed({ chance, world: { shape }, at }: Scene): Faults {
+function mixedFaults({ chance: random, world: { shape }, at }: ScenarioContext): Faults {
   const span = seconds(4);
   const kinds = (Object.keys(faultKinds) as FaultKind[]).filter(
-    (kind) => !excludedFaults.has(kind) && isFair(kind, nothingAblated, chance.fraction()),
+    (kind) => !excludedFaults.has(kind) && isFair(kind, nothingAblated, random.fraction()),
   );
-  const kind = chance.pick([
+  const kind = random.pick([
     "kill-region",
     "kill-postgres",
     "isolate",
@@ -160,11 +163,11 @@ function mixed({ chance, world: { shape }, at }: Scene): Faults {
     "switchover",
   ] as const);
   const first: Fault = fault(kind, at, {
-    a: kind === "switchover" ? chance.between(1, shape.members - 1) : 0,
+    a: kind === "switchover" ? random.between(1, shape.members - 1) : 0,
     lasts: span,
   });
-  const more = Array.from({ length: chance.between(1, 6) }, () =>
-    faultFor(chance, chance.pick(kinds), shape, at - seconds(1), span),
+  const more = Array.from({ length: random.between(1, 6) }, () =>
+    faultFor(random, random.pick(kinds), shape, at - seconds(1), span),
   );
   return { faults: [first, ...more], healAt: at + span };
 }
@@ -183,19 +186,19 @@ function withLayout(
 }
 
 /** LEASE-10. The neighbours receive the last renewal of a lost host late. */
-function lateRenewal({ world, at }: Scene): Faults {
+function lateRenewal({ world, at }: ScenarioContext): Faults {
   const lasts = seconds(5);
-  const deaf = [1, 2].map((a) => fault("store-deaf", at - millis(200), { a, lasts: millis(1300) }));
+  const storeOutages = [1, 2].map((a) => fault("store-deaf", at - millis(200), { a, lasts: millis(1300) }));
   return {
     world: withLayout(world, "abc a a", "zone"),
-    faults: [...deaf, fault("kill-region", at, { lasts })],
+    faults: [...storeOutages, fault("kill-region", at, { lasts })],
     healAt: at + lasts,
     resumesWithin: { after: at, span: seconds(3) },
   };
 }
 
 /** SURVIVE-4. The neighbour's agent responds, but cannot seal its standby for longer than other regions wait. */
-function slowNeighbour({ world, at }: Scene): Faults {
+function slowNeighbour({ world, at }: ScenarioContext): Faults {
   const lasts = seconds(7);
   return {
     world: withLayout(world, "ab a a", "zone"),
@@ -209,7 +212,7 @@ function slowNeighbour({ world, at }: Scene): Faults {
 }
 
 /** SURVIVE-5. The host of the only standby that commits wait for stops responding. */
-function onlyStandbyLost({ world, at }: Scene): Faults {
+function onlyStandbyLost({ world, at }: ScenarioContext): Faults {
   const lasts = seconds(5);
   return {
     world: withLayout(world, "ab a a", "zone"),
@@ -220,19 +223,19 @@ function onlyStandbyLost({ world, at }: Scene): Faults {
 }
 
 /** CLAIM-4. Two regions can take over, and the first of them is too small or too far away. */
-function unsuitedRegion({ chance, world, at }: Scene): Faults {
+function unsuitedRegion({ chance: random, world, at }: ScenarioContext): Faults {
   const lasts = seconds(5);
   return {
-    world: withLayout(world, "a a a a", "region", { unsuited: chance.pick(["capacity", "latency"]) }),
+    world: withLayout(world, "a a a a", "region", { unsuited: random.pick(["capacity", "latency"]) }),
     faults: [fault("kill-region", at, { lasts })],
     healAt: at + lasts,
   };
 }
 
 /** SURVIVE-6. A standby in the other region loses its disk. */
-function newStandby({ chance, world, at }: Scene): Faults {
+function newStandby({ chance: random, world, at }: ScenarioContext): Faults {
   return {
-    world: withLayout(world, "ab ab a", chance.pick(["zone", "region"])),
+    world: withLayout(world, "ab ab a", random.pick(["zone", "region"])),
     faults: [fault("wipe", at, { a: 3 })],
     healAt: at + seconds(1),
     expects: { rule: "SURVIVE-6", event: "seeded from a neighbour" },

@@ -17,10 +17,10 @@ export interface HuntReport {
   readonly failures: readonly RunResult[];
 }
 
-/** Runs `plan(0)`, `plan(1)`, ... as long as `goesOn`, which is called before each run, returns true. */
+/** Runs `plan(0)`, `plan(1)`, ... as long as `shouldContinue`, which is called before each run, returns true. */
 export function hunt(
   plan: (index: number) => Plan,
-  goesOn: (runs: number, failures: number) => boolean,
+  shouldContinue: (runs: number, failures: number) => boolean,
 ): HuntReport {
   const coverage = new Coverage();
   const inflicted = new Map<string, number>();
@@ -31,7 +31,7 @@ export function hunt(
   let span = 0;
   let acknowledged = 0;
   let changes = 0;
-  for (; goesOn(runs, failures.length); runs++) {
+  for (; shouldContinue(runs, failures.length); runs++) {
     const result = run(plan(runs), coverage);
     acts += result.acts;
     span += result.span;

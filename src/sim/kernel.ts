@@ -1,4 +1,4 @@
-/** Virtual time: the kernel runs all acts of a simulated world, one after the other. */
+/** The discrete-event scheduler: runs all actions of a simulated world sequentially, in virtual time. */
 
 import { Random } from "../core/model/primitives/random.ts";
 import { Queue } from "./queue.ts";
@@ -9,7 +9,7 @@ export type Micros = number;
 export const millis = (count: number): Micros => Math.round(count * 1000);
 export const seconds = (count: number): Micros => Math.round(count * 1_000_000);
 
-/** One line of the story: who (a symbol and a name) did what. */
+/** One line of a run's trace (`story`). `who` names the component. */
 export interface TraceLine {
   readonly at: Micros;
   readonly who: string;
@@ -28,12 +28,12 @@ export interface Violation {
 export class Kernel {
   readonly seed: number;
   now: Micros = 0;
-  /** Acts performed so far. */
+  /** The number of actions run so far. */
   acts = 0;
-  /** Covers the time of every act and the values that the parts mix in: two runs with the same digest are the same run. */
+  /** A hash of every action's time and of the values that components mix in. Equal digests mean identical runs. */
   digest = 0x811c9dc5;
   violation: Violation | null = null;
-  /** Events that a set of runs must contain to prove something; name -> number of times. */
+  /** Counts of named events, which a set of runs must cover (`sometimes.ts`). */
   readonly sometimes = new Map<string, number>();
   readonly story: TraceLine[] | null;
   readonly #queue = new Queue();
@@ -53,15 +53,15 @@ export class Kernel {
     return stream;
   }
 
-  at(time: Micros, act: () => void): void {
-    this.#queue.push(time < this.now ? this.now : time, act);
+  at(time: Micros, action: () => void): void {
+    this.#queue.push(time < this.now ? this.now : time, action);
   }
 
-  after(span: Micros, act: () => void): void {
-    this.#queue.push(this.now + span, act);
+  after(span: Micros, action: () => void): void {
+    this.#queue.push(this.now + span, action);
   }
 
-  /** Runs all acts up to `end`, or to the first violation. */
+  /** Runs all actions up to `end`, or to the first violation. */
   run(end: Micros): void {
     const queue = this.#queue;
     while (this.violation === null && queue.nextAt <= end) {

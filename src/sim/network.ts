@@ -5,19 +5,19 @@ import type { Random } from "../core/model/primitives/random.ts";
 import { type Kernel, type Micros, millis } from "./kernel.ts";
 
 /** Linux sends a packet again after a round trip and this time (TCP_RTO_MIN), and waits twice as long after each further loss. */
-const resendAfter = millis(200);
+const retransmitTimeoutMin = millis(200);
 /** Linux's default of `tcp_retries2`. */
-const resendsMax = 15;
+const retransmitsMax = 15;
 
 export class Network {
   readonly #kernel: Kernel;
-  readonly #chance: Random;
+  readonly #random: Random;
   readonly #regions: readonly string[];
-  readonly #base: Float64Array;
+  readonly #baseDelay: Float64Array;
   readonly #cuts: Int32Array;
-  readonly #extra: Float64Array;
-  readonly #loss: Float64Array;
-  readonly #resent: Float64Array;
+  readonly #extraDelay: Float64Array;
+  readonly #lossRate: Float64Array;
+  readonly #retransmitRate: Float64Array;
   /** The number of firewall rules against each `client server port`. */
   readonly #blocked = new Map<string, number>();
   /** Called after each change in which regions can reach each other. */
@@ -25,15 +25,16 @@ export class Network {
 
   constructor(kernel: Kernel, regions: readonly string[], oneWay: (a: number, b: number) => Micros) {
     this.#kernel = kernel;
-    this.#chance = kernel.chance("network");
+    this.#random = kernel.chance("network");
     this.#regions = regions;
     const count = regions.length;
-    this.#base = new Float64Array(count * count);
+    this.#baseDelay = new Float64Array(count * count);
     this.#cuts = new Int32Array(count * count);
-    this.#extra = new Float64Array(count * count);
-    this.#loss = new Float64Array(count * count);
-    this.#resent = new Float64Array(count * count);
-    for (let a = 0; a < count; a++) for (let b = 0; b < count; b++) this.#base[a * count + b] = oneWay(a, b);
+    this.#extraDelay = new Float64Array(count * count);
+    this.#lossRate = new Float64Array(count * count);
+    this.#retransmitRate = new Float64Array(count * count);
+    for (let a = 0; a < count; a++)
+      for (let b = 0; b < count; b++) this.#baseDelay[a * count + b] = oneWay(a, b);
   }
 
   #index(from: string, to: string): number {
@@ -68,21 +69,21 @@ export class Network {
   /** The delay in one direction, with jitter, and with the time that lost packets take to be sent again. */
   delay(from: string, to: string): Micros {
     const index = this.#index(from, to);
-    const base = (this.#base[index] as number) + (this.#extra[index] as number);
-    let span = base * (1 + 0.1 * this.#chance.fraction());
-    const share = this.#resent[index] as number;
-    for (let lost = 0; 0 < share && lost < resendsMax && this.#chance.chance(share); lost++)
-      span += (2 * base + resendAfter) * 2 ** lost;
+    const base = (this.#baseDelay[index] as number) + (this.#extraDelay[index] as number);
+    let span = base * (1 + 0.1 * this.#random.fraction());
+    const share = this.#retransmitRate[index] as number;
+    for (let lost = 0; 0 < share && lost < retransmitsMax && this.#random.chance(share); lost++)
+      span += (2 * base + retransmitTimeoutMin) * 2 ** lost;
     return Math.round(span) + 20;
   }
 
-  /** Calls `act` after the delay. Returns false if the message is lost, and the receiver gets nothing. */
-  send(from: string, to: string, act: () => void): boolean {
+  /** Calls `action` after the delay. Returns false if the message is lost, and the receiver gets nothing. */
+  send(from: string, to: string, action: () => void): boolean {
     const index = this.#index(from, to);
     if (this.#cuts[index] !== 0) return false;
-    const loss = this.#loss[index] as number;
-    if (loss > 0 && this.#chance.chance(loss)) return false;
-    this.#kernel.after(this.delay(from, to), act);
+    const loss = this.#lossRate[index] as number;
+    if (loss > 0 && this.#random.chance(loss)) return false;
+    this.#kernel.after(this.delay(from, to), action);
     return true;
   }
 
@@ -100,25 +101,28 @@ export class Network {
 
   slow(from: string, to: string, extra: Micros): void {
     const index = this.#index(from, to);
-    this.#extra[index] = Math.max(0, (this.#extra[index] as number) + extra);
+    this.#extraDelay[index] = Math.max(0, (this.#extraDelay[index] as number) + extra);
   }
 
   lose(from: string, to: string, share: number): void {
-    this.#loss[this.#index(from, to)] = share;
+    this.#lossRate[this.#index(from, to)] = share;
   }
 
-  /** In both directions. Unlike `lose`, it also reaches the control store, whose messages are never dropped. */
+  /**
+   * Sets the retransmission rate in both directions. Unlike `lose`, it also affects the control store, whose
+   * messages are never dropped.
+   */
   resend(a: string, b: string, share: number): void {
     if (a === b) return;
-    this.#resent[this.#index(a, b)] = share;
-    this.#resent[this.#index(b, a)] = share;
+    this.#retransmitRate[this.#index(a, b)] = share;
+    this.#retransmitRate[this.#index(b, a)] = share;
   }
 
   mendAll(): void {
     this.#cuts.fill(0);
-    this.#extra.fill(0);
-    this.#loss.fill(0);
-    this.#resent.fill(0);
+    this.#extraDelay.fill(0);
+    this.#lossRate.fill(0);
+    this.#retransmitRate.fill(0);
     this.changed();
   }
 

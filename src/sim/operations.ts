@@ -28,32 +28,37 @@ const writesFiles: ReadonlySet<MemberOp["kind"]> = new Set([
 export class Operations {
   readonly #member: Postgres;
   readonly #cluster: Cluster;
-  readonly #chance: Random;
+  readonly #random: Random;
 
   constructor(cluster: Cluster, member: Postgres) {
     this.#member = member;
     this.#cluster = cluster;
-    this.#chance = cluster.kernel.chance(`postgres ${member.name}`);
+    this.#random = cluster.kernel.chance(`postgres ${member.name}`);
   }
 
   /** Performs `op`. Calls `reply` at its end, and never if PostgreSQL hangs. */
   perform(op: MemberOp, isWanted: () => boolean, reply: (outcome: MemberOutcome) => void): void {
-    const succeed = (more: object = {}) =>
-      this.#later(0.2, 1, () => reply({ kind: "succeeded", op: op.kind, ...more }));
-    const fail: Fail = (because, more) =>
-      this.#later(0.2, 1, () => reply({ kind: "failed", op: op.kind, because, ...more }));
+    const succeed = (details: object = {}) =>
+      this.#schedule(0.2, 1, () => reply({ kind: "succeeded", op: op.kind, ...details }));
+    const fail: Fail = (because, details) =>
+      this.#schedule(0.2, 1, () => reply({ kind: "failed", op: op.kind, because, ...details }));
     if (this.#member.diskFull && writesFiles.has(op.kind)) return fail("no space left on device");
-    const effect = this.#member.effect;
+    const killCount = this.#member.effect;
     /** Takes effect after a while, unless the member was killed meanwhile. */
-    const takes = (leastMs: number, mostMs: number, act: () => void, otherwise = "the member was ended") =>
-      this.#later(leastMs, mostMs, () => {
+    const afterDelay = (
+      minMs: number,
+      maxMs: number,
+      action: () => void,
+      killedReason = "the member was ended",
+    ) =>
+      this.#schedule(minMs, maxMs, () => {
         const perform = () => {
-          if (effect !== this.#member.effect) return fail(otherwise);
+          if (killCount !== this.#member.effect) return fail(killedReason);
           if (this.#member.diskHung) {
             this.#member.onUnhung(perform);
             return;
           }
-          act();
+          action();
         };
         if (!this.#member.process.alive) return perform();
         let done = false;
@@ -64,17 +69,17 @@ export class Operations {
         };
         this.#member.process.deliver(once);
         // A caller that waits for a stopped server usually notices its death, because the connection is reset.
-        if (!done && this.#chance.chance(0.7)) this.#member.onKilled(once);
+        if (!done && this.#random.chance(0.7)) this.#member.onKilled(once);
       });
     switch (op.kind) {
       case "initialize":
-        return this.#initialize(op.epoch, takes, succeed, fail);
+        return this.#initialize(op.epoch, afterDelay, succeed, fail);
       case "rejoin":
         return this.#rejoin(op, isWanted, succeed, fail);
       case "start-sealed":
         if (this.#member.process.alive || this.#member.disk.incarnation === null)
           return fail(this.#member.process.alive ? "it is running" : "there is no data");
-        return takes(50, 500, () => {
+        return afterDelay(50, 500, () => {
           if (this.#member.process.alive) return fail("it is running");
           this.#member.disk.upstream = null;
           this.#member.disk.followEpoch = 0;
@@ -85,7 +90,7 @@ export class Operations {
         });
       case "seal":
         if (!this.#member.isStandby) return fail("it is not a running standby");
-        return takes(3, 30, () => {
+        return afterDelay(3, 30, () => {
           if (!this.#member.isStandby) return fail("it is not a running standby");
           this.#member.seal(op.basis);
           succeed({ position: this.#member.disk.position });
@@ -94,7 +99,7 @@ export class Operations {
         return fail("there is no other data");
       case "take-wal":
         if (!this.#member.isStandby) return fail("it is not a running standby");
-        return takes(5, 300, () => {
+        return afterDelay(5, 300, () => {
           const { disk } = this.#member;
           if (!this.#member.isStandby || disk.sealedBasis !== op.basis) return fail("it is not sealed");
           const because = this.#member.takeWal(this.#cluster.members.get(op.from), op.position);
@@ -104,11 +109,11 @@ export class Operations {
         });
       case "follow":
         if (!this.#member.isStandby) return fail("it is not a running standby");
-        return takes(10, 80, () => this.#follow(op, succeed, fail));
+        return afterDelay(10, 80, () => this.#follow(op, succeed, fail));
       case "promote":
-        return this.#promote(op, takes, succeed, fail);
+        return this.#promote(op, afterDelay, succeed, fail);
       case "set-quorum":
-        return takes(7, 25, () => {
+        return afterDelay(7, 25, () => {
           if (!this.#member.isPrimary || this.#member.disk.ledEpoch !== op.epoch)
             return fail(`it is not primary in epoch ${op.epoch}`);
           this.#member.waitFor(op);
@@ -117,24 +122,24 @@ export class Operations {
       case "freeze":
       case "thaw":
         if (!this.#member.process.alive) return fail("it is not running");
-        return takes(7, 25, () => {
+        return afterDelay(7, 25, () => {
           if (!this.#member.process.alive) return fail("it is not running");
           this.#member.disk.frozen = op.kind === "freeze";
           this.#member.release();
           succeed();
         });
       case "drain":
-        return takes(5, 60, () =>
-          this.#chance.chance(0.9) ? succeed() : fail("2 sessions have a transaction open"),
+        return afterDelay(5, 60, () =>
+          this.#random.chance(0.9) ? succeed() : fail("2 sessions have a transaction open"),
         );
       case "prepare-stop":
-        return takes(20, 300, () => succeed());
+        return afterDelay(20, 300, () => succeed());
       case "restart":
-        return this.#restart(op.as, isWanted, takes, succeed, fail);
+        return this.#restart(op.as, isWanted, afterDelay, succeed, fail);
       case "stop-in-order":
-        return this.#stopGracefully(isWanted, takes, succeed, fail);
+        return this.#stopGracefully(isWanted, afterDelay, succeed, fail);
       case "end":
-        return this.#later(5, 40, () => {
+        return this.#schedule(5, 40, () => {
           const end = () => {
             // Ends all work in progress, which could otherwise start the member again.
             this.#member.kill();
@@ -148,34 +153,37 @@ export class Operations {
     }
   }
 
-  #later(leastMs: number, mostMs: number, act: () => void): void {
+  #schedule(minMs: number, maxMs: number, action: () => void): void {
     const { kernel, quickUntil } = this.#cluster;
-    const spanMs = leastMs + (mostMs - leastMs) * this.#chance.fraction() ** 3;
-    this.#work(kernel.now < quickUntil ? spanMs / 10 : spanMs, act);
+    const spanMs = minMs + (maxMs - minMs) * this.#random.fraction() ** 3;
+    this.#work(kernel.now < quickUntil ? spanMs / 10 : spanMs, action);
   }
 
-  /** A disk that is slow for a moment delays only the work of that moment, and not all work that began then. */
-  #work(leftMs: number, act: () => void): void {
+  /**
+   * Works in steps, so that a brief disk slowdown delays only the work done during it, and not the whole
+   * operation.
+   */
+  #work(leftMs: number, action: () => void): void {
     const { kernel } = this.#cluster;
     const slowness = this.#member.diskSlowness;
     if (slowness === 1 || leftMs <= workStepMs)
-      return kernel.after(Math.round(millis(leftMs) * slowness), act);
-    kernel.after(Math.round(millis(workStepMs) * slowness), () => this.#work(leftMs - workStepMs, act));
+      return kernel.after(Math.round(millis(leftMs) * slowness), action);
+    kernel.after(Math.round(millis(workStepMs) * slowness), () => this.#work(leftMs - workStepMs, action));
   }
 
-  #initialize(epoch: number, takes: Takes, succeed: Succeed, fail: Fail): void {
+  #initialize(epoch: number, afterDelay: AfterDelay, succeed: Succeed, fail: Fail): void {
     const { disk } = this.#member;
     const done = () =>
       succeed({ position: disk.position, incarnation: disk.incarnation as string, timeline: 1 });
     if (disk.incarnation !== null) {
       if (disk.floor !== epoch || disk.ledEpoch !== epoch) return fail("there is data already");
       if (this.#member.isPrimary) return done();
-      return takes(50, 300, () => {
+      return afterDelay(50, 300, () => {
         if (!this.#member.process.alive) this.#member.start("primary");
         done();
       });
     }
-    takes(500, 1500, () => {
+    afterDelay(500, 1500, () => {
       if (disk.incarnation !== null) return fail("there is data already");
       disk.incarnation = this.#member.newIncarnation();
       raiseFloor(disk, epoch);
@@ -188,7 +196,12 @@ export class Operations {
     });
   }
 
-  #promote(op: Extract<MemberOp, { kind: "promote" }>, takes: Takes, succeed: Succeed, fail: Fail): void {
+  #promote(
+    op: Extract<MemberOp, { kind: "promote" }>,
+    afterDelay: AfterDelay,
+    succeed: Succeed,
+    fail: Fail,
+  ): void {
     const { disk } = this.#member;
     const done = () => {
       const { number: timeline = 0, parent, forkedAt: at = 0 } = disk.timeline ?? {};
@@ -201,19 +214,21 @@ export class Operations {
     };
     const isPromoted = () => this.#member.isPrimary && disk.ledEpoch === op.epoch;
     // A repeated order may come from a restarted agent and have another synchronous set.
-    const again = () => {
+    const reapplySettings = () => {
       disk.frozen = false;
       this.#member.waitFor(op);
       done();
     };
     if (isPromoted())
-      return takes(7, 25, () => (isPromoted() ? again() : fail(`it is not primary in epoch ${op.epoch}`)));
+      return afterDelay(7, 25, () =>
+        isPromoted() ? reapplySettings() : fail(`it is not primary in epoch ${op.epoch}`),
+      );
     if (!this.#member.isStandby) return fail("it is not a running standby");
     if (op.epoch <= disk.floor && op.epoch !== disk.floor)
       return fail(`epoch ${op.epoch} is below the floor ${disk.floor}`);
     raiseFloor(disk, op.epoch);
-    takes(30, 600, () => {
-      if (isPromoted()) return again();
+    afterDelay(30, 600, () => {
+      if (isPromoted()) return reapplySettings();
       if (!this.#member.isStandby || !disk.timeline) return fail("it is not a running standby");
       if (disk.floor > op.epoch) return fail(`epoch ${op.epoch} is below the floor ${disk.floor}`);
       const { number } = disk.timeline;
@@ -257,12 +272,12 @@ export class Operations {
     ) {
       // Without a comparison PostgreSQL relies on the number of the timeline, which two timelines may share.
       // An order that arrives after the upstream was restored is judged by the timeline of its own epoch.
-      const ordered = this.#cluster.timelines.findLast((one) => one.epoch === epoch);
-      const fitsOrder =
+      const commandTimeline = this.#cluster.timelines.findLast((one) => one.epoch === epoch);
+      const matchesCommand =
         epoch < primary.disk.ledEpoch &&
-        ordered &&
-        canFollow(disk.timeline, disk.position, ordered, op.promotedAt ?? 0);
-      if (op.promotedAt !== null && !fitsOrder) this.#cluster.onDiverged(this.#member, upstream);
+        commandTimeline &&
+        canFollow(disk.timeline, disk.position, commandTimeline, op.promotedAt ?? 0);
+      if (op.promotedAt !== null && !matchesCommand) this.#cluster.onDiverged(this.#member, upstream);
       return fail(`diverged from ${upstream}`, { mustRejoin: true });
     }
     this.#cluster.onFollowed(this.#member, upstream, epoch);
@@ -289,18 +304,18 @@ export class Operations {
     if (!primary || this.#member.rejoining) return fail("it is being replaced already");
     this.#member.kill();
     this.#member.rejoining = true;
-    const effect = this.#member.effect;
-    const end = (act: () => void) => {
+    const killCount = this.#member.effect;
+    const end = (action: () => void) => {
       this.#member.rejoining = false;
-      act();
+      action();
     };
-    const stillOn = () => effect === this.#member.effect && isWanted();
+    const isStillWanted = () => killCount === this.#member.effect && isWanted();
     const reachable = () =>
       primary.isPrimary &&
       primary.process.running &&
       network.connects(this.#member.region, primary.region, "replication");
     const finish = () => {
-      if (!stillOn()) return end(() => fail("it was stopped"));
+      if (!isStillWanted()) return end(() => fail("it was stopped"));
       disk.upstream = upstream;
       disk.followEpoch = epoch;
       raiseFloor(disk, epoch);
@@ -319,24 +334,24 @@ export class Operations {
       };
       poll();
     };
-    this.#later(50, 300, () => {
-      if (!stillOn()) return end(() => fail("it was stopped"));
+    this.#schedule(50, 300, () => {
+      if (!isStillWanted()) return end(() => fail("it was stopped"));
       this.#cluster.onFollowed(this.#member, upstream, epoch);
       if (!reachable()) return end(() => fail(`${upstream} cannot be reached`));
-      const whole = op.reseed === undefined && disk.incarnation !== null && disk.timeline !== null;
+      const hasUsableData = op.reseed === undefined && disk.incarnation !== null && disk.timeline !== null;
       const from = primary.disk.timeline as Timeline;
-      if (whole && canFollow(disk.timeline as Timeline, disk.position, from, primary.disk.position))
+      if (hasUsableData && canFollow(disk.timeline as Timeline, disk.position, from, primary.disk.position))
         return finish();
-      const rewinds = whole && this.#chance.chance(0.7);
-      kernel.hit(rewinds ? "rewind" : whole ? "seeded again" : "seeded");
+      const rewinds = hasUsableData && this.#random.chance(0.7);
+      kernel.hit(rewinds ? "rewind" : hasUsableData ? "seeded again" : "seeded");
       if (!rewinds && op.neighbour) kernel.hit("seeded from a neighbour");
       // An incomplete copy is useless, so an interrupted one starts again from nothing.
-      const { incarnation: kept, damage } = disk;
+      const { incarnation: previousIncarnation, damage } = disk;
       this.#member.eraseData();
-      this.#later(500, 4000, () => {
-        if (!stillOn()) return end(() => fail("it was stopped"));
+      this.#schedule(500, 4000, () => {
+        if (!isStillWanted()) return end(() => fail("it was stopped"));
         if (!reachable()) return end(() => fail(`${upstream} was lost on the way`));
-        disk.incarnation = rewinds ? kept : this.#member.newIncarnation();
+        disk.incarnation = rewinds ? previousIncarnation : this.#member.newIncarnation();
         disk.damage = rewinds ? damage : null;
         disk.timeline = primary.disk.timeline;
         disk.position = primary.disk.position;
@@ -349,14 +364,14 @@ export class Operations {
   #restart(
     as: "standby" | "primary",
     isWanted: () => boolean,
-    takes: Takes,
+    afterDelay: AfterDelay,
     succeed: Succeed,
     fail: Fail,
   ): void {
-    const isAsked = () => (as === "primary" ? this.#member.isPrimary : this.#member.isStandby);
-    if (!isAsked() || this.#member.disk.sealedBasis !== 0) return fail(`it is not a running ${as}`);
-    takes(20, 200, () => {
-      if (!isAsked() || this.#member.disk.sealedBasis !== 0) return fail(`it is not a running ${as}`);
+    const hasExpectedRole = () => (as === "primary" ? this.#member.isPrimary : this.#member.isStandby);
+    if (!hasExpectedRole() || this.#member.disk.sealedBasis !== 0) return fail(`it is not a running ${as}`);
+    afterDelay(20, 200, () => {
+      if (!hasExpectedRole() || this.#member.disk.sealedBasis !== 0) return fail(`it is not a running ${as}`);
       if (as === "primary") this.#member.beginStop();
       const { life } = this.#member.process;
       const poll = () => {
@@ -364,9 +379,9 @@ export class Operations {
         const waits = as === "primary" && this.#member.isAheadOfReplicas;
         if (waits || this.#member.process.stopped) return this.#cluster.kernel.after(millis(10), poll);
         this.#member.kill();
-        const { effect } = this.#member;
-        this.#later(50, 300, () => {
-          if (effect !== this.#member.effect || this.#member.process.alive) return;
+        const { effect: killCount } = this.#member;
+        this.#schedule(50, 300, () => {
+          if (killCount !== this.#member.effect || this.#member.process.alive) return;
           this.#member.start(as);
           succeed();
         });
@@ -375,9 +390,9 @@ export class Operations {
     });
   }
 
-  #stopGracefully(isWanted: () => boolean, takes: Takes, succeed: Succeed, fail: Fail): void {
+  #stopGracefully(isWanted: () => boolean, afterDelay: AfterDelay, succeed: Succeed, fail: Fail): void {
     if (!this.#member.isPrimary) return fail("it is not a running primary");
-    takes(20, 200, () => {
+    afterDelay(20, 200, () => {
       if (!this.#member.isPrimary) return fail("it is not a running primary");
       this.#member.beginStop();
       const life = this.#member.process.life;
@@ -394,6 +409,6 @@ export class Operations {
   }
 }
 
-type Takes = (leastMs: number, mostMs: number, act: () => void, otherwise?: string) => void;
-type Succeed = (more?: object) => void;
-type Fail = (because: string, more?: { readonly mustRejoin: true }) => void;
+type AfterDelay = (minMs: number, maxMs: number, action: () => void, killedReason?: string) => void;
+type Succeed = (details?: object) => void;
+type Fail = (because: string, details?: { readonly mustRejoin: true }) => void;

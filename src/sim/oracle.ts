@@ -55,15 +55,15 @@ import { checkSurvival } from "./survival-oracle.ts";
 import { holds, type Timeline } from "./timeline.ts";
 
 /** A claim, its reversal and a rejoin take some ten operations. A failing one is repeated at most every 50 ms to 5 s. */
-const stormMax = 150;
-const stormWindow = seconds(10);
+const operationsPerWindowMax = 150;
+const operationWindow = seconds(10);
 /** Time for a fencer that resumes to check the clock and kill its member, which takes 25 ms. */
-const wakingFor = millis(100);
+const resumeGrace = millis(100);
 /** Time for a target to count as up again: five good probes in a row, one per second, then the next heartbeat and the next table. */
-const accusedFor = seconds(30);
+const probeFailureValidity = seconds(30);
 
 /** The parts of the world that the oracle sees. */
-interface Watched {
+interface ObservedWorld {
   readonly kernel: Kernel;
   readonly topology: Topology;
   readonly options: { readonly ablation: Ablation; readonly shape: Shape };
@@ -99,15 +99,15 @@ export class Oracle {
   #highestAcked = 0;
   #highestAckedBy = "";
   /** Ids of the failbacks that Holdfast began without a request. */
-  readonly #givenBack = new Set<string>();
+  readonly #automaticFailbacks = new Set<string>();
   #claims = new Map<number, string>();
-  #written = new Set<Timeline>();
+  #acknowledgedTimelines = new Set<Timeline>();
   #tableGeneration = 0;
   #promotedEpochs = new Map<number, string>();
-  readonly #world: Watched;
+  readonly #world: ObservedWorld;
   readonly #storage: StorageOracle;
 
-  constructor(world: Watched) {
+  constructor(world: ObservedWorld) {
     this.#world = world;
     this.#storage = new StorageOracle(world);
   }
@@ -140,14 +140,18 @@ export class Oracle {
 
   /** FAILBACK-3 and P8: the reported outcome of a request is the real one. */
   #onRequest(record: RequestRecord | null): void {
-    if (record?.by === automaticRequester && record.kind === "failback" && !this.#givenBack.has(record.id)) {
-      this.#givenBack.add(record.id);
+    if (
+      record?.by === automaticRequester &&
+      record.kind === "failback" &&
+      !this.#automaticFailbacks.has(record.id)
+    ) {
+      this.#automaticFailbacks.add(record.id);
       this.#world.kernel.hit("a role was given back unasked");
       const { perDayMax } = this.#world.topology.failback;
-      if (this.#givenBack.size > perDayMax && !this.storeRestored)
+      if (this.#automaticFailbacks.size > perDayMax && !this.storeRestored)
         return this.#violate(
           "FAILBACK-3",
-          `${this.#givenBack.size} failbacks happened in a minute, but the limit is ${perDayMax} a day`,
+          `${this.#automaticFailbacks.size} failbacks happened in a minute, but the limit is ${perDayMax} a day`,
         );
     }
     const epoch = Number(/is primary in epoch (\d+)/.exec(record?.detail ?? "")?.[1]);
@@ -171,8 +175,8 @@ export class Oracle {
     }
     const { kernel } = this.#world;
     this.#storage.onLease(before, after);
-    const quiet = kernel.now - this.#writtenAt;
-    this.#writtenAt = kernel.now;
+    const sinceLastWrite = kernel.now - this.#leaseWrittenAt;
+    this.#leaseWrittenAt = kernel.now;
     const epochBefore = before?.epoch ?? this.#highestEpoch;
     this.#highestEpoch = Math.max(this.#highestEpoch, after.epoch);
     if (after.epoch < epochBefore)
@@ -193,21 +197,21 @@ export class Oracle {
         this.rpoEpoch = after.epoch;
       if (before) this.#checkFenced(before, after);
     } else if (before?.phase !== after.phase) {
-      if (after.phase === "vacant") this.#checkEnded(after, quiet);
+      if (after.phase === "vacant") this.#checkVacated(after, sinceLastWrite);
       if (after.phase === "committed") this.#onCommitted(after);
     }
-    const evident =
+    const isEvidence =
       after.phase === "committed" || (after.phase === "vacant" && after.epoch === this.evidence?.epoch);
-    if (evident) this.evidence = after;
+    if (isEvidence) this.evidence = after;
     if (after.phase === "committed") {
       this.#renewedAt = kernel.now;
       this.#checkDurable(after);
       checkSurvival(this.#world, this.#wipes === 0 ? before : null, after);
-      const risen =
+      const hasAdvanced =
         before?.phase === "committed" &&
         before.epoch === after.epoch &&
         after.durable.position > before.durable.position;
-      if (risen && sameCopies(before, after)) this.#checkPosition(after);
+      if (hasAdvanced && hasSameStandbys(before, after)) this.#checkPosition(after);
     }
     if (
       before?.phase === "committed" &&
@@ -218,17 +222,17 @@ export class Oracle {
       this.#violate("TRAP-5", `the published position went down in epoch ${after.epoch}`);
   }
 
-  #writtenAt: Micros = 0;
+  #leaseWrittenAt: Micros = 0;
 
   /**
    * LEASE-4: the writer of `vacant` has fenced its member and confirmed it. HOLDER-8: on a copy of the host it has only waited for a whole
    * lease. Then the next claim shows whether the original is fenced.
    */
-  #checkEnded(lease: LeaseRecord, quiet: Micros): void {
+  #checkVacated(lease: LeaseRecord, sinceLastWrite: Micros): void {
     this.#world.kernel.dispatch("part", "lease", `epoch ${lease.epoch} is vacant: ${lease.because}`);
     const member = this.#world.members.get(lease.holder);
-    const isByCopy = this.#world.copied.has(member?.region ?? "");
-    if (isByCopy && quiet >= millis(this.#world.topology.profile.leaseMs)) return;
+    const isByClone = this.#world.copied.has(member?.region ?? "");
+    if (isByClone && sinceLastWrite >= millis(this.#world.topology.profile.leaseMs)) return;
     if (member?.isPrimary)
       this.#violate("LEASE-4", `${lease.holder} gave up epoch ${lease.epoch}, and still runs as a primary`);
   }
@@ -244,8 +248,8 @@ export class Oracle {
           "SAFE-6",
           `epoch ${after.epoch} was claimed while the gate of ${postgres.name} is still open (epoch ${before.epoch})`,
         );
-      const waking = this.#world.kernel.now - site.wokeAt < wakingFor;
-      const frozen = waking || !postgres.process.running || !fencer?.process.running || postgres.diskHung;
+      const isResuming = this.#world.kernel.now - site.wokeAt < resumeGrace;
+      const frozen = isResuming || !postgres.process.running || !fencer?.process.running || postgres.diskHung;
       if (!ablation.fencer && !frozen)
         return this.#violate(
           "SAFE-6",
@@ -272,10 +276,10 @@ export class Oracle {
     if (!timeline)
       return this.#violate("SAFE-3", `epoch ${lease.epoch} was committed, but no member was promoted in it`);
     if (this.lossAcceptedEpoch === lease.epoch) {
-      this.#written.clear();
+      this.#acknowledgedTimelines.clear();
       return;
     }
-    for (const other of this.#written) {
+    for (const other of this.#acknowledgedTimelines) {
       if (other.acknowledged < 0) continue;
       if (holds(timeline, Number.POSITIVE_INFINITY, other, other.acknowledged)) continue;
       if (store.replication === "asynchronous" || other.epoch < this.rpoEpoch)
@@ -314,7 +318,7 @@ export class Oracle {
     if (store?.replication !== "synchronous" || this.#world.options.ablation.synchronousSet) return;
     const timeline = this.#timelineOf(lease.epoch);
     if (!timeline || timeline.acknowledged <= lease.durable.position) return;
-    this.#checkCopies(lease, timeline, timeline.acknowledged);
+    this.#checkStandbysHave(lease, timeline, timeline.acknowledged);
   }
 
   /**
@@ -326,10 +330,10 @@ export class Oracle {
     const timeline = this.#timelineOf(lease.epoch);
     if (store?.replication !== "synchronous" || this.#world.options.ablation.synchronousSet || !timeline)
       return;
-    this.#checkCopies(lease, timeline, lease.durable.position);
+    this.#checkStandbysHave(lease, timeline, lease.durable.position);
   }
 
-  #checkCopies(lease: LeaseRecord, timeline: Timeline, position: number): void {
+  #checkStandbysHave(lease: LeaseRecord, timeline: Timeline, position: number): void {
     const { acknowledgements, standbys } = lease.durable;
     if (acknowledgements === 0) return;
     let copies = 0;
@@ -390,7 +394,7 @@ export class Oracle {
     this.acknowledged++;
     const { epoch, member } = timeline;
     if (epoch < this.highestCommitted && releasedAt < this.#committedAt)
-      return this.#checkLate(timeline, position);
+      return this.#checkLateReply(timeline, position);
     if (this.lastAckAt >= 0) this.longestGap = Math.max(this.longestGap, kernel.now - this.lastAckAt);
     this.lastAckAt = kernel.now;
     if (epoch < this.#highestAcked)
@@ -412,11 +416,11 @@ export class Oracle {
     this.#highestAcked = epoch;
     this.#highestAckedBy = member;
     if (position > timeline.acknowledged) timeline.acknowledged = position;
-    this.#written.add(timeline);
+    this.#acknowledgedTimelines.add(timeline);
     const store = this.#world.topology.dataStores[0];
     if (store?.replication === "asynchronous" || store?.survive) {
       // Commits in flight during a pause are acknowledged at the moment of waking, before anything can hold them.
-      if (kernel.now - site.wokeAt < wakingFor) return;
+      if (kernel.now - site.wokeAt < resumeGrace) return;
       timeline.recent.push([position, kernel.now]);
       if (timeline.recent.length > 4000) timeline.recent.splice(0, 2000);
       if (!store.survive) return;
@@ -424,7 +428,7 @@ export class Oracle {
     if (this.#world.options.ablation.synchronousSet) return;
     const lease = this.#world.store.records.get(recordKeys.lease(storeName))?.record as LeaseRecord | null;
     if (lease?.epoch === epoch && lease.phase === "committed" && position > lease.durable.position)
-      this.#checkCopies(lease, timeline, position);
+      this.#checkStandbysHave(lease, timeline, position);
   }
 
   /**
@@ -462,29 +466,33 @@ export class Oracle {
   }
 
   /** Checks a reply that was in flight: it is no sign of a second writer, but its write must exist. */
-  #checkLate(timeline: Timeline, position: number): void {
+  #checkLateReply(timeline: Timeline, position: number): void {
     this.#world.kernel.hit("a reply passed the gate late");
-    const now = this.#timelineOf(this.highestCommitted);
+    const current = this.#timelineOf(this.highestCommitted);
     const store = this.#world.topology.dataStores[0];
-    if (store?.replication !== "synchronous" || this.#world.options.ablation.synchronousSet || !now) return;
+    if (store?.replication !== "synchronous" || this.#world.options.ablation.synchronousSet || !current)
+      return;
     if (Math.max(this.lossAcceptedEpoch, this.rpoEpoch) > timeline.epoch) return;
-    if (!holds(now, Number.POSITIVE_INFINITY, timeline, position))
+    if (!holds(current, Number.POSITIVE_INFINITY, timeline, position))
       this.#violate(
         "SAFE-1",
         `a write of epoch ${timeline.epoch} at ${position} was acknowledged, and is lost`,
       );
   }
 
-  /** SESSIONMOVE-3: a session of synchronous data that continues at another member finds there what it was told before. */
-  onMoved(told: Write, now: Write): void {
+  /**
+   * SESSIONMOVE-3: with synchronous replication, a session that moves to another member finds its
+   * acknowledged writes there.
+   */
+  onMoved(previous: Write, current: Write): void {
     const store = this.#world.topology.dataStores[0];
     if (store?.replication !== "synchronous" || this.#world.options.ablation.synchronousSet) return;
-    if (Math.max(this.lossAcceptedEpoch, this.rpoEpoch) > told.timeline.epoch || this.#wipes > 0) return;
+    if (Math.max(this.lossAcceptedEpoch, this.rpoEpoch) > previous.timeline.epoch || this.#wipes > 0) return;
     this.#world.kernel.hit("a session moved");
-    if (!holds(now.timeline, now.position, told.timeline, told.position))
+    if (!holds(current.timeline, current.position, previous.timeline, previous.position))
       this.#violate(
         "SESSIONMOVE-3",
-        `a session moved to ${now.timeline.member}, which lacks a write that was acknowledged to the session in epoch ${told.timeline.epoch}`,
+        `a session moved to ${current.timeline.member}, which lacks a write that was acknowledged to the session in epoch ${previous.timeline.epoch}`,
       );
   }
 
@@ -496,30 +504,33 @@ export class Oracle {
 
   // ---------------------------------------------------------------- agents
 
-  /** SAFE-16: failing work is repeated only after a pause. MACHINE-3: knowledge only grows. */
+  /**
+   * Checks that failing operations are retried with a delay (SAFE-16), and that the lease revision never
+   * decreases (MACHINE-3).
+   */
   onTransition(agent: Agent, before: AgentState, after: AgentState): void {
     const { kernel } = this.#world;
-    const known = before.dataStores[storeName]?.leaseRevision ?? 0;
-    const knows = after.dataStores[storeName]?.leaseRevision ?? 0;
-    if (knows < known)
+    const previousRevision = before.dataStores[storeName]?.leaseRevision ?? 0;
+    const revision = after.dataStores[storeName]?.leaseRevision ?? 0;
+    if (revision < previousRevision)
       return this.#violate(
         "MACHINE-3",
-        `the agent of ${agent.region} went back from revision ${known} of the lease to ${knows}`,
+        `the agent of ${agent.region} went back from revision ${previousRevision} of the lease to ${revision}`,
       );
-    const window = Math.floor(kernel.now / stormWindow);
-    const seen = this.#storms.get(agent);
+    const window = Math.floor(kernel.now / operationWindow);
+    const seen = this.#operationCounts.get(agent);
     if (seen?.window !== window) {
-      this.#storms.set(agent, { window, operations: agent.operations });
+      this.#operationCounts.set(agent, { window, operations: agent.operations });
       return;
     }
-    if (agent.operations - seen.operations > stormMax)
+    if (agent.operations - seen.operations > operationsPerWindowMax)
       this.#violate(
         "SAFE-16",
-        `the agent of ${agent.region} ordered more than ${stormMax} operations on its member within 10 s`,
+        `the agent of ${agent.region} ordered more than ${operationsPerWindowMax} operations on its member within 10 s`,
       );
   }
 
-  readonly #storms = new Map<Agent, { readonly window: number; readonly operations: number }>();
+  readonly #operationCounts = new Map<Agent, { readonly window: number; readonly operations: number }>();
 
   // ---------------------------------------------------------------- routing
 
@@ -537,20 +548,21 @@ export class Oracle {
         const isListed = (where: RoutingTable | undefined) =>
           where?.services[service.name]?.targets.some((target) => target.region === region) ?? true;
         if (isListed(table) || !isListed(before)) continue;
-        const accusers = siteList.filter(
+        const failedProbers = siteList.filter(
           (site) =>
-            kernel.now - (this.#probeFailures.get(`${site.region} ${region}`) ?? -Infinity) < accusedFor,
+            kernel.now - (this.#probeFailures.get(`${site.region} ${region}`) ?? -Infinity) <
+            probeFailureValidity,
         );
-        if (accusers.length < Math.min(2, siteList.length))
+        if (failedProbers.length < Math.min(2, siteList.length))
           return this.#violate(
             "VERDICT-1",
-            `${region} was taken out of ${service.name}, and ${accusers.length} region(s) saw it fail`,
+            `${region} was taken out of ${service.name}, and ${failedProbers.length} region(s) saw it fail`,
           );
       }
   }
 }
 
-function sameCopies(before: LeaseRecord, after: LeaseRecord): boolean {
+function hasSameStandbys(before: LeaseRecord, after: LeaseRecord): boolean {
   const list = ({ durable }: LeaseRecord) =>
     [
       durable.acknowledgements,

@@ -9,7 +9,7 @@ export interface Plan {
   readonly faults: readonly Fault[];
   /** When the faults end and the liveness phase begins. */
   readonly healAt: number;
-  /** A region that breaks for good at that time, and how, or null if everything is healed. */
+  /** A permanent fault that is injected at that time, or null if everything is healed. */
   readonly broken: Fault | null;
   /**
    * Writes must resume within `span` after `after` (P1, P2). Null if there are too many faults for such a
@@ -29,7 +29,7 @@ export interface Plan {
   readonly expects?: { readonly rule: string; readonly event: string };
 }
 
-/** Too much happens for a promise of times, and everything is healed. */
+/** For plans with too many faults to guarantee a recovery time. They inject no permanent fault at `healAt`. */
 export const noTimingGuarantees = { broken: null, resumesWithin: null, changesMax: null } as const;
 
 /** Whether a fault is fair: with a guard switched off, the others need not handle what only that guard can. */

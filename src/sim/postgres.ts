@@ -33,9 +33,9 @@ export interface Cluster {
   readonly network: Network;
   readonly members: ReadonlyMap<string, Postgres>;
   readonly timelines: Timeline[];
-  /** Ablation: a seal succeeds, and the member continues to receive. */
-  /** Operations that begin before this moment take a tenth of their time, which shortens the first start. */
+  /** Operations that begin before this time take a tenth as long, which shortens the first start. */
   readonly quickUntil: number;
+  /** Ablation: a seal succeeds, but the member continues to receive WAL. */
   readonly withoutSeal: boolean;
   /** Ablation: commits wait for no standby, whatever the settings say. */
   readonly withoutSynchronousSet: boolean;
@@ -54,7 +54,7 @@ const reconnectEvery: Micros = millis(300);
 /** `wal_receiver_timeout` and `wal_sender_timeout`. */
 const receiverTimeout: Micros = millis(3000);
 
-type LeadOp = Extract<MemberOp, { kind: "promote" }>;
+type PromoteOp = Extract<MemberOp, { kind: "promote" }>;
 
 export class Postgres {
   readonly member: Pick<Member, "name" | "region">;
@@ -72,21 +72,21 @@ export class Postgres {
   /** Statements fail, a standby receives nothing more, and operations that write a file fail. PostgreSQL keeps running. */
   diskFull = false;
   readonly #cluster: Cluster;
-  readonly #chance: Random;
+  readonly #random: Random;
   readonly #senders = new Map<string, Sender>();
   #receiver: { readonly from: Postgres; readonly connection: number; readonly life: number } | null = null;
   #connection = 0;
   #retrying = false;
-  #heardAt: Micros = 0;
-  #waiting: WaitingCommit[] = [];
+  #lastMessageAt: Micros = 0;
+  #waitingCommits: WaitingCommit[] = [];
   #written = 0;
   #flushing = false;
-  #isLowered = false;
+  #hasPendingLowerSetting = false;
   #stopping = false;
-  #killed: (() => void)[] = [];
-  #whenUnhung: (() => void)[] = [];
+  #killListeners: (() => void)[] = [];
+  #diskWaiters: (() => void)[] = [];
   #incarnations = 0;
-  /** Rises with each kill. Operations that were ordered before it have no effect after it. */
+  /** Incremented at each kill, which cancels the operations that were started before it. */
   effect = 0;
 
   constructor(cluster: Cluster, member: Postgres["member"], isWalCopy = false) {
@@ -95,7 +95,7 @@ export class Postgres {
     this.isWalCopy = isWalCopy;
     this.region = hostOf(member);
     this.volume = new Volume(cluster.kernel);
-    this.#chance = cluster.kernel.chance(`postgres ${member.name}`);
+    this.#random = cluster.kernel.chance(`postgres ${member.name}`);
   }
 
   get name(): string {
@@ -123,12 +123,12 @@ export class Postgres {
 
   start(role: "standby" | "primary"): void {
     this.disk.role = role;
-    if (role === "primary") this.#isLowered = false;
+    if (role === "primary") this.#hasPendingLowerSetting = false;
     this.process.start();
     this.#written = this.disk.position;
     this.#stopping = false;
     this.#senders.clear();
-    this.#waiting = [];
+    this.#waitingCommits = [];
     this.#flushing = false;
     this.#receiver = null;
     this.#cluster.onStarted(this);
@@ -137,7 +137,7 @@ export class Postgres {
 
   /** An operator lowers a coupled setting, which takes effect only when a primary starts as one. */
   lowerSettings(): void {
-    this.#isLowered = true;
+    this.#hasPendingLowerSetting = true;
   }
 
   /** SIGKILL to the whole process tree: flushed data stays, and waiting clients get no reply. */
@@ -145,20 +145,20 @@ export class Postgres {
     this.effect++;
     if (this.process.alive) {
       this.process.kill();
-      this.#waiting = [];
+      this.#waitingCommits = [];
       this.#written = this.disk.position;
       this.disconnect();
       for (const sender of this.#senders.values()) this.#hangUp(sender);
       this.#senders.clear();
     }
-    const killed = this.#killed;
-    this.#killed = [];
-    for (const act of killed) act();
+    const listeners = this.#killListeners;
+    this.#killListeners = [];
+    for (const action of listeners) action();
   }
 
-  /** `act` is called once, at the next kill. */
-  onKilled(act: () => void): void {
-    this.#killed.push(act);
+  /** `action` is called once, at the next kill. */
+  onKilled(action: () => void): void {
+    this.#killListeners.push(action);
   }
 
   pause(): void {
@@ -169,17 +169,17 @@ export class Postgres {
     this.process.resume();
   }
 
-  /** `act` is called when the disk responds again. */
-  onUnhung(act: () => void): void {
-    this.#whenUnhung.push(act);
+  /** `action` is called when the disk responds again. */
+  onUnhung(action: () => void): void {
+    this.#diskWaiters.push(action);
   }
 
   /** Continues the work that waited for the disk, unless another fault still blocks it. */
   unhang(): void {
     if (this.diskHung) return;
-    const waiting = this.#whenUnhung;
-    this.#whenUnhung = [];
-    for (const act of waiting) act();
+    const waiting = this.#diskWaiters;
+    this.#diskWaiters = [];
+    for (const action of waiting) action();
   }
 
   /** The disk is lost. Only the member's name remains. */
@@ -198,7 +198,7 @@ export class Postgres {
     disk.position = Math.max(disk.timeline.forkedAt, Math.min(disk.position, position));
   }
 
-  /** A primary goes on as it was at an earlier moment, memory included. What it writes then is another history. */
+  /** Resumes a primary from a snapshot that includes its memory. Its later writes form a divergent history. */
   resumeFrom(snapshot: Disk): void {
     const { timeline, position } = snapshot;
     this.kill();
@@ -236,7 +236,7 @@ export class Postgres {
   commit(acknowledge: (timeline: Timeline, position: number) => void): void {
     if (!this.isPrimary || this.#stopping || this.diskFull) return;
     this.#written += walBytesOfWrite;
-    this.#waiting.push({ position: this.#written, acknowledge });
+    this.#waitingCommits.push({ position: this.#written, acknowledge });
     this.#flushSoon();
   }
 
@@ -247,7 +247,7 @@ export class Postgres {
     const flush = () =>
       this.process.deliverTo(life, () => {
         if (this.diskHung) {
-          this.#whenUnhung.push(flush);
+          this.#diskWaiters.push(flush);
           return;
         }
         this.#flushing = false;
@@ -255,11 +255,11 @@ export class Postgres {
         for (const sender of this.#senders.values()) this.#send(sender);
         this.release();
       });
-    const usual = Math.round(millis(0.3 + this.#chance.fraction()) * this.diskSlowness);
-    this.#cluster.kernel.after(usual + millis(this.volume.slow?.ms ?? 0), flush);
+    const baseLatency = Math.round(millis(0.3 + this.#random.fraction()) * this.diskSlowness);
+    this.#cluster.kernel.after(baseLatency + millis(this.volume.slow?.ms ?? 0), flush);
   }
 
-  waitFor({ acknowledgements, standbys }: Pick<LeadOp, "acknowledgements" | "standbys">): void {
+  waitFor({ acknowledgements, standbys }: Pick<PromoteOp, "acknowledgements" | "standbys">): void {
     this.disk.acknowledgements = acknowledgements;
     this.disk.standbys = standbys;
     this.release();
@@ -267,7 +267,7 @@ export class Postgres {
 
   /** Releases waiting commits in the order of their positions, as far as the synchronous standbys have flushed, like PostgreSQL. */
   release(): void {
-    if (this.#waiting.length === 0) return;
+    if (this.#waitingCommits.length === 0) return;
     if (!this.process.running || this.disk.role !== "primary" || this.disk.frozen) return;
     let upTo = this.disk.position;
     const { acknowledgements, standbys } = this.disk;
@@ -281,7 +281,7 @@ export class Postgres {
       flushed.sort((a, b) => b - a);
       upTo = Math.min(upTo, flushed[acknowledgements - 1] as number);
     }
-    const waiting = this.#waiting;
+    const waiting = this.#waitingCommits;
     let count = 0;
     while (count < waiting.length && (waiting[count] as WaitingCommit).position <= upTo) count++;
     if (count === 0) return;
@@ -320,7 +320,7 @@ export class Postgres {
     disk.ownEnd = null;
     const connection = ++this.#connection;
     this.#receiver = { from: upstream, connection, life: upstream.process.life };
-    this.#heardAt = this.#cluster.kernel.now;
+    this.#lastMessageAt = this.#cluster.kernel.now;
     const sender: Sender = {
       standby: this,
       connection,
@@ -340,8 +340,8 @@ export class Postgres {
       const upstream = this.#receiver?.connection === connection ? this.#receiver.from : null;
       // A standby that is paused, or whose disk hangs, does not respond.
       if (upstream && (this.process.stopped || this.diskHung)) {
-        if (this.#cluster.kernel.now - this.#heardAt > receiverTimeout)
-          upstream.#forget(this.name, connection);
+        if (this.#cluster.kernel.now - this.#lastMessageAt > receiverTimeout)
+          upstream.#removeSender(this.name, connection);
         if (life === this.process.life) this.#watchReceiver(connection);
         return;
       }
@@ -356,30 +356,31 @@ export class Postgres {
           from.process.running &&
           this.#cluster.network.connects(this.region, from.region, "replication")
         ) {
-          this.#heardAt = this.#cluster.kernel.now;
+          this.#lastMessageAt = this.#cluster.kernel.now;
           from.#send(sender);
         } else if (!alive && this.#cluster.network.connects(this.region, from.region, "replication"))
           return this.disconnect(true);
-        else if (this.#cluster.kernel.now - this.#heardAt > receiverTimeout) return this.disconnect(true);
+        else if (this.#cluster.kernel.now - this.#lastMessageAt > receiverTimeout)
+          return this.disconnect(true);
         this.#watchReceiver(connection);
       });
     });
   }
 
-  disconnect(again = false): void {
+  disconnect(reconnects = false): void {
     const receiver = this.#receiver;
     if (!receiver) return;
     this.#receiver = null;
     const { from, connection } = receiver;
     // The primary notices at once if the network can carry the close, and otherwise by its own timeout.
     const noticed = this.#cluster.network.connects(this.region, from.region, "replication");
-    const forget = () => from.#forget(this.name, connection);
+    const forget = () => from.#removeSender(this.name, connection);
     if (noticed) forget();
     else this.#cluster.kernel.after(receiverTimeout, forget);
-    if (again) this.#connectSoon();
+    if (reconnects) this.#connectSoon();
   }
 
-  #forget(standby: string, connection: number): void {
+  #removeSender(standby: string, connection: number): void {
     if (this.#senders.get(standby)?.connection === connection) this.#senders.delete(standby);
   }
 
@@ -407,7 +408,7 @@ export class Postgres {
         if (standby.diskFull) return standby.disconnect(true);
         // Without replies, `wal_sender_timeout` closes the connection.
         if (this.#cluster.network.reaches(standby.region, this.region))
-          standby.#heardAt = this.#cluster.kernel.now;
+          standby.#lastMessageAt = this.#cluster.kernel.now;
         if (position > standby.disk.position) {
           standby.disk.position = position;
           standby.disk.timeline = lineAt(timeline, position);
@@ -476,7 +477,8 @@ export class Postgres {
       problem: "",
       ...(this.diskFull && { full: true }),
       ...(disk.damage && { damaged: disk.damage }),
-      ...(this.#isLowered && primary && { pending: [{ name: "max_connections", is: "300", will: "100" }] }),
+      ...(this.#hasPendingLowerSetting &&
+        primary && { pending: [{ name: "max_connections", is: "300", will: "100" }] }),
     };
   }
 
@@ -495,8 +497,8 @@ export class Postgres {
   couldTakeFrom({ disk: { timeline, position, begins } }: Postgres): boolean {
     const { disk } = this;
     if (!disk.timeline || !timeline) return false;
-    const isPart = canFollow(disk.timeline, disk.position, timeline, position) && begins <= disk.position;
-    return isPart || canFollow(timeline, position, disk.timeline, disk.position);
+    const isPrefix = canFollow(disk.timeline, disk.position, timeline, position) && begins <= disk.position;
+    return isPrefix || canFollow(timeline, position, disk.timeline, disk.position);
   }
 
   /**
@@ -520,7 +522,7 @@ export class Postgres {
   }
 
   /** Makes the standby the primary of a new timeline, which begins with the row that contains the epoch. */
-  lead(timeline: Timeline, op: LeadOp): void {
+  lead(timeline: Timeline, op: PromoteOp): void {
     const { disk } = this;
     this.disconnect();
     disk.upstream = null;
@@ -540,7 +542,7 @@ export class Postgres {
   /** Accepts no more writes and sends the rest of the WAL. Clients that wait for a commit get no reply. */
   beginStop(): void {
     this.#stopping = true;
-    this.#waiting = [];
+    this.#waitingCommits = [];
     this.disk.position = this.#written + walBytesOfShutdown;
     this.#written = this.disk.position;
     for (const sender of this.#senders.values()) {

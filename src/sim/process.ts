@@ -1,18 +1,24 @@
-/** A process on a host. It may be paused, and later handle what has piled up, and it may be killed. Its disk is separate. */
+/**
+ * A simulated process that can be paused and killed. Events queue up while it is paused. Its disk is modelled
+ * separately.
+ */
 
 export class Process {
   alive = false;
-  /** Rises with each start and each end, so that events for an earlier life do not reach a later one. */
+  /**
+   * Incremented at each start and kill, so that events for an earlier run of the process do not reach a later
+   * one.
+   */
   life = 0;
-  #stops = 0;
-  #waiting: { readonly life: number; readonly act: () => void }[] = [];
+  #pauseDepth = 0;
+  #queued: { readonly life: number; readonly act: () => void }[] = [];
 
   get stopped(): boolean {
-    return this.#stops > 0;
+    return this.#pauseDepth > 0;
   }
 
   get running(): boolean {
-    return this.alive && this.#stops === 0;
+    return this.alive && this.#pauseDepth === 0;
   }
 
   start(): void {
@@ -23,34 +29,34 @@ export class Process {
   kill(): void {
     this.alive = false;
     this.life++;
-    this.#stops = 0;
-    this.#waiting = [];
+    this.#pauseDepth = 0;
+    this.#queued = [];
   }
 
-  /** Performs `act` in the current life: now, or when the process resumes; never after its death. */
-  deliver(act: () => void): void {
+  /** Runs `action` now, or when the process resumes. It is dropped if the process dies first. */
+  deliver(action: () => void): void {
     if (!this.alive) return;
-    if (this.#stops === 0) act();
-    else this.#waiting.push({ life: this.life, act });
+    if (this.#pauseDepth === 0) action();
+    else this.#queued.push({ life: this.life, act: action });
   }
 
-  /** Performs `act` only if the current life is `life`. */
-  deliverTo(life: number, act: () => void): void {
-    if (life === this.life) this.deliver(act);
+  /** Like `deliver`, but only if the process has not been killed or restarted since `life`. */
+  deliverTo(life: number, action: () => void): void {
+    if (life === this.life) this.deliver(action);
   }
 
   stop(): void {
-    this.#stops++;
+    this.#pauseDepth++;
   }
 
-  /** Resumes after as many calls as there were stops: first `first`, then what has piled up, in order. */
+  /** Undoes one `stop`. After the last one, runs `first` and then the queued actions in order. */
   resume(first?: () => void): void {
-    if (this.#stops === 0) return;
-    if (--this.#stops > 0) return;
+    if (this.#pauseDepth === 0) return;
+    if (--this.#pauseDepth > 0) return;
     if (!this.alive) return;
-    const waiting = this.#waiting;
-    this.#waiting = [];
+    const queued = this.#queued;
+    this.#queued = [];
     first?.();
-    for (const { life, act } of waiting) if (life === this.life && this.alive) act();
+    for (const { life, act: action } of queued) if (life === this.life && this.alive) action();
   }
 }

@@ -25,43 +25,43 @@ export const excludedFaults: ReadonlySet<FaultKind> = new Set([
 ]);
 const lastsLong: ReadonlySet<FaultKind> = new Set(["kill-region", "isolate", "cut", "store-down"]);
 
-export function faultFor(chance: Random, kind: FaultKind, shape: Shape, from: number, span: number): Fault {
+export function faultFor(random: Random, kind: FaultKind, shape: Shape, from: number, span: number): Fault {
   const regions = shape.members + shape.witnesses;
-  const reactive = chance.chance(0.25);
-  const struck = {
+  const reactive = random.chance(0.25);
+  const baseFault = {
     kind,
-    a: reactive && chance.chance(0.5) ? -1 : chance.chance(0.4) ? 0 : chance.below(regions),
-    b: chance.below(regions),
-    lasts: millis(lastsLong.has(kind) ? chance.skewed(200, 20_000) : chance.skewed(20, 15_000)),
-    size: sizeFor(chance, kind),
+    a: reactive && random.chance(0.5) ? -1 : random.chance(0.4) ? 0 : random.below(regions),
+    b: random.below(regions),
+    lasts: millis(lastsLong.has(kind) ? random.skewed(200, 20_000) : random.skewed(20, 15_000)),
+    size: sizeFor(random, kind),
   };
-  if (!reactive) return { ...struck, at: from + chance.below(span) };
+  if (!reactive) return { ...baseFault, at: from + random.below(span) };
   return {
-    ...struck,
-    at: millis(chance.skewed(1, 2000)) - millis(1),
+    ...baseFault,
+    at: millis(random.skewed(1, 2000)) - millis(1),
     after: {
-      moment: chance.pick(["claimed", "promoted", "committed", "vacant"] as const),
-      count: chance.between(2, 4),
+      moment: random.pick(["claimed", "promoted", "committed", "vacant"] as const),
+      count: random.between(2, 4),
     },
   };
 }
 
-function sizeFor(chance: Random, kind: FaultKind): number {
+function sizeFor(random: Random, kind: FaultKind): number {
   switch (kind) {
     case "delay":
-      return chance.skewed(10, 3000);
+      return random.skewed(10, 3000);
     case "loss":
-      return chance.pick([0.01, 0.1, 0.5]);
+      return random.pick([0.01, 0.1, 0.5]);
     case "flap":
-      return chance.skewed(20, 2000);
+      return random.skewed(20, 2000);
     case "store-slow":
-      return chance.skewed(5, 2000);
+      return random.skewed(5, 2000);
     case "store-loses-replies":
-      return chance.pick([0.1, 0.5, 1]);
+      return random.pick([0.1, 0.5, 1]);
     case "disk-slow":
-      return chance.skewed(3, 100);
+      return random.skewed(3, 100);
     case "clock-jump":
-      return chance.pick([-3_600_000, 3_600_000, 1000]);
+      return random.pick([-3_600_000, 3_600_000, 1000]);
     default:
       return 0;
   }

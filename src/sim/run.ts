@@ -31,25 +31,24 @@ export interface RunResult {
   readonly story: readonly TraceLine[];
 }
 
-/**
- * Latest time after healing at which writes resume (`resumeWithin`) and all members are back (`wholeWithin`).
- */
+/** The deadlines after healing for writes to resume, and for all members to be back. */
 const resumeWithin = seconds(60);
-const wholeWithin = seconds(180);
+const fullRecoveryWithin = seconds(180);
 
 export function run(plan: Plan, coverage?: Coverage): RunResult {
   const world = new World({ ...plan.world, ...(coverage ? { coverage } : {}) });
   const { kernel, oracle } = world;
-  const inflictor = new FaultInjector(world);
-  inflictor.plan(plan.faults);
+  const injector = new FaultInjector(world);
+  injector.plan(plan.faults);
   if (plan.minority) for (const site of world.siteList) replaceSlowLeaders(world, site);
-  if (plan.world.shape.mode === "approve") approveSoon(world, inflictor);
+  if (plan.world.shape.mode === "approve") scheduleApprovals(world, injector);
   if (plan.resumesWithin !== null) expectWrites(world, plan.resumesWithin.after, plan.resumesWithin.span);
   try {
     kernel.run(plan.healAt);
     if (plan.staysLocal) expectLocal(world);
-    if (plan.minority) expectService(world, inflictor, plan.minority, (lost) => mayLead(world, lost) !== "");
-    else if (!kernel.violation) settle(world, inflictor, plan);
+    if (plan.minority)
+      expectService(world, injector, plan.minority, (lost) => findProvenCandidate(world, lost) !== "");
+    else if (!kernel.violation) runLivenessPhase(world, injector, plan);
     if (plan.expects && !kernel.sometimes.has(plan.expects.event))
       kernel.violate(plan.expects.rule, `this did not happen: ${plan.expects.event}`);
     const changes = oracle.committedEpochs - 1;
@@ -71,24 +70,24 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
     acknowledged: oracle.acknowledged,
     changes: Math.max(0, oracle.committedEpochs - 1),
     longestGap: oracle.longestGap,
-    inflicted: inflictor.inflicted,
+    inflicted: injector.inflicted,
     sometimes: kernel.sometimes,
     story: kernel.story ?? [],
   };
 }
 
 /** Mode `approve`: an operator checks every few seconds, and approves. */
-function approveSoon(world: World, inflictor: FaultInjector): void {
+function scheduleApprovals(world: World, injector: FaultInjector): void {
   world.kernel.after(seconds(3), () => {
-    const waits = world.siteList.some(({ agent }) => {
+    const awaitsApproval = world.siteList.some(({ agent }) => {
       const { pendingDecision, waitReason } = agent.state?.dataStores[storeName] ?? {};
       return pendingDecision?.decision.kind === "approval" && pendingDecision.because === waitReason;
     });
-    if (waits) {
+    if (awaitsApproval) {
       world.kernel.hit("a person approved");
-      inflictor.ask("approve", null);
+      injector.ask("approve", null);
     }
-    approveSoon(world, inflictor);
+    scheduleApprovals(world, injector);
   });
 }
 
@@ -117,54 +116,54 @@ function expectLocal({
 }
 
 /** The liveness phase, in steps, so that a run ends soon after it has recovered. */
-function settle(world: World, inflictor: FaultInjector, plan: Plan): void {
+function runLivenessPhase(world: World, injector: FaultInjector, plan: Plan): void {
   const { kernel, oracle } = world;
   const { broken } = plan;
   kernel.dispatch("fault", "heal", broken ? "all is healed but one region" : "everything is healed");
-  if (broken) inflictor.healAllBut({ ...broken, at: 0, lasts: forever });
-  else inflictor.healAll();
-  const { lost } = inflictor;
+  if (broken) injector.healAllBut({ ...broken, at: 0, lasts: forever });
+  else injector.healAll();
+  const { lost } = injector;
   let healedAt = kernel.now;
-  let askedPerson = false;
+  let hasAcceptedLoss = false;
   for (;;) {
     kernel.run(kernel.now + seconds(plan.world.shape.layout ? 0.5 : 2));
     if (kernel.violation) return;
-    const since = kernel.now - healedAt;
+    const sinceHealed = kernel.now - healedAt;
     const writing = oracle.lastAckAt > kernel.now - seconds(1) && oracle.lastAckAt > healedAt;
     if (writing && incompleteRecoveryReason(world, lost) === "") return;
-    const reason = holdingReason(world);
-    if (oracle.storeRestored && since > resumeWithin && reason !== "") {
+    const reason = waitReasons(world);
+    if (oracle.storeRestored && sinceHealed > resumeWithin && reason !== "") {
       kernel.hit("stuck: the store was restored");
       if (!reason.includes("accept the loss of writes")) return;
-      if (askedPerson) {
-        if (!isCopyLeft(world, lost)) return kernel.hit("stuck: no copy is in reach");
+      if (hasAcceptedLoss) {
+        if (!hasSurvivingData(world, lost)) return kernel.hit("stuck: no copy is in reach");
         return kernel.violate(
           "liveness",
           `the store was restored, an operator accepted the loss, and there is no primary; the agents say: ${reason}`,
         );
       }
-      askedPerson = true;
+      hasAcceptedLoss = true;
       kernel.hit("a person accepted loss");
-      inflictor.ask("allow-data-loss", null);
+      injector.ask("allow-data-loss", null);
       healedAt = kernel.now;
       continue;
     }
-    if (!writing && since > resumeWithin) {
+    if (!writing && sinceHealed > resumeWithin) {
       if (reason.includes("has no lease of") && oracle.leaseLost)
         return kernel.hit("stuck: the lease was deleted");
-      const proven = mayLead(world, lost);
+      const proven = findProvenCandidate(world, lost);
       if (!proven && reason.includes("accept the loss of writes")) {
         kernel.hit("stuck: nothing can be proven");
-        if (askedPerson) {
-          if (!isCopyLeft(world, lost)) return kernel.hit("stuck: no copy is in reach");
+        if (hasAcceptedLoss) {
+          if (!hasSurvivingData(world, lost)) return kernel.hit("stuck: no copy is in reach");
           return kernel.violate(
             "liveness",
             `an operator accepted the loss, and there is no primary; the agents say: ${reason}`,
           );
         }
-        askedPerson = true;
+        hasAcceptedLoss = true;
         kernel.hit("a person accepted loss");
-        inflictor.ask("allow-data-loss", null);
+        injector.ask("allow-data-loss", null);
         healedAt = kernel.now;
         continue;
       }
@@ -174,10 +173,10 @@ function settle(world: World, inflictor: FaultInjector, plan: Plan): void {
         `no write for ${Math.round((kernel.now - Math.max(oracle.lastAckAt, healedAt)) / 1e6)} s after the faults ended${proven ? ` although ${proven} may become primary` : ""}; the agents say: ${reason || "nothing"}`,
       );
     }
-    if (since > wholeWithin)
+    if (sinceHealed > fullRecoveryWithin)
       return kernel.violate(
         "liveness",
-        `not fully recovered ${Math.round(since / 1e6)} s after the faults ended: ${incompleteRecoveryReason(world, lost)}; the agents say: ${reason || "nothing"}`,
+        `not fully recovered ${Math.round(sinceHealed / 1e6)} s after the faults ended: ${incompleteRecoveryReason(world, lost)}; the agents say: ${reason || "nothing"}`,
       );
   }
 }
@@ -190,7 +189,7 @@ function leaseOf(world: World): LeaseRecord | null {
  * A member that may become primary, judged by the lease of the last committed primary and by the disks of the
  * living members. Empty if there is no proof for any.
  */
-function mayLead(world: World, lost: ReadonlySet<Site>): string {
+function findProvenCandidate(world: World, lost: ReadonlySet<Site>): string {
   const lease = world.oracle.evidence;
   const store = world.topology.dataStores[0];
   if (!lease || !store) return "";
@@ -207,14 +206,14 @@ function mayLead(world: World, lost: ReadonlySet<Site>): string {
   const walCopy = published.find((member) => member.isWalCopy);
   for (const member of living) {
     const { disk, name } = member;
-    const isBorrowed = walCopy?.disk.timeline !== undefined && member.couldTakeFrom(walCopy);
-    const position = Math.max(disk.position, isBorrowed ? walCopy.disk.position : 0);
+    const canUseWalCopy = walCopy?.disk.timeline !== undefined && member.couldTakeFrom(walCopy);
+    const position = Math.max(disk.position, canUseWalCopy ? walCopy.disk.position : 0);
     if (!isAllowed(world, member) || position < lease.durable.position) continue;
-    // What it has taken over says nothing of its own writes.
-    const own = disk.ownEnd ?? disk.position;
-    const isLast = lease.primary?.member === name && lease.primary.incarnation === disk.incarnation;
-    if (isLast && own >= lease.durable.position) return name;
-    if ((!published.includes(member) && !isBorrowed) || disk.damage) continue;
+    // WAL fetched from the WAL copy does not prove that the member kept its own writes.
+    const ownPosition = disk.ownEnd ?? disk.position;
+    const isLastPrimary = lease.primary?.member === name && lease.primary.incarnation === disk.incarnation;
+    if (isLastPrimary && ownPosition >= lease.durable.position) return name;
+    if ((!published.includes(member) && !canUseWalCopy) || disk.damage) continue;
     if (lease.durable.final || store.replication === "asynchronous") return name;
     const behind = published.filter((other) => other.disk.position <= position);
     if (lease.durable.acknowledgements > 0 && behind.length >= needed) return name;
@@ -223,7 +222,7 @@ function mayLead(world: World, lost: ReadonlySet<Site>): string {
 }
 
 /** Whether any data is left for a primary, in a region that is not lost and where the data may be. */
-function isCopyLeft(world: World, lost: ReadonlySet<Site>): boolean {
+function hasSurvivingData(world: World, lost: ReadonlySet<Site>): boolean {
   return livingMembers(world, lost).some(
     (member) => member.disk.incarnation !== null && isAllowed(world, member),
   );
@@ -252,7 +251,7 @@ function incompleteRecoveryReason(world: World, lost: ReadonlySet<Site>): string
   return "";
 }
 
-function holdingReason(world: World): string {
+function waitReasons(world: World): string {
   const reasons: string[] = [];
   for (const { agent } of world.siteList) {
     const waitReason = agent.state?.dataStores[storeName]?.waitReason;

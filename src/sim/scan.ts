@@ -9,7 +9,7 @@ import { millis, seconds } from "./kernel.ts";
 import { isFair, type Plan } from "./plan.ts";
 import { plainShape } from "./shapes.ts";
 
-const first: readonly FaultKind[] = [
+const firstFaults: readonly FaultKind[] = [
   "kill-region",
   "pause-region",
   "isolate",
@@ -19,7 +19,7 @@ const first: readonly FaultKind[] = [
   "crash-agent",
   "switchover",
 ];
-const second: readonly FaultKind[] = [
+const secondFaults: readonly FaultKind[] = [
   "kill-region",
   "pause-region",
   "isolate",
@@ -35,30 +35,31 @@ const second: readonly FaultKind[] = [
 /** Times after the first fault: before the freeze, at it, before the claim, during the promotion, and after the first writes. */
 const momentsMs = [30, 700, 1350, 1560, 1700, 1850, 2200, 3500];
 const lengthsMs = [60, 1200, 6000];
-/** Place of the second fault: the region of the first, or another one. */
-const places = [0, 1];
+/** The region of the second fault: that of the first, or another one. */
+const regionIndexes = [0, 1];
 
-export const scanSize = first.length * second.length * momentsMs.length * lengthsMs.length * places.length;
+export const scanSize =
+  firstFaults.length * secondFaults.length * momentsMs.length * lengthsMs.length * regionIndexes.length;
 
 /** The plan of number `index`, 0 <= index < `scanSize`. */
 export function scanPlan(index: number): Plan {
   let rest = index;
-  const take = <T>(list: readonly T[]): T => {
+  const nextChoice = <T>(list: readonly T[]): T => {
     const value = list[rest % list.length] as T;
     rest = Math.floor(rest / list.length);
     return value;
   };
-  const kind = take(first);
-  const next = take(second);
-  const afterMs = take(momentsMs);
-  const lengthMs = take(lengthsMs);
-  const place = take(places);
+  const kind = nextChoice(firstFaults);
+  const secondKind = nextChoice(secondFaults);
+  const afterMs = nextChoice(momentsMs);
+  const lengthMs = nextChoice(lengthsMs);
+  const regionIndex = nextChoice(regionIndexes);
   const at = seconds(10);
   const faults: Fault[] = [
     fault(kind, at, { a: kind === "switchover" ? 1 : 0, b: 1, lasts: seconds(8) }),
-    fault(next, at + millis(afterMs), {
-      a: place,
-      b: place === 0 ? 1 : 2,
+    fault(secondKind, at + millis(afterMs), {
+      a: regionIndex,
+      b: regionIndex === 0 ? 1 : 2,
       lasts: millis(lengthMs),
       size: 0.5,
     }),

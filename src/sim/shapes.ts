@@ -18,7 +18,7 @@ export interface Shape {
    * restarted since uses the file without them. Defaults to none.
    */
   readonly newcomers?: number;
-  /** The lease profile of the file before: that of each agent until it restarts. Defaults to `profile`. */
+  /** The lease profile of the previous topology, which each agent uses until it restarts. Defaults to `profile`. */
   readonly profileBefore?: ProfileName;
   /** Number of further regions that serve without an agent. Defaults to none. */
   readonly bystanders?: number;
@@ -67,19 +67,23 @@ export const plainShape: Shape = {
   edges: 2,
 };
 
-const places = ["west", "central", "east", "north", "south", "far"];
+const regionNames = ["west", "central", "east", "north", "south", "far"];
 
 export const storeName = "orders-db";
 
-/** The topology file that the agent of region `index` reads in the life that begins now. */
-export function fileOf(shape: Shape, index: number, lives: number): Topology {
+/** Returns the topology that the agent of region `index` reads at its start number `bootCount`. */
+export function fileOf(shape: Shape, index: number, bootCount: number): Topology {
   const { newcomers = 0, witnesses } = shape;
-  const knows = lives > 1 || index >= shape.members + witnesses - newcomers;
-  const profile = lives > 1 ? shape.profile : (shape.profileBefore ?? shape.profile);
-  const topology = topologyOf({ ...shape, profile, witnesses: knows ? witnesses : witnesses - newcomers });
+  const hasNewTopology = bootCount > 1 || index >= shape.members + witnesses - newcomers;
+  const profile = bootCount > 1 ? shape.profile : (shape.profileBefore ?? shape.profile);
+  const topology = topologyOf({
+    ...shape,
+    profile,
+    witnesses: hasNewTopology ? witnesses : witnesses - newcomers,
+  });
   const added = shape.addedHosts ? (topology.regions[0]?.hosts ?? []).slice(-shape.addedHosts) : [];
   const isKnown = (host: string) => !added.some(({ name }) => name === host);
-  if (added.length === 0 || lives > 1 || !isKnown(votersOf(topology)[index] ?? "")) return topology;
+  if (added.length === 0 || bootCount > 1 || !isKnown(votersOf(topology)[index] ?? "")) return topology;
   return {
     ...topology,
     digest: `${topology.digest}-before`,
@@ -110,7 +114,7 @@ export function longestLease({ profile, profileBefore = profile }: Shape): Lease
 
 export function topologyOf(shape: Shape): Topology {
   const count = shape.layout?.length ?? shape.members + shape.witnesses;
-  const regions = places.slice(0, count).map((name, index) => ({
+  const regions = regionNames.slice(0, count).map((name, index) => ({
     name,
     jurisdiction: shape.foreignRegion && index === shape.members - 1 ? "elsewhere" : "here",
     role: index < shape.members ? ("active" as const) : ("witness" as const),
@@ -119,7 +123,8 @@ export function topologyOf(shape: Shape): Topology {
     agent: { host: name, port: 7000 },
     ...(shape.layout && { hosts: hostsFor(name, shape.layout[index] ?? "") }),
   }));
-  const on = (hostName: string) => hostLocationOf({ region: regionOfHost({ regions }, hostName), hostName });
+  const locationOf = (hostName: string) =>
+    hostLocationOf({ region: regionOfHost({ regions }, hostName), hostName });
   const bystanders = Array.from({ length: shape.bystanders ?? 0 }, (_, index) => ({
     name: `bystander-${index + 1}`,
     jurisdiction: "here",
@@ -127,9 +132,12 @@ export function topologyOf(shape: Shape): Topology {
     failureDomains: {},
     capacityRps: 0,
   }));
-  const holding = votersOf({ regions }).slice(0, shape.members);
-  const keeper = shape.hasWalCopy ? regions.at(-1)?.name : undefined;
-  const serving = [...new Set(holding.map((host) => on(host).region)), ...bystanders.map(({ name }) => name)];
+  const memberHosts = votersOf({ regions }).slice(0, shape.members);
+  const walCopyRegion = shape.hasWalCopy ? regions.at(-1)?.name : undefined;
+  const serving = [
+    ...new Set(memberHosts.map((host) => locationOf(host).region)),
+    ...bystanders.map(({ name }) => name),
+  ];
   const dataStore: DataStore = {
     name: storeName,
     engine: "postgresql",
@@ -139,12 +147,17 @@ export function topologyOf(shape: Shape): Topology {
     rpoMs: shape.rpoMs,
     ...(shape.survive && { survive: shape.survive }),
     jurisdictions: shape.foreignRegion ? ["here"] : [],
-    ...(keeper && {
-      walCopy: { name: `wal-${keeper}`, region: keeper, host: keeper, folder: "/var/lib/holdfast/wal" },
+    ...(walCopyRegion && {
+      walCopy: {
+        name: `wal-${walCopyRegion}`,
+        region: walCopyRegion,
+        host: walCopyRegion,
+        folder: "/var/lib/holdfast/wal",
+      },
     }),
-    members: holding.map((region) => ({
+    members: memberHosts.map((region) => ({
       name: `pg-${region}`,
-      ...on(region),
+      ...locationOf(region),
       address: { host: region, port: 5432 },
       gate: { host: region, port: 6432 },
       dataDir: `/var/lib/holdfast/${region}`,
@@ -191,7 +204,7 @@ export function topologyOf(shape: Shape): Topology {
       .slice(0, shape.edges)
       .map((region) => ({
         name: `edge-${region}`,
-        ...on(region),
+        ...locationOf(region),
         http: { host: region, port: 8443 },
         admin: { host: region, port: 7001 },
         tcp: { [storeName]: { host: region, port: 5433 } },

@@ -37,14 +37,14 @@ interface OpenWatch extends Watcher {
   /** Index in the log of the next change to send. */
   next: number;
   busy: boolean;
-  /** How often in a row its changes were lost on the way. */
+  /** The number of consecutive deliveries that were lost. */
   losses: number;
-  toldAt: Micros;
+  deliveredAt: Micros;
 }
 
 const logMax = 4096;
 const lossesMax = 2;
-const signOfLifeEvery = millis(300);
+const heartbeatEvery = millis(300);
 
 export class SharedStore {
   readonly kind: "embedded" | "etcd";
@@ -69,7 +69,7 @@ export class SharedStore {
   readonly #regions: readonly string[];
   readonly #isUp: (region: string) => boolean;
   readonly #asText: boolean;
-  readonly #chance: Random;
+  readonly #random: Random;
   readonly #onApplied: (key: string, before: Stored | undefined, after: Stored) => void;
   #log: Stored[] = [];
   #logStart = 0;
@@ -92,13 +92,13 @@ export class SharedStore {
     this.#isUp = options.isUp;
     this.#asText = options.asText;
     this.#onApplied = options.onApplied;
-    this.#chance = options.kernel.chance("store");
+    this.#random = options.kernel.chance("store");
     for (const region of options.regions) {
       const voter = new Process();
       voter.start();
       this.voters.set(region, voter);
     }
-    this.leader = this.#chance.pick(options.regions);
+    this.leader = this.#random.pick(options.regions);
     options.network.watchers.push(() => this.reconsider());
   }
 
@@ -113,18 +113,19 @@ export class SharedStore {
     const path = this.#path(region);
     if (path === null) {
       // A proposal to a voter without a leader is usually lost, but may be applied when there is a leader again.
-      if (this.#chance.chance(0.1)) this.#applyLater(region, swap, millis(5000), false);
+      if (this.#random.chance(0.1)) this.#applyLater(region, swap, millis(5000), false);
       return;
     }
-    const late = this.slowness > 1 && this.#chance.chance(0.3) ? millis(this.#chance.skewed(10, 4000)) : 0;
-    this.#kernel.after(path.there + late, () => {
-      if (this.#path(region) === null && this.#chance.chance(0.7)) {
-        if (this.#chance.chance(0.3)) this.#applyLater(region, swap, millis(3000), true);
+    const extraDelay =
+      this.slowness > 1 && this.#random.chance(0.3) ? millis(this.#random.skewed(10, 4000)) : 0;
+    this.#kernel.after(path.there + extraDelay, () => {
+      if (this.#path(region) === null && this.#random.chance(0.7)) {
+        if (this.#random.chance(0.3)) this.#applyLater(region, swap, millis(3000), true);
         return;
       }
-      const standing = this.records.get(swap.key) ?? null;
-      const written = this.#fits(swap) ? this.#apply(swap.key, swap.record) : null;
-      if (written && this.loseReplies > 0 && this.#chance.chance(this.loseReplies)) {
+      const current = this.records.get(swap.key) ?? null;
+      const written = this.#matches(swap) ? this.#apply(swap.key, swap.record) : null;
+      if (written && this.loseReplies > 0 && this.#random.chance(this.loseReplies)) {
         this.#kernel.hit("a reply of a successful write was lost");
         return;
       }
@@ -135,7 +136,7 @@ export class SharedStore {
           return;
         }
         if (written) reply({ kind: "succeeded", revision: written.revision }, null);
-        else reply({ kind: "conflict", revision: standing?.record ? standing.revision : 0 }, standing);
+        else reply({ kind: "conflict", revision: current?.record ? current.revision : 0 }, current);
         // The voter that replied has all earlier changes, so a flapping link cannot starve only the watch.
         for (const watch of this.#watches)
           if (watch.region === region && lossesMax <= watch.losses) this.#deliver(watch, end);
@@ -153,7 +154,7 @@ export class SharedStore {
   }
 
   watch(watcher: Watcher, from: number): void {
-    const open: OpenWatch = { ...watcher, next: from, busy: false, losses: 0, toldAt: this.#kernel.now };
+    const open: OpenWatch = { ...watcher, next: from, busy: false, losses: 0, deliveredAt: this.#kernel.now };
     this.#watches.push(open);
     this.#pump(open);
     this.#progress(open);
@@ -190,13 +191,13 @@ export class SharedStore {
     for (const watch of this.#watches) this.#pump(watch);
     if (this.kind === "embedded" || this.#electing || this.#canLead(this.leader)) return;
     this.#electing = true;
-    const span = Math.max(millis(this.#chance.between(500, 1500)), this.electedFrom - this.#kernel.now);
+    const span = Math.max(millis(this.#random.between(500, 1500)), this.electedFrom - this.#kernel.now);
     this.#kernel.after(span, () => {
       this.#electing = false;
       if (this.#canLead(this.leader)) return;
-      const able = this.#regions.filter((region) => this.#canLead(region));
-      if (able.length === 0) return;
-      this.leader = this.#chance.pick(able);
+      const candidates = this.#regions.filter((region) => this.#canLead(region));
+      if (candidates.length === 0) return;
+      this.leader = this.#random.pick(candidates);
       this.#kernel.hit("the store's leader changed");
       this.#kernel.dispatch("part", "store", `${this.leader} leads the store`);
       this.reconsider();
@@ -204,38 +205,40 @@ export class SharedStore {
   }
 
   #canLead(region: string): boolean {
-    if (!this.#lives(region)) return false;
+    if (!this.#isVoterRunning(region)) return false;
     let voters = 0;
     for (const other of this.#regions)
-      if (this.#lives(other) && (other === region || this.#network.both(region, other))) voters++;
+      if (this.#isVoterRunning(other) && (other === region || this.#network.both(region, other))) voters++;
     return voters > this.#regions.length / 2;
   }
 
-  #lives(region: string): boolean {
+  #isVoterRunning(region: string): boolean {
     return this.#isUp(region) && (this.voters.get(region)?.running ?? false);
   }
 
   #path(region: string): { readonly there: Micros; readonly back: Micros } | null {
     if (this.down || this.deaf.has(region)) return null;
-    const chance = this.#chance;
+    const random = this.#random;
     if (this.kind === "embedded") {
-      const span = millis(0.15 + chance.fraction() ** 4 * 4) * this.slowness;
+      const span = millis(0.15 + random.fraction() ** 4 * 4) * this.slowness;
       return { there: Math.round(span), back: 50 };
     }
     if (!this.#canLead(this.leader)) return null;
     const network = this.#network;
     // The nearest voters that make a majority must have written the change to disk.
-    const disk = millis(0.5 + chance.fraction() ** 4 * 10) * this.slowness;
+    const disk = millis(0.5 + random.fraction() ** 4 * 10) * this.slowness;
     const votes = this.#regions
-      .filter((other) => other !== this.leader && this.#lives(other) && network.both(this.leader, other))
+      .filter(
+        (other) => other !== this.leader && this.#isVoterRunning(other) && network.both(this.leader, other),
+      )
       .map((other) => network.delay(this.leader, other) + network.delay(other, this.leader))
       .sort((a, b) => a - b);
     const commit = disk + (votes[Math.floor(this.#regions.length / 2) - 1] ?? 0);
-    const via = (voter: string) =>
-      this.#lives(voter) &&
+    const canRelay = (voter: string) =>
+      this.#isVoterRunning(voter) &&
       (voter === region || network.both(region, voter)) &&
       (voter === this.leader || network.both(voter, this.leader));
-    const voter = via(region) ? region : this.#regions.find(via);
+    const voter = canRelay(region) ? region : this.#regions.find(canRelay);
     if (voter === undefined) return null;
     const leg = (from: string, to: string) => (from === to ? 0 : network.delay(from, to));
     return {
@@ -251,9 +254,9 @@ export class SharedStore {
     /** Whether the proposal has already reached a voter. */
     arrived: boolean,
   ): void {
-    this.#kernel.after(this.#chance.below(within), () => {
+    this.#kernel.after(this.#random.below(within), () => {
       if (!this.hasQuorum() || (!arrived && this.#path(region) === null)) return;
-      if (!this.#fits(swap)) return;
+      if (!this.#matches(swap)) return;
       this.#kernel.hit("an unknown write was applied later");
       this.#kernel.dispatch(
         "part",
@@ -264,17 +267,17 @@ export class SharedStore {
     });
   }
 
-  #fits({ key, expect, over }: Swap): boolean {
-    const standing = this.records.get(key);
-    if ((standing?.record ? standing.revision : 0) === expect) return true;
-    if (over === undefined || JSON.stringify(standing?.record) !== JSON.stringify(over)) return false;
+  #matches({ key, expect, over }: Swap): boolean {
+    const current = this.records.get(key);
+    if ((current?.record ? current.revision : 0) === expect) return true;
+    if (over === undefined || JSON.stringify(current?.record) !== JSON.stringify(over)) return false;
     this.#kernel.hit("a write went over one whose outcome nobody had waited for");
     return true;
   }
 
-  #apply(key: string, given: SharedRecord | null): Stored {
+  #apply(key: string, input: SharedRecord | null): Stored {
     const before = this.records.get(key);
-    const record = this.#asText ? (JSON.parse(JSON.stringify(given)) as SharedRecord | null) : given;
+    const record = this.#asText ? (JSON.parse(JSON.stringify(input)) as SharedRecord | null) : input;
     const stored = { key, revision: ++this.revision, record };
     this.records.set(key, stored);
     this.#log.push(stored);
@@ -295,7 +298,7 @@ export class SharedStore {
     const path = this.#path(watch.region);
     if (path === null) return;
     watch.busy = true;
-    this.#kernel.after(path.back + Math.round(this.#chance.below(3000) * this.slowness), () => {
+    this.#kernel.after(path.back + Math.round(this.#random.below(3000) * this.slowness), () => {
       watch.busy = false;
       if (watch.process.life !== watch.life) return void this.#close(watch);
       if (this.#path(watch.region) === null) watch.losses++;
@@ -305,7 +308,7 @@ export class SharedStore {
 
   #deliver(watch: OpenWatch, end: number): void {
     watch.losses = 0;
-    watch.toldAt = this.#kernel.now;
+    watch.deliveredAt = this.#kernel.now;
     if (watch.next < this.#logStart) {
       // The log no longer has the changes that the watch needs, so it gets all records.
       this.#kernel.hit("a watch began again from a snapshot");
@@ -322,11 +325,11 @@ export class SharedStore {
   }
 
   #progress(watch: OpenWatch): void {
-    this.#kernel.after(signOfLifeEvery, () => {
+    this.#kernel.after(heartbeatEvery, () => {
       if (watch.process.life !== watch.life) return;
-      if (this.#kernel.now - watch.toldAt >= signOfLifeEvery) {
+      if (this.#kernel.now - watch.deliveredAt >= heartbeatEvery) {
         this.#pump(watch);
-        if (!watch.busy && this.#givesSignOfLife(watch.region))
+        if (!watch.busy && this.#sendsHeartbeat(watch.region))
           watch.process.deliverTo(watch.life, watch.onHeard);
       }
       this.#progress(watch);
@@ -334,9 +337,9 @@ export class SharedStore {
   }
 
   /** A voter of etcd reports that nothing is new even if it is cut off from the changes. */
-  #givesSignOfLife(region: string): boolean {
+  #sendsHeartbeat(region: string): boolean {
     if (this.kind === "embedded" || this.deaf.has(region)) return this.#path(region) !== null;
-    return this.#lives(region) || this.#path(region) !== null;
+    return this.#isVoterRunning(region) || this.#path(region) !== null;
   }
 
   #close(watch: OpenWatch): void {

@@ -25,26 +25,26 @@ export function shrink(plan: Plan, invariant: string, runsMax = 400): Shrunk {
     return true;
   };
 
-  let size = Math.max(1, Math.ceil(best.faults.length / 2));
+  let chunkSize = Math.max(1, Math.ceil(best.faults.length / 2));
   while (best.faults.length > 0) {
     let removed = false;
     for (let start = 0; start < best.faults.length; ) {
-      const faults = [...best.faults.slice(0, start), ...best.faults.slice(start + size)];
+      const faults = [...best.faults.slice(0, start), ...best.faults.slice(start + chunkSize)];
       if (adopt({ ...best, faults })) removed = true;
-      else start += size;
+      else start += chunkSize;
     }
-    if (size === 1 && !removed) break;
-    size = Math.max(1, Math.floor(size / 2));
+    if (chunkSize === 1 && !removed) break;
+    chunkSize = Math.max(1, Math.floor(chunkSize / 2));
   }
   if (best.broken) adopt({ ...best, broken: null });
   const { shape } = best.world;
-  const plainer = {
+  const simplerShape = {
     ...plainShape,
     profile: shape.profile,
     replication: shape.replication,
     rpoMs: shape.rpoMs,
   };
-  adopt({ ...best, world: { ...best.world, shape: plainer } });
+  adopt({ ...best, world: { ...best.world, shape: simplerShape } });
   const { world } = best;
   if (world.drift > 0) adopt({ ...best, world: { ...world, drift: 0 } });
   for (const clients of [1, 3]) if (adopt({ ...best, world: { ...best.world, clients } })) break;

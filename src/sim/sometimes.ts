@@ -45,16 +45,16 @@ const oneHost = { often: sometimes, seldom: ["a reply passed the gate late"] };
 const severalHosts = { often: [...inEveryLayout, "seeded from a neighbour"], seldom: withFewHosts };
 
 /** The smallest set of runs that is checked. */
-const fewestRuns = 2000;
-const enoughForTheSeldom = 20_000;
+const runsMin = 2000;
+const runsMinForRareEvents = 20_000;
 
 export function neverHappened(
   counts: ReadonlyMap<string, number>,
   firstSeed: number,
   runs: number,
 ): string[] {
-  if (runs < fewestRuns) return [];
+  if (runs < runsMin) return [];
   const { often, seldom } = firstSeed < firstHostSeed ? oneHost : severalHosts;
-  const due = runs < enoughForTheSeldom ? often : [...often, ...seldom];
-  return due.filter((name) => !counts.has(name));
+  const required = runs < runsMinForRareEvents ? often : [...often, ...seldom];
+  return required.filter((name) => !counts.has(name));
 }

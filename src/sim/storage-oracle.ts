@@ -1,4 +1,7 @@
-/** Checks each move because of storage against the real state of the simulated volumes (STORAGE-1 to STORAGE-5). */
+/**
+ * Checks that each change of primary caused by a storage fault was justified by the actual state of the
+ * simulated volumes, and stayed within the policy's limits (STORAGE-1 to STORAGE-5).
+ */
 
 import { type StorageMove, storagePolicyOf } from "../core/model/database/storage.ts";
 import type { LeaseRecord, RequestRecord } from "../core/model/record.ts";
@@ -7,10 +10,10 @@ import { type Kernel, type Micros, millis, seconds } from "./kernel.ts";
 import type { Postgres } from "./postgres.ts";
 import type { SharedStore } from "./shared-store.ts";
 
-/** An agent decides on reports and measurements that may be this old when its write arrives. */
+/** The maximum age of the reports and measurements behind an agent's decision, when its write reaches the store. */
 const staleMax: Micros = seconds(4);
 
-interface Watched {
+interface ObservedWorld {
   readonly kernel: Kernel;
   readonly topology: Topology;
   readonly store: SharedStore;
@@ -18,60 +21,62 @@ interface Watched {
 }
 
 export class StorageOracle {
-  readonly #world: Watched;
-  /** When each move without an approval was recorded. */
+  readonly #world: ObservedWorld;
+  /** The times of the primary changes that no operator approved. */
   readonly #movedAt: Micros[] = [];
 
-  constructor(world: Watched) {
+  constructor(world: ObservedWorld) {
     this.#world = world;
   }
 
   onLease(before: LeaseRecord | null, after: LeaseRecord | null): void {
-    const own = (lease: LeaseRecord | null) =>
+    const movesInEpoch = (lease: LeaseRecord | null) =>
       lease?.storageMoves?.filter(({ epoch }) => epoch === after?.epoch) ?? [];
-    const move = own(after).at(-1);
-    if (!after || !move || own(after).length <= own(before).length) return;
+    const move = movesInEpoch(after).at(-1);
+    if (!after || !move || movesInEpoch(after).length <= movesInEpoch(before).length) return;
     const { kernel } = this.#world;
     kernel.hit(`a primary was left for ${move.cause} storage`);
-    const [rule, text] = this.#evidenceAgainst(move, after) ?? this.#brakeAgainst() ?? [];
+    const [rule, text] = this.#checkVolumeFault(move, after) ?? this.#checkMoveLimits() ?? [];
     if (rule) kernel.violate(rule, `${after.holder} was left for ${move.cause} storage, but ${text}`);
   }
 
-  #evidenceAgainst({ cause }: StorageMove, { holder }: LeaseRecord): readonly [string, string] | null {
+  /** Returns the violated invariant and the reason, or null if the state of the volumes justifies the move. */
+  #checkVolumeFault({ cause }: StorageMove, { holder }: LeaseRecord): readonly [string, string] | null {
     if (cause === "unusable") return null;
     const { kernel, members, topology } = this.#world;
     const { volume } = members.get(holder) as Postgres;
     const policy = storagePolicyOf(topology);
-    const stalledFor = ({ stall }: Postgres["volume"]) =>
+    const stallDuration = ({ stall }: Postgres["volume"]) =>
       stall?.cause === "fault" ? kernel.now - stall.since : 0;
-    const others = [...members.values()].filter(({ name, isWalCopy }) => name !== holder && !isWalCopy);
+    const standbys = [...members.values()].filter(({ name, isWalCopy }) => name !== holder && !isWalCopy);
     if (cause === "slow") {
       // The moving average and the hysteresis outlast the fault.
       const wasSlow = kernel.now - volume.faultEndedAt.slow < millis(policy.slowForMs) + seconds(20);
       if (volume.slow?.cause !== "fault" && !wasSlow) return ["STORAGE-3", "its volume has no fault"];
       const isAsSlow = ({ volume: other }: Postgres) =>
         other.slow !== null && other.slow.ms === volume.slow?.ms;
-      return others.every(isAsSlow) ? ["STORAGE-4", "all standbys are as slow"] : null;
+      return standbys.every(isAsSlow) ? ["STORAGE-4", "all standbys are as slow"] : null;
     }
-    const ended = kernel.now - volume.faultEndedAt.stalled < staleMax ? volume.lastStall : 0;
-    if (Math.max(stalledFor(volume), ended) < millis(policy.stalledAfterMs) * 0.98)
+    const recentStallDuration = kernel.now - volume.faultEndedAt.stalled < staleMax ? volume.lastStall : 0;
+    if (Math.max(stallDuration(volume), recentStallDuration) < millis(policy.stalledAfterMs) * 0.98)
       return ["STORAGE-2", "its volume was not stalled for long enough"];
-    const isStalled = (other: Postgres) => staleMax < stalledFor(other.volume);
-    return others.every(isStalled) ? ["STORAGE-4", "all standbys are stalled too"] : null;
+    const isStalled = (other: Postgres) => staleMax < stallDuration(other.volume);
+    return standbys.every(isStalled) ? ["STORAGE-4", "all standbys are stalled too"] : null;
   }
 
-  #brakeAgainst(): readonly [string, string] | null {
+  /** Records an unapproved move, and returns a violation if the mode, daily limit or hold-down forbids it. */
+  #checkMoveLimits(): readonly [string, string] | null {
     const { kernel, store, topology } = this.#world;
     const isApproved = [...store.records.values()].some(
       ({ record }) => (record as RequestRecord | null)?.kind === "approve",
     );
     if (isApproved) return null;
     const { holdDownMs, perDayMax } = storagePolicyOf(topology);
-    const last = this.#movedAt.at(-1) ?? Number.NEGATIVE_INFINITY;
+    const lastMovedAt = this.#movedAt.at(-1) ?? Number.NEGATIVE_INFINITY;
     this.#movedAt.push(kernel.now);
     if (topology.mode !== "auto") return ["STORAGE-5", `the mode is ${topology.mode}`];
     if (perDayMax < this.#movedAt.length) return ["STORAGE-5", "the daily limit was reached"];
-    return kernel.now - last < millis(holdDownMs) - staleMax
+    return kernel.now - lastMovedAt < millis(holdDownMs) - staleMax
       ? ["STORAGE-5", "the hold-down had not ended"]
       : null;
   }

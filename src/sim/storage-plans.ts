@@ -1,4 +1,4 @@
-/** Plans with stalled and slow storage. Only in their worlds do agents measure it. */
+/** Plans with stalled and slow storage. Agents measure storage only in these plans. */
 
 import { defaultStoragePolicy, type StoragePolicy } from "../core/model/database/storage.ts";
 import { Random } from "../core/model/primitives/random.ts";
@@ -12,83 +12,87 @@ import { longestLease } from "./shapes.ts";
 const policy: StoragePolicy = { ...defaultStoragePolicy, slowForMs: 8000, holdDownMs: 30_000, perDayMax: 2 };
 
 /** After the first start, when all standbys are published. */
-const from = seconds(20);
+const faultsFrom = seconds(20);
 
 /** Replaces or adds to the faults of a plan, from a random stream of its own. */
-export function withStorageFaults(drawn: Plan): Plan {
-  const { seed, shape, ablation } = drawn.world;
-  const chance = new Random(seed, "storage");
+export function withStorageFaults(basePlan: Plan): Plan {
+  const { seed, shape, ablation } = basePlan.world;
+  const random = new Random(seed, "storage");
   const world = {
-    ...drawn.world,
+    ...basePlan.world,
     shape: { ...shape, storage: policy, ...(seed % 7 === 0 && { mode: "approve" as const }) },
     // Only the gate can fence processes that cannot be killed.
     ablation: ablation.gate ? nothingAblated : ablation,
   };
   const members = Array.from({ length: shape.members }, (_, index) => index);
-  const size = chance.between(400, 900);
-  const alone = (faults: readonly Fault[], until: number, changesMax: number | null): Plan => ({
+  const size = random.between(400, 900);
+  const planWithOnly = (
+    faults: readonly Fault[],
+    healAfterSeconds: number,
+    changesMax: number | null,
+  ): Plan => ({
     ...noTimingGuarantees,
     world: { ...world, ablation: nothingAblated },
     faults,
-    healAt: from + seconds(until),
+    healAt: faultsFrom + seconds(healAfterSeconds),
     changesMax,
   });
-  switch (chance.below(8)) {
+  switch (random.below(8)) {
     case 0: {
       // One stall, which outlasts the failover and may block queries too.
       const span = millis(policy.stalledAfterMs + longestLease(shape).leaseMs + 5000);
-      const kinds: FaultKind[] = chance.chance(0.5) ? ["storage-stalled"] : ["storage-stalled", "disk-hung"];
-      const plan = alone(
-        kinds.map((kind) => fault(kind, from, { a: -1, lasts: seconds(25) })),
+      const kinds: FaultKind[] = random.chance(0.5) ? ["storage-stalled"] : ["storage-stalled", "disk-hung"];
+      const plan = planWithOnly(
+        kinds.map((kind) => fault(kind, faultsFrom, { a: -1, lasts: seconds(25) })),
         30,
         null,
       );
-      return world.shape.mode === "auto" ? { ...plan, resumesWithin: { after: from, span } } : plan;
+      return world.shape.mode === "auto" ? { ...plan, resumesWithin: { after: faultsFrom, span } } : plan;
     }
     case 1: {
       // Each stall hits the primary of that moment.
-      const apart = chance.pick([22, 40]);
+      const intervalSeconds = random.pick([22, 40]);
       const faults = [0, 1, 2].map((n) =>
-        fault("storage-stalled", from + seconds(n * apart), { a: -1, lasts: seconds(14) }),
+        fault("storage-stalled", faultsFrom + seconds(n * intervalSeconds), { a: -1, lasts: seconds(14) }),
       );
-      return alone(faults, 2 * apart + 15, null);
+      return planWithOnly(faults, 2 * intervalSeconds + 15, null);
     }
     case 2: {
-      const kind = chance.pick(["storage-stalled", "storage-slow"] as const);
-      return alone(
-        members.map((a) => fault(kind, from, { a, size, lasts: seconds(20) })),
+      const kind = random.pick(["storage-stalled", "storage-slow"] as const);
+      return planWithOnly(
+        members.map((a) => fault(kind, faultsFrom, { a, size, lasts: seconds(20) })),
         21,
         0,
       );
     }
     case 3: {
-      // What must not look like a fault of the storage.
-      const [kind, lasts] = chance.pick<readonly [FaultKind, number]>([
+      // Conditions that must not be mistaken for a storage fault.
+      const [kind, lasts] = random.pick<readonly [FaultKind, number]>([
         ["storage-stalled", 3],
         ["cpu-starved", 20],
         ["storage-overloaded", 20],
       ]);
-      return alone(
-        [fault(kind, from, { a: -1, size: chance.pick([0, size]), lasts: seconds(lasts) })],
+      return planWithOnly(
+        [fault(kind, faultsFrom, { a: -1, size: random.pick([0, size]), lasts: seconds(lasts) })],
         25,
         0,
       );
     }
     case 4:
-      return alone([fault("storage-slow", from, { a: -1, size, lasts: seconds(25) })], 30, null);
+      return planWithOnly([fault("storage-slow", faultsFrom, { a: -1, size, lasts: seconds(25) })], 30, null);
     default: {
-      const faults = Array.from({ length: chance.between(1, 3) }, () =>
+      const faults = Array.from({ length: random.between(1, 3) }, () =>
         fault(
-          chance.pick(["storage-stalled", "storage-stalled", "storage-slow"] as const),
-          seconds(5) + chance.below(drawn.healAt - seconds(5)),
+          random.pick(["storage-stalled", "storage-stalled", "storage-slow"] as const),
+          seconds(5) + random.below(basePlan.healAt - seconds(5)),
           {
-            a: chance.chance(0.6) ? -1 : chance.pick(members),
+            a: random.chance(0.6) ? -1 : random.pick(members),
             size,
-            lasts: millis(chance.between(4000, 20_000)),
+            lasts: millis(random.between(4000, 20_000)),
           },
         ),
       );
-      return { ...drawn, world, faults: [...drawn.faults, ...faults] };
+      return { ...basePlan, world, faults: [...basePlan.faults, ...faults] };
     }
   }
 }

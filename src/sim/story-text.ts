@@ -1,4 +1,4 @@
-/** Formats a story as lines: when, who with a symbol, and what. */
+/** Formats a run's trace, with the time, a symbol, the component and the event on each line. */
 import type { TraceLine } from "./kernel.ts";
 
 export function storyText(story: readonly TraceLine[]): string {

@@ -1,4 +1,4 @@
-/** Checks a committed lease against the places and the disks of the members. */
+/** Checks a committed lease against the locations and disks of the members. */
 
 import { listsHosts } from "../core/model/hosts.ts";
 import type { LeaseRecord } from "../core/model/record.ts";
@@ -7,15 +7,15 @@ import { regionOf } from "../core/model/topology.ts";
 import type { Kernel } from "./kernel.ts";
 import type { Postgres } from "./postgres.ts";
 
-interface Watched {
+interface ObservedWorld {
   readonly kernel: Kernel;
   readonly topology: Topology;
   readonly members: ReadonlyMap<string, Postgres>;
 }
 
-/** `before`: the record that `after` replaces; null if a fault has changed a disk. */
+/** `before` is the record that `after` replaces, or null if a fault has changed a disk. */
 export function checkSurvival(
-  { kernel, topology, members }: Watched,
+  { kernel, topology, members }: ObservedWorld,
   before: LeaseRecord | null,
   after: LeaseRecord,
 ): void {
@@ -26,15 +26,15 @@ export function checkSurvival(
   if (store.survive && hasRemote(after))
     kernel.violate("SURVIVE-1", `commits of ${after.holder} wait for another region`);
   if (before?.phase !== "committed") return;
-  const [was, is] = [before, after].map((lease) =>
+  const [previousPosition, position] = [before, after].map((lease) =>
     store.replication === "asynchronous" && hasRemote(lease)
       ? lease.durable.position
       : lease.durable.rpo?.position,
   );
-  if (was === undefined || is === undefined || is <= was) return;
-  if (![...members.values()].some(({ name, disk }) => isRemote(name) && is <= disk.position))
+  if (previousPosition === undefined || position === undefined || position <= previousPosition) return;
+  if (![...members.values()].some(({ name, disk }) => isRemote(name) && position <= disk.position))
     kernel.violate(
       "SURVIVE-3",
-      `the RPO is measured from position ${is}, which no other region has received`,
+      `the RPO is measured from position ${position}, which no other region has received`,
     );
 }

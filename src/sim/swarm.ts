@@ -16,46 +16,46 @@ import type { WorldOptions } from "./world.ts";
 /** `profile` overrides the seed's own profile. */
 export function planFor(seed: number, tellStory = false, profile?: ProfileName): Plan {
   if (firstHostSeed <= seed) return hostPlan(seed, tellStory);
-  const chance = new Random(seed, "plan");
-  const ablation = ablationFor(chance);
-  const drawn = shapeFor(chance);
-  const shape = { ...changedShape(seed, drawn), ...(profile && { profile }) };
+  const random = new Random(seed, "plan");
+  const ablation = ablationFor(random);
+  const baseShape = shapeFor(random);
+  const shape = { ...shapeVariant(seed, baseShape), ...(profile && { profile }) };
   const world: WorldOptions = {
     seed,
     shape,
-    store: chance.chance(0.5) ? "etcd" : "embedded",
-    clients: chance.between(4, 12),
-    thinkMs: chance.pick([20, 50, 200]),
+    store: random.chance(0.5) ? "etcd" : "embedded",
+    clients: random.between(4, 12),
+    thinkMs: random.pick([20, 50, 200]),
     ablation,
     tellStory,
-    drift: chance.chance(0.5) ? 0.0049 : 0,
+    drift: random.chance(0.5) ? 0.0049 : 0,
     asText: seed % 10 === 0,
   };
-  const drawnPlan = drawPlan(chance, world);
-  const { changesMax } = drawnPlan;
+  const basePlan = drawPlan(random, world);
+  const { changesMax } = basePlan;
   const plan =
-    shape.failsBack && changesMax !== null ? { ...drawnPlan, changesMax: changesMax + 1 } : drawnPlan;
+    shape.failsBack && changesMax !== null ? { ...basePlan, changesMax: changesMax + 1 } : basePlan;
   if (plan.resumesWithin !== null) return plan;
   if (seed % 80 === 34) return withTwoLosses(plan);
   if (seed % 25 === 8) return withDamage(plan);
   // A store from before the snapshot does not know that the member had more (PROOF-7).
-  const isStorePutBack = plan.faults.some(({ kind }) => kind === "store-restored");
-  if (seed % 25 === 3 && plan.changesMax === null && !isStorePutBack) return withSnapshots(plan);
-  if ([12, 13].includes(seed % 50) && plan.changesMax === null && !isStorePutBack)
+  const isStoreRestored = plan.faults.some(({ kind }) => kind === "store-restored");
+  if (seed % 25 === 3 && plan.changesMax === null && !isStoreRestored) return withSnapshots(plan);
+  if ([12, 13].includes(seed % 50) && plan.changesMax === null && !isStoreRestored)
     return withStorageFaults(plan);
   if (seed % 25 === 11) return withClone(plan);
-  if (seed % 25 === 22 && plan.changesMax === null) return withResumed(plan);
-  if (seed % 25 === 24 && plan.changesMax === null) return withResends(plan);
+  if (seed % 25 === 22 && plan.changesMax === null) return withMemorySnapshot(plan);
+  if (seed % 25 === 24 && plan.changesMax === null) return withRetransmissions(plan);
   if (seed % 25 === 21 && plan.changesMax === null) return withRestarts(plan);
-  return seed % 25 === 16 && plan.changesMax === null ? withoutRoom(plan) : plan;
+  return seed % 25 === 16 && plan.changesMax === null ? withFullDisks(plan) : plan;
 }
 
 /** Depends on the seed alone, so that the draws of all other seeds stay the same. */
-function changedShape(seed: number, drawn: Shape): Shape {
-  if (seed % 40 === 17) return { ...drawn, failsBack: true };
+function shapeVariant(seed: number, baseShape: Shape): Shape {
+  if (seed % 40 === 17) return { ...baseShape, failsBack: true };
   if (seed % 40 === 34)
     return {
-      ...drawn,
+      ...baseShape,
       members: 2,
       witnesses: 1,
       hasWalCopy: true,
@@ -64,60 +64,63 @@ function changedShape(seed: number, drawn: Shape): Shape {
       acknowledgements: 1,
       rpoMs: 0,
     };
-  if ([18, 25, 33].includes(seed % 40)) return { ...drawn, profile: "fitted" };
-  // A file that names no profile, read by a version whose default was another.
-  if (seed % 40 === 30) return { ...drawn, profile: "fitted", profileBefore: "balanced" };
+  if ([18, 25, 33].includes(seed % 40)) return { ...baseShape, profile: "fitted" };
+  // Simulates a topology without an explicit profile, across an upgrade that changes the default.
+  if (seed % 40 === 30) return { ...baseShape, profile: "fitted", profileBefore: "balanced" };
   switch (seed % 20) {
     case 6:
-      return { ...drawn, members: 3, acknowledgements: 1, witnesses: 2, newcomers: 2 };
+      return { ...baseShape, members: 3, acknowledgements: 1, witnesses: 2, newcomers: 2 };
     case 7:
-      return { ...drawn, mode: "approve" };
+      return { ...baseShape, mode: "approve" };
     case 9:
-      return { ...drawn, bystanders: 6 };
+      return { ...baseShape, bystanders: 6 };
     default:
-      return drawn;
+      return baseShape;
   }
 }
 
 /** Adds restarts to a plan, from a random stream of their own, so that the other draws stay the same. */
 function withRestarts(plan: Plan): Plan {
-  const chance = new Random(plan.world.seed, "restart");
+  const random = new Random(plan.world.seed, "restart");
   const from = seconds(5);
   const faults = [...plan.faults];
-  for (let wish = chance.between(1, 3); wish > 0; wish--)
-    faults.push(fault("restart", from + chance.below(plan.healAt - from), { size: chance.below(2) }));
+  for (let requests = random.between(1, 3); requests > 0; requests--)
+    faults.push(fault("restart", from + random.below(plan.healAt - from), { size: random.below(2) }));
   return { ...plan, faults };
 }
 
 /**
- * One member is lost and then the other, which is the only member and primary meanwhile, in a plan of their
- * own. The first is back while the second is away, and has what the copy of the WAL has.
+ * Replaces the faults: one member is lost, and then the other, which was the sole primary meanwhile. The
+ * first returns while the second is down, and must catch up from the WAL copy.
  */
 function withTwoLosses(plan: Plan): Plan {
-  const chance = new Random(plan.world.seed, "two losses");
+  const random = new Random(plan.world.seed, "two losses");
   const kinds = ["kill-region", "pause-region", "kill-region"] as const;
-  const at = seconds(12) + chance.below(seconds(4));
-  const alone = seconds(chance.between(3, 12));
-  const away = alone + millis(chance.skewed(1, 5000));
+  const at = seconds(12) + random.below(seconds(4));
+  const secondLossAfter = seconds(random.between(3, 12));
+  const firstOutage = secondLossAfter + millis(random.skewed(1, 5000));
   const faults = [
-    fault(chance.pick(kinds), at, { a: chance.below(2), lasts: away }),
-    fault(chance.pick(kinds), at + alone, { a: -1, lasts: chance.chance(0.5) ? forever : seconds(40) }),
+    fault(random.pick(kinds), at, { a: random.below(2), lasts: firstOutage }),
+    fault(random.pick(kinds), at + secondLossAfter, {
+      a: -1,
+      lasts: random.chance(0.5) ? forever : seconds(40),
+    }),
   ];
   const world = { ...plan.world, ablation: nothingAblated };
-  return { ...plan, ...noTimingGuarantees, world, faults, healAt: at + away + seconds(30) };
+  return { ...plan, ...noTimingGuarantees, world, faults, healAt: at + firstOutage + seconds(30) };
 }
 
 /** Adds full disks to a plan, from a random stream of their own. */
-function withoutRoom(plan: Plan): Plan {
+function withFullDisks(plan: Plan): Plan {
   const { seed, shape } = plan.world;
-  const chance = new Random(seed, "disk-full");
+  const random = new Random(seed, "disk-full");
   const from = seconds(3);
   const faults = [...plan.faults];
-  for (let disks = chance.between(1, 3); disks > 0; disks--)
+  for (let disks = random.between(1, 3); disks > 0; disks--)
     faults.push(
-      fault("disk-full", from + chance.below(plan.healAt - from), {
-        a: chance.chance(0.5) ? -1 : chance.below(shape.members),
-        lasts: millis(chance.skewed(100, 30_000)),
+      fault("disk-full", from + random.below(plan.healAt - from), {
+        a: random.chance(0.5) ? -1 : random.below(shape.members),
+        lasts: millis(random.skewed(100, 30_000)),
       }),
     );
   return { ...plan, faults };
@@ -129,108 +132,108 @@ function withoutRoom(plan: Plan): Plan {
  */
 function withSnapshots(plan: Plan): Plan {
   const { seed, shape } = plan.world;
-  const chance = new Random(seed, "snapshot");
-  const at = seconds(12) + chance.below(seconds(10));
-  const [back = 1, ...behind] = chance.shuffled(
+  const random = new Random(seed, "snapshot");
+  const at = seconds(12) + random.below(seconds(10));
+  const [restored = 1, ...behind] = random.shuffled(
     Array.from({ length: shape.members - 1 }, (_, index) => index + 1),
   );
-  const lasts = seconds(chance.between(5, 30));
+  const lasts = seconds(random.between(5, 30));
   const faults: Fault[] = [
     ...behind.map((b): Fault => {
-      const from = at - millis(chance.skewed(10, 2000));
-      return fault("delay", from, { b, lasts, size: chance.skewed(20, 2000) });
+      const from = at - millis(random.skewed(10, 2000));
+      return fault("delay", from, { b, lasts, size: random.skewed(20, 2000) });
     }),
     fault("kill-region", at, { lasts }),
-    fault("snapshot", at + millis(chance.skewed(1, 3000)), {
-      a: back,
-      lasts: millis(chance.skewed(10, 5000)),
-      size: chance.skewed(500, 10_000),
+    fault("snapshot", at + millis(random.skewed(1, 3000)), {
+      a: restored,
+      lasts: millis(random.skewed(10, 5000)),
+      size: random.skewed(500, 10_000),
     }),
   ];
   return { ...plan, faults: [...plan.faults, ...faults], healAt: Math.max(plan.healAt, at + seconds(20)) };
 }
 
-/** Adds a copy of the primary's host to a plan, from a random stream of their own. */
+/** Adds a clone of the primary's host to a plan, from a separate random stream. */
 function withClone(plan: Plan): Plan {
-  const chance = new Random(plan.world.seed, "clone");
-  const at = seconds(5) + chance.below(plan.healAt - seconds(5));
-  const lasts = millis(chance.skewed(500, 30_000));
+  const random = new Random(plan.world.seed, "clone");
+  const at = seconds(5) + random.below(plan.healAt - seconds(5));
+  const lasts = millis(random.skewed(500, 30_000));
   return { ...plan, faults: [...plan.faults, fault("clone", at, { a: -1, lasts })] };
 }
 
 /** Lets a link of the primary's region lose packets, from a random stream of its own. */
-function withResends(plan: Plan): Plan {
-  const chance = new Random(plan.world.seed, "resend");
-  const at = seconds(5) + chance.below(plan.healAt - seconds(5));
-  const link = { a: -1, b: chance.below(3), lasts: plan.healAt - at, size: chance.pick([0.01, 0.05, 0.1]) };
+function withRetransmissions(plan: Plan): Plan {
+  const random = new Random(plan.world.seed, "resend");
+  const at = seconds(5) + random.below(plan.healAt - seconds(5));
+  const link = { a: -1, b: random.below(3), lasts: plan.healAt - at, size: random.pick([0.01, 0.05, 0.1]) };
   return { ...plan, faults: [...plan.faults, fault("resend", at, link)] };
 }
 
 /** Lets the host of the first primary go back to a snapshot with its memory, from a random stream of its own. */
-function withResumed(plan: Plan): Plan {
-  const chance = new Random(plan.world.seed, "resume");
-  const at = seconds(5) + chance.below(plan.healAt - seconds(5));
-  const size = chance.between(2000, 15_000);
+function withMemorySnapshot(plan: Plan): Plan {
+  const random = new Random(plan.world.seed, "resume");
+  const at = seconds(5) + random.below(plan.healAt - seconds(5));
+  const size = random.between(2000, 15_000);
   return { ...plan, faults: [...plan.faults, fault("resume", at, { size })] };
 }
 
 /** Adds damaged members to a plan, from a random stream of their own. */
 function withDamage(plan: Plan): Plan {
   const { seed, shape } = plan.world;
-  const chance = new Random(seed, "damage");
+  const random = new Random(seed, "damage");
   const from = seconds(5);
   const faults = [...plan.faults];
-  for (let copy = chance.between(1, 2); copy > 0; copy--) {
-    const a = chance.below(shape.members);
-    const at = from + chance.below(plan.healAt - from);
+  for (let remaining = random.between(1, 2); remaining > 0; remaining--) {
+    const a = random.below(shape.members);
+    const at = from + random.below(plan.healAt - from);
     faults.push(fault("damage", at, { a }));
-    for (let wish = chance.below(3); wish > 0; wish--)
-      faults.push(fault("reseed", at + seconds(chance.between(1, 10)), { a }));
+    for (let requests = random.below(3); requests > 0; requests--)
+      faults.push(fault("reseed", at + seconds(random.between(1, 10)), { a }));
   }
   return { ...plan, faults };
 }
 
-function drawPlan(chance: Random, world: WorldOptions): Plan {
+function drawPlan(random: Random, world: WorldOptions): Plan {
   const { ablation, shape } = world;
-  // A third of the seeds uses plans with a target, which pure chance seldom finds.
-  let style = chance.fraction();
+  // Some seeds use the targeted plans, for cases that random faults seldom reach.
+  let draw = random.fraction();
   for (const { share, plan } of focusedPlans) {
-    if (style < share) return plan(chance, world);
-    style -= share;
+    if (draw < share) return plan(random, world);
+    draw -= share;
   }
-  const span = seconds(chance.between(10, 40));
+  const span = seconds(random.between(10, 40));
   const healAt = seconds(8) + span;
   // Mostly after the first start, and sometimes during it.
-  const from = chance.chance(0.15) ? seconds(0.3) : seconds(8);
+  const from = random.chance(0.15) ? seconds(0.3) : seconds(8);
   const faults: Fault[] = [];
   const kinds = (Object.keys(faultKinds) as FaultKind[]).filter(
-    (kind) => !excludedFaults.has(kind) && chance.chance(0.3) && isFair(kind, ablation, chance.fraction()),
+    (kind) => !excludedFaults.has(kind) && random.chance(0.3) && isFair(kind, ablation, random.fraction()),
   );
   if (kinds.length === 0) kinds.push("kill-region");
-  const count = chance.skewed(1, 25);
+  const count = random.skewed(1, 25);
   for (let index = 0; index < count; index++)
-    faults.push(faultFor(chance, chance.pick(kinds), shape, from, span));
-  const broken = chance.chance(0.3) ? brokenFor(chance, world) : null;
+    faults.push(faultFor(random, random.pick(kinds), shape, from, span));
+  const broken = random.chance(0.3) ? permanentFaultFor(random, world) : null;
   return { world, faults, healAt, broken, resumesWithin: null, changesMax: null };
 }
 
-function brokenFor(chance: Random, { shape, ablation, store }: WorldOptions): Fault {
+function permanentFaultFor(random: Random, { shape, ablation, store }: WorldOptions): Fault {
   const kinds = (
     ["kill-region", "isolate", "pause-region", "pause-postgres", "disk-hung", "crash-agent"] as const
   ).filter((kind) => isFair(kind, ablation, 1) && (kind !== "isolate" || store === "etcd"));
-  return fault(chance.pick(kinds), 0, { a: chance.below(shape.members) });
+  return fault(random.pick(kinds), 0, { a: random.below(shape.members) });
 }
 
-function ablationFor(chance: Random): Ablation {
-  if (!chance.chance(0.35)) return nothingAblated;
-  const guard = chance.pick(["fencer", "fencer", "gate", "seal", "synchronousSet"] as const);
+function ablationFor(random: Random): Ablation {
+  if (!random.chance(0.35)) return nothingAblated;
+  const guard = random.pick(["fencer", "fencer", "gate", "seal", "synchronousSet"] as const);
   return { ...nothingAblated, [guard]: true };
 }
 
-function shapeFor(chance: Random): Shape {
-  const profile: ProfileName = chance.pick(["fast", "balanced"]);
+function shapeFor(random: Random): Shape {
+  const profile: ProfileName = random.pick(["fast", "balanced"]);
   const shape = { ...plainShape, profile };
-  switch (chance.below(8)) {
+  switch (random.below(8)) {
     case 0:
       return { ...shape, members: 2, witnesses: 1 };
     case 1:

@@ -10,7 +10,7 @@ export interface Timeline {
   /** The member that wrote it, and its epoch. */
   readonly member: string;
   readonly epoch: number;
-  /** Highest position that a client got an acknowledgement for; -1: none. */
+  /** The highest position that was acknowledged to a client, or -1. */
   acknowledged: number;
   /** (position, instant in microseconds) of the latest acknowledged writes, newest last, for the RPO. */
   readonly recent: [number, number][];
@@ -19,22 +19,21 @@ export interface Timeline {
 /** Whether a member at `position` of `own` has the write at position `at` of `other`. */
 export function holds(own: Timeline, position: number, other: Timeline, at: number): boolean {
   let limit = position;
-  for (let line: Timeline | null = own; line !== null; line = line.parent) {
-    if (line === other) return at <= limit;
-    limit = Math.min(limit, line.forkedAt);
+  for (let ancestor: Timeline | null = own; ancestor !== null; ancestor = ancestor.parent) {
+    if (ancestor === other) return at <= limit;
+    limit = Math.min(limit, ancestor.forkedAt);
   }
   return false;
 }
 
 /**
- * The timeline that a member at `position` is really on: it may know a newer one without having any of its
- * data. The tests of the adapter show with PostgreSQL itself that the files of such timelines are removed
- * first.
+ * Returns the timeline that contains `position`. A member may know a newer one without having any of its
+ * data. The adapter's tests show with real PostgreSQL that the files of such timelines are removed first.
  */
 export function lineAt(timeline: Timeline, position: number): Timeline {
-  let line = timeline;
-  while (line.parent !== null && position <= line.forkedAt) line = line.parent;
-  return line;
+  let ancestor = timeline;
+  while (ancestor.parent !== null && position <= ancestor.forkedAt) ancestor = ancestor.parent;
+  return ancestor;
 }
 
 /**
@@ -43,9 +42,9 @@ export function lineAt(timeline: Timeline, position: number): Timeline {
  */
 export function canFollow(own: Timeline, position: number, other: Timeline, end: number): boolean {
   let limit = end;
-  for (let line: Timeline | null = other; line !== null; line = line.parent) {
-    if (line === own) return position <= limit;
-    limit = Math.min(limit, line.forkedAt);
+  for (let ancestor: Timeline | null = other; ancestor !== null; ancestor = ancestor.parent) {
+    if (ancestor === own) return position <= limit;
+    limit = Math.min(limit, ancestor.forkedAt);
   }
   return false;
 }

@@ -63,7 +63,7 @@ export class World {
   readonly coverage: Coverage | null;
   readonly topology: ReturnType<typeof topologyOf>;
   readonly #cluster: Cluster;
-  /** Regions of which a copy was started. */
+  /** Regions whose host was cloned. */
   readonly copied = new Set<string>();
   /** Called at each claim, promotion, commit and vacating of a lease, for reactive faults. */
   readonly onMoment: ((moment: string) => void)[] = [];
@@ -75,11 +75,11 @@ export class World {
     this.coverage = options.coverage ?? null;
     const { kernel } = this;
     const regions = votersOf(this.topology);
-    const homes = hostsOf(this.topology).map(({ region }) => regions.indexOf(region));
-    const chance = kernel.chance("world");
-    const distance = regions.map(() => options.oneWayMs ?? chance.between(2, 30));
+    const regionIndexByHost = hostsOf(this.topology).map(({ region }) => regions.indexOf(region));
+    const random = kernel.chance("world");
+    const distance = regions.map(() => options.oneWayMs ?? random.between(2, 30));
     this.network = new Network(kernel, regions, (a, b) => {
-      const [from = 0, to = 0] = [homes[a], homes[b]];
+      const [from = 0, to = 0] = [regionIndexByHost[a], regionIndexByHost[b]];
       if (from === to) return a === b ? 60 : 500;
       return millis(((distance[from] as number) + (distance[to] as number)) / 2);
     });
@@ -113,7 +113,7 @@ export class World {
       },
       onStarted: (member) => this.site(member.region).fencer?.seeStart(),
     };
-    for (const region of regions) this.#build(region);
+    for (const region of regions) this.#buildSite(region);
     for (let index = 0; index < options.clients; index++) {
       const region = regions[index % regions.length] as string;
       const client = new Client(this, region, index % 2 === 0, options.thinkMs);
@@ -122,11 +122,11 @@ export class World {
     }
   }
 
-  #build(region: string): void {
+  #buildSite(region: string): void {
     const { kernel, options } = this;
-    const chance = kernel.chance(`host ${region}`);
-    const rate = 1 + (chance.fraction() * 2 - 1) * options.drift;
-    const host = new Host(kernel, region, rate, chance.between(1000, 1_000_000));
+    const random = kernel.chance(`host ${region}`);
+    const rate = 1 + (random.fraction() * 2 - 1) * options.drift;
+    const host = new Host(kernel, region, rate, random.between(1000, 1_000_000));
     const { members = [], walCopy } = this.topology.dataStores[0] ?? {};
     const member = members.find((candidate) => hostOf(candidate) === region);
     const isWalCopy = walCopy?.region === region;
@@ -154,7 +154,7 @@ export class World {
     if (postgres) this.members.set(postgres.name, postgres);
     this.sites.set(region, site);
     this.siteList.push(site);
-    this.startSite(site, chance.between(0, 500));
+    this.startSite(site, random.between(0, 500));
   }
 
   #agentOf(site: RegionParts, index: number): Agent {
@@ -169,13 +169,16 @@ export class World {
     });
   }
 
-  /** The agent on a copy of a region's host. It reaches the others, and they reach the original. */
+  /**
+   * Creates the agent on a clone of a region's host. It reaches the other agents, but they reach only the
+   * original.
+   */
   copyOf(site: Site): Agent {
     const { region, postgres: original } = site;
     this.copied.add(region);
     const postgres = original && new Postgres(this.#cluster, original.member, original.isWalCopy);
     if (postgres) Object.assign(postgres.disk, original.disk);
-    const place: RegionParts = {
+    const parts: RegionParts = {
       region,
       host: new Host(this.kernel, region, site.host.rate, 1000),
       wokeAt: this.kernel.now,
@@ -186,7 +189,7 @@ export class World {
       gate: null,
       edge: null,
     };
-    return this.#agentOf(place, this.siteList.indexOf(site));
+    return this.#agentOf(parts, this.siteList.indexOf(site));
   }
 
   site(region: string): Site {
@@ -208,12 +211,12 @@ export class World {
   askPeer(
     from: string,
     to: string,
-    question: { readonly dataStore: string; readonly epoch: number; readonly revision: number },
-    answer: (promised: boolean, because: string) => void,
+    request: { readonly dataStore: string; readonly epoch: number; readonly revision: number },
+    respond: (promised: boolean, because: string) => void,
   ): void {
     this.network.send(from, to, () =>
-      this.site(to).agent.ask({ from, ...question }, (promised, because) => {
-        this.network.send(to, from, () => answer(promised, because));
+      this.site(to).agent.ask({ from, ...request }, (promised, because) => {
+        this.network.send(to, from, () => respond(promised, because));
       }),
     );
   }
@@ -294,25 +297,29 @@ export class World {
     this.oracle.onAcknowledged(site, timeline, position, releasedAt);
   }
 
-  onMoved(told: Write, now: Write): void {
-    this.oracle.onMoved(told, now);
+  onMoved(previous: Write, current: Write): void {
+    this.oracle.onMoved(previous, current);
   }
 
   #onPromoted(member: Postgres, epoch: number): void {
     this.oracle.onPromoted(member, epoch);
-    this.#moment("promoted");
+    this.#emitMoment("promoted");
   }
 
   #onStored(key: string, before: Stored | undefined, after: Stored): void {
     this.oracle.onStored(key, before, after);
     if (key !== recordKeys.lease(storeName)) return;
-    const was = before?.record as { readonly phase?: string; readonly epoch?: number } | null | undefined;
-    const is = after.record as { readonly phase: string; readonly epoch: number } | null;
-    if (is && (was?.phase !== is.phase || was.epoch !== is.epoch)) this.#moment(is.phase);
+    const previous = before?.record as
+      | { readonly phase?: string; readonly epoch?: number }
+      | null
+      | undefined;
+    const current = after.record as { readonly phase: string; readonly epoch: number } | null;
+    if (current && (previous?.phase !== current.phase || previous.epoch !== current.epoch))
+      this.#emitMoment(current.phase);
   }
 
-  #moment(moment: string): void {
-    for (const act of this.onMoment) act(moment);
+  #emitMoment(moment: string): void {
+    for (const action of this.onMoment) action(moment);
   }
 
   /** An operator's request, as the API would write it. */

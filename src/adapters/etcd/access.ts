@@ -40,73 +40,76 @@ export interface ResolvedAccess {
 }
 
 /** How long a result is reused: connections to a lost store are tried some 20 times a second. */
-const KEPT_MS = 500;
+const CACHE_TTL_MS = 500;
 /** The longest wait for the files, so that a disk that hangs does not delay a connection. */
-const READ_WITHIN_MS = 100;
+const READ_TIMEOUT_MS = 100;
 /** The pause before the files are read again: they are replaced one after the other. */
-const HALF_WRITTEN_MS = 20;
+const REREAD_DELAY_MS = 20;
 const READS_MAX = 10;
 
 /**
- * `read`: reads the files, and rejects if one is unusable. The first failure rejects this call too; later ones follow
- * ETCDACCESS-2.
+ * `read` loads the files, and rejects if one is unusable. If the initial load fails, this call rejects too.
+ * Later failures follow ETCDACCESS-2.
  */
 export async function openAccess(read: () => Promise<ResolvedAccess>): Promise<AccessSource> {
-  let found = await readWhole(read, null);
-  let taken = accessOf(found, {});
-  let lookedAt = performance.now();
-  let looking: Promise<Access> | null = null;
-  const look = async (): Promise<Access> => {
+  let files = await readUntilStable(read, null);
+  let current = accessOf(files, {});
+  let loadedAt = performance.now();
+  let pendingReload: Promise<Access> | null = null;
+  const reload = async (): Promise<Access> => {
     try {
-      found = await readWhole(read, found);
-      taken = accessOf(found, taken);
+      files = await readUntilStable(read, files);
+      current = accessOf(files, current);
     } catch (error) {
-      taken = { ...taken, problem: `${(error as Error).message}; the old content stays in use` };
+      current = { ...current, problem: `${(error as Error).message}; the old content stays in use` };
     }
-    lookedAt = performance.now();
-    looking = null;
-    return taken;
+    loadedAt = performance.now();
+    pendingReload = null;
+    return current;
   };
   return () => {
-    if (performance.now() < lookedAt + KEPT_MS) return Promise.resolve(taken);
-    looking ??= look();
-    return Promise.race([looking, pause(READ_WITHIN_MS, taken, { ref: false })]);
+    if (performance.now() < loadedAt + CACHE_TTL_MS) return Promise.resolve(current);
+    pendingReload ??= reload();
+    return Promise.race([pendingReload, pause(READ_TIMEOUT_MS, current, { ref: false })]);
   };
 }
 
 /**
  * Rereads the files until they stop changing: one renewal's CA with the next one's certificate and key looks
- * consistent, but cannot connect. `known` is the previous result.
+ * consistent, but cannot connect. `previous` is the last result.
  */
-async function readWhole(
+async function readUntilStable(
   read: () => Promise<ResolvedAccess>,
-  known: ResolvedAccess | null,
+  previous: ResolvedAccess | null,
 ): Promise<ResolvedAccess> {
-  let before = JSON.stringify(known);
+  let previousText = JSON.stringify(previous);
   for (let reads = 0; reads < READS_MAX; reads++) {
-    const found = await read().catch(() => pause(HALF_WRITTEN_MS).then(read));
-    const text = JSON.stringify(found);
-    if (text === before) return found;
-    before = text;
-    await pause(HALF_WRITTEN_MS);
+    const files = await read().catch(() => pause(REREAD_DELAY_MS).then(read));
+    const text = JSON.stringify(files);
+    if (text === previousText) return files;
+    previousText = text;
+    await pause(REREAD_DELAY_MS);
   }
   throw new Error("the etcd credential files keep changing while they are read");
 }
 
-function accessOf({ tls, credentials }: ResolvedAccess, before: Access): Access {
-  if ((before.tls && !tls) || (before.credentials && !credentials))
-    throw new Error(`the files for ${before.tls && !tls ? "TLS" : "the login"} are gone`);
+function accessOf({ tls, credentials }: ResolvedAccess, previous: Access): Access {
+  if ((previous.tls && !tls) || (previous.credentials && !credentials))
+    throw new Error(`the files for ${previous.tls && !tls ? "TLS" : "the login"} are gone`);
   const expired = tls?.certificate === undefined ? null : expiredAt(tls.certificate);
   return {
     ...(tls && { tls }),
-    ...(credentials && { credentials: withBefore(credentials, before.credentials ?? []) }),
+    ...(credentials && { credentials: withPreviousCredentials(credentials, previous.credentials ?? []) }),
     ...(expired !== null && { problem: `the client certificate expired at ${expired}` }),
   };
 }
 
-function withBefore(next: Credentials, known: readonly Credentials[]): readonly Credentials[] {
-  const isSame = known[0]?.user === next.user && known[0].password === next.password;
-  return isSame ? known : [next, ...known.slice(0, 1)];
+function withPreviousCredentials(
+  next: Credentials,
+  previous: readonly Credentials[],
+): readonly Credentials[] {
+  const isSame = previous[0]?.user === next.user && previous[0].password === next.password;
+  return isSame ? previous : [next, ...previous.slice(0, 1)];
 }
 
 function expiredAt(certificate: string): string | null {

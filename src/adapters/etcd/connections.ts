@@ -1,11 +1,11 @@
 /**
  * Connections to etcd's members, opened when they are first needed.
  *
- * ETCD-3. After a silence, a connection is never used again, even when its endpoint returns. Requests on it may still arrive,
- *     but no new one waits behind them. Each stream has its own connection, so that a slow call cannot end a watch, which may
- *     be the only way to learn the result of that call.
- * ETCD-5. No keepalive pings, because etcd closes a connection that pings more often than every 5 s. Deadlines and the
- *     heartbeat of a watch detect silence.
+ * ETCD-3. After a timeout, a connection is never reused, even if its endpoint recovers. Requests on it may
+ *     still arrive, but no new one waits behind them. Each stream has its own connection, so that a slow call
+ *     cannot close a watch, which may be the only way to learn the result of that call.
+ * ETCD-5. There are no keepalive pings, because etcd closes a connection that pings more often than every 5
+ *     s. Deadlines and the watch's heartbeat detect unresponsive members.
  */
 import { type Client, createClient } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
@@ -31,7 +31,7 @@ export interface ConnectDeadline {
   readonly signal: AbortSignal;
 }
 
-/** How long a silent connection stays open for calls that still wait on it. */
+/** How long a dropped connection stays open for calls that still wait on it. */
 const LINGER_MS = 1000;
 
 export class Connections {
@@ -48,20 +48,20 @@ export class Connections {
    * The connection that all calls share. Resolves when requests can be sent. Nothing was sent before, so a failure here is
    * certain.
    */
-  async shared(url: string, within: ConnectDeadline): Promise<Connection> {
-    let connection = this.#ofUse(url);
+  async shared(url: string, deadline: ConnectDeadline): Promise<Connection> {
+    let connection = this.#reusableConnection(url);
     if (!connection) {
       const { tls } = await this.#access();
       // Another call may have opened one in the meantime.
-      connection = this.#ofUse(url) ?? connect(url, tls);
+      connection = this.#reusableConnection(url) ?? connect(url, tls);
       this.#shared.set(url, connection);
     }
-    await untilOpen(url, connection, within);
+    await untilOpen(url, connection, deadline);
     return connection;
   }
 
-  /** A connection that has ended would reconnect by itself, with its old certificate. */
-  #ofUse(url: string): Connection | undefined {
+  /** Discards a closed connection, which would otherwise reconnect by itself with its old certificate. */
+  #reusableConnection(url: string): Connection | undefined {
     const connection = this.#shared.get(url);
     const state = connection?.session.state();
     if (state !== "closed" && state !== "error") return connection;
@@ -70,11 +70,11 @@ export class Connections {
   }
 
   /** A separate connection for a stream (ETCD-3). */
-  async own(url: string, within: ConnectDeadline): Promise<Connection> {
+  async own(url: string, deadline: ConnectDeadline): Promise<Connection> {
     const { tls } = await this.#access();
     const connection = connect(url, tls);
     try {
-      await untilOpen(url, connection, within);
+      await untilOpen(url, connection, deadline);
       return connection;
     } catch (error) {
       connection[Symbol.dispose]();
@@ -108,8 +108,8 @@ async function untilOpen(
   { session }: Connection,
   { ms, signal }: ConnectDeadline,
 ): Promise<void> {
-  const known = session.state();
-  if (known === "open" || known === "idle") return;
+  const initialState = session.state();
+  if (initialState === "open" || initialState === "idle") return;
   const state = await orAborted(session.connect(), AbortSignal.any([signal, AbortSignal.timeout(ms)]));
   if (state === "error") throw session.error();
   if (state === "aborted")
@@ -138,13 +138,14 @@ class SessionManager extends Http2SessionManager {
 }
 
 function connect(url: string, { ca, certificate, key }: Tls = {}): Connection {
-  // The end of a session leaves a socket that still connects, which keeps a process for two minutes if its host is switched off.
-  const ended = new AbortController();
+  // Aborting a session does not close a socket that is still connecting. If the host is down, that socket would
+  // keep the process alive for two minutes.
+  const dialAbort = new AbortController();
   const session = new SessionManager(
     url,
     {},
     {
-      ...{ signal: ended.signal },
+      ...{ signal: dialAbort.signal },
       ...(ca === undefined ? {} : { ca }),
       ...(certificate === undefined ? {} : { cert: certificate }),
       ...(key === undefined ? {} : { key }),
@@ -160,19 +161,19 @@ function connect(url: string, { ca, certificate, key }: Tls = {}): Connection {
     [Symbol.dispose]() {
       const isConnecting = session.state() === "connecting";
       session.abort();
-      if (isConnecting) ended.abort();
+      if (isConnecting) dialAbort.abort();
     },
   };
 }
 
 /** Removes its listener from the signal, which may live as long as the store: a lost store is tried some 50 times a second. */
 export async function orAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | "aborted"> {
-  const { promise: over, resolve } = deferred<"aborted">();
+  const { promise: aborted, resolve } = deferred<"aborted">();
   const onAbort = () => resolve("aborted");
   signal.addEventListener("abort", onAbort);
   if (signal.aborted) onAbort();
   try {
-    return await Promise.race([work, over]);
+    return await Promise.race([work, aborted]);
   } finally {
     signal.removeEventListener("abort", onAbort);
   }

@@ -1,15 +1,15 @@
-/** Chooses the etcd endpoint to use: the nearest one that is not known to be silent (ETCD-4). Without I/O or a clock. */
+/** Chooses the nearest etcd endpoint that is not known to be unresponsive (ETCD-4). It uses no I/O and no clock. */
 
-/** Endpoints whose distances differ by less than this count as equally near, and keep their given order. */
+/** Round trips are rounded down to multiples of this. Endpoints that tie keep their configured order. */
 const stepMs = 5;
 /** The distance of an endpoint that has never responded. */
 const farthest = Number.MAX_SAFE_INTEGER;
-/** An endpoint that falls silent twice within this time had more than one slow response. */
+/** Two outages of an endpoint within this time count as a repeated failure. */
 const relapseMs = 10_000;
 
 /**
- * The endpoints in the order for the region with that index. Each region begins with another one of those that are equally
- * near. So if a member is lost with its region, only that region's watch is interrupted.
+ * Rotates the endpoints by a region's index, so that each region prefers a different one of those that are
+ * equally near. If a member is lost with its region, only that region's watch is interrupted.
  */
 export function rotatedFrom(urls: readonly string[], index: number): readonly string[] {
   const first = index % urls.length;
@@ -17,22 +17,19 @@ export function rotatedFrom(urls: readonly string[], index: number): readonly st
 }
 
 export class EndpointSelector {
-  readonly #given: readonly string[];
-  /** The quickest round trip of each endpoint, in steps. */
-  readonly #steps = new Map<string, number>();
-  readonly #silent = new Map<string, number>();
-  /**
-   * When each endpoint last fell silent, even if it has responded since, and whether that was soon after the
-   * previous time.
-   */
-  readonly #left = new Map<string, { readonly at: number; readonly isAgain: boolean }>();
+  readonly #configuredUrls: readonly string[];
+  /** The shortest round trip to each endpoint, in units of `stepMs`. */
+  readonly #roundTripSteps = new Map<string, number>();
+  readonly #unresponsiveSince = new Map<string, number>();
+  /** When each endpoint's last outage began, and whether that was within `relapseMs` of the previous one. */
+  readonly #lastOutages = new Map<string, { readonly at: number; readonly isAgain: boolean }>();
   /** The nearest endpoint comes first. */
   #order: readonly string[];
   #url: string;
 
-  /** `urls`: at least one. */
+  /** `urls` must not be empty. */
   constructor(urls: readonly string[]) {
-    this.#given = urls;
+    this.#configuredUrls = urls;
     this.#order = urls;
     this.#url = urls[0] as string;
   }
@@ -43,33 +40,35 @@ export class EndpointSelector {
   }
 
   /**
-   * Adds measured round trips in milliseconds, where `null` means no response. The quickest one shows the
-   * distance. The endpoint in use does not change.
+   * Records round trips in milliseconds (null for no response), and ranks endpoints by their shortest. The
+   * endpoint in use does not change.
    */
   measured(roundTrips: ReadonlyMap<string, number | null>): void {
     for (const [url, ms] of roundTrips)
-      if (ms !== null) this.#steps.set(url, Math.min(this.#stepOf(url), Math.floor(ms / stepMs)));
-    this.#order = this.#given.toSorted((a, b) => this.#stepOf(a) - this.#stepOf(b));
+      if (ms !== null) this.#roundTripSteps.set(url, Math.min(this.#stepOf(url), Math.floor(ms / stepMs)));
+    this.#order = this.#configuredUrls.toSorted((a, b) => this.#stepOf(a) - this.#stepOf(b));
   }
 
   /** Endpoints that have never responded. */
   get unmeasured(): readonly string[] {
-    return this.#given.filter((url) => !this.#steps.has(url));
+    return this.#configuredUrls.filter((url) => !this.#roundTripSteps.has(url));
   }
 
   /** Endpoints that are preferred to the one in use, the best first. */
-  get better(): readonly string[] {
+  get preferredUrls(): readonly string[] {
     return this.#order.slice(0, this.#order.indexOf(this.#url));
   }
 
-  /** Whether the endpoint in use is preferred to `url`, and is not silent. */
+  /** Whether the endpoint in use is responsive and preferred to `url`. */
   isBetterThan(url: string): boolean {
-    return this.#order.indexOf(this.#url) < this.#order.indexOf(url) && !this.#silent.has(this.#url);
+    return (
+      this.#order.indexOf(this.#url) < this.#order.indexOf(url) && !this.#unresponsiveSince.has(this.#url)
+    );
   }
 
-  /** The measured round trip. It extends deadlines, so that a distant endpoint does not count as silent. */
-  wayMs(url: string): number {
-    return (this.#steps.get(url) ?? 0) * stepMs;
+  /** The measured round trip. It extends deadlines, so that a distant endpoint does not time out. */
+  roundTripMs(url: string): number {
+    return (this.#roundTripSteps.get(url) ?? 0) * stepMs;
   }
 
   use(url: string): void {
@@ -77,42 +76,44 @@ export class EndpointSelector {
   }
 
   /**
-   * Whether to return at once to `url`, which responds again. It must be preferred, and have had only one
-   * slow response.
+   * Whether to fail back to the recovered `url` immediately. It must be preferred, and not have failed
+   * repeatedly.
    */
-  isForgiven(url: string): boolean {
-    return this.better.includes(url) && !this.#left.get(url)?.isAgain;
+  canFailBackTo(url: string): boolean {
+    return this.preferredUrls.includes(url) && !this.#lastOutages.get(url)?.isAgain;
   }
 
   answered(url: string): void {
-    this.#silent.delete(url);
+    this.#unresponsiveSince.delete(url);
   }
 
   /**
-   * `url` fell silent at `at`, by a monotonic clock. ETCD-4: it is used last, and the one that has been silent longest is the
-   * first of the silent ones.
+   * Marks `url` as unresponsive at the monotonic time `at`. Unresponsive endpoints are used last, starting
+   * with the one whose failure is oldest (ETCD-4).
    */
   leave(url: string, at: number): void {
-    const before = this.#left.get(url);
-    // Several calls may report the same silence.
-    if (!this.#silent.has(url))
-      this.#left.set(url, { at, isAgain: before !== undefined && at - before.at < relapseMs });
-    this.#silent.set(url, at);
+    const lastOutage = this.#lastOutages.get(url);
+    // Several calls may report the same outage.
+    if (!this.#unresponsiveSince.has(url))
+      this.#lastOutages.set(url, { at, isAgain: lastOutage !== undefined && at - lastOutage.at < relapseMs });
+    this.#unresponsiveSince.set(url, at);
     if (url !== this.#url) return;
-    const since = this.#order.map((each) => this.#silent.get(each) ?? Number.NEGATIVE_INFINITY);
-    this.#url = this.#order[since.indexOf(Math.min(...since))] as string;
+    const failureTimes = this.#order.map(
+      (each) => this.#unresponsiveSince.get(each) ?? Number.NEGATIVE_INFINITY,
+    );
+    this.#url = this.#order[failureTimes.indexOf(Math.min(...failureTimes))] as string;
   }
 
   get silent(): readonly string[] {
-    return [...this.#silent.keys()];
+    return [...this.#unresponsiveSince.keys()];
   }
 
-  /** When `url` fell silent, or undefined if it has responded since. */
+  /** When `url` last failed to respond, or undefined if it has responded since. */
   silentSince(url: string): number | undefined {
-    return this.#silent.get(url);
+    return this.#unresponsiveSince.get(url);
   }
 
   #stepOf(url: string): number {
-    return this.#steps.get(url) ?? farthest;
+    return this.#roundTripSteps.get(url) ?? farthest;
   }
 }

@@ -1,15 +1,15 @@
 /**
- * Treats etcd's endpoints as one. It uses the nearest, changes to another when that falls silent, and returns
- * when it responds again. ETCD-3 and ETCD-5: `connections.ts`.
+ * Sends calls to the nearest etcd endpoint, fails over to another when it stops responding, and fails back
+ * when it recovers. ETCD-3 and ETCD-5 are defined in `connections.ts`.
  *
- * ETCD-1. Every attempt has its own deadline, because etcd clients wait for ever for a member that is stopped
- *     or cut off. The round trip to the endpoint is added to it.
- * ETCD-2. An attempt that may have taken effect is retried only if that does no harm (reads).
- * ETCD-4. Silent endpoints come last, because each try of a stopped one costs an attempt. Checks in the
- *     background find out when they respond again.
- * ETCD-6. After a single slow response, the preferred endpoint is used again as soon as it responds: if it is
- *     far from the others, each write through another member takes longer. If it soon falls silent again, the
- *     return waits for the next round.
+ * ETCD-1. Every attempt has its own deadline, because etcd clients wait indefinitely for a member that is
+ *     stopped or partitioned. The round trip to the endpoint is added to it.
+ * ETCD-2. An attempt that may have taken effect is retried only if it is idempotent (reads).
+ * ETCD-4. Unresponsive endpoints are tried last, because each try costs an attempt. Background probes detect
+ *     when they recover.
+ * ETCD-6. After a single timeout, the preferred endpoint is used again as soon as it responds: if it is far
+ *     from the others, each write through another member takes longer. If it soon fails again, failback waits
+ *     for the next periodic check (`FAILBACK_INTERVAL_MS`).
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { CallOptions } from "@connectrpc/connect";
@@ -42,42 +42,43 @@ type Outcome<T> =
   | { readonly kind: "failed"; readonly failure: Failure; readonly error: unknown };
 
 /**
- * Pause after a round in which every endpoint failed at once: short enough for an election, and long enough for a dead store.
+ * The delay after each round of failed attempts. It is short enough to resume promptly after a leader
+ * election, and long enough to avoid a busy loop while etcd is down.
  */
 const ROUND_PAUSE_MS = 50;
-const MEASURES = 2;
-/** An endpoint without a response by then counts as the farthest, until it responds. */
-const MEASURE_WITHIN_MS = 600;
+const ROUND_TRIP_SAMPLES = 2;
+/** An endpoint that exceeds this timeout ranks as the farthest until a measurement succeeds. */
+const ROUND_TRIP_TIMEOUT_MS = 600;
 /**
- * How many times the measurement is repeated, a second apart. After that, endpoints that have never responded
- * are tried at the interval below.
+ * How many times round trips are remeasured after startup, a second apart. After that, endpoints that have
+ * never responded are measured every `FAILBACK_INTERVAL_MS`.
  */
-const MEASURE_SOON = 10;
-/** How often a preferred endpoint is tried again after it fell silent. */
-const RETURN_MS = 10_000;
-/** A member on another continent responds by then. */
-const ROLL_WITHIN_MS = 3000;
+const STARTUP_MEASUREMENT_ROUNDS = 10;
+/** The interval between attempts to fail back to a preferred endpoint, and between member checks. */
+const FAILBACK_INTERVAL_MS = 10_000;
+/** Long enough for a member on another continent to respond. */
+const MEMBER_CHECK_TIMEOUT_MS = 3000;
 /**
  * Consecutive missed checks after which a member counts as absent. A restart takes less than half a minute.
  */
 const ABSENT_AFTER = 3;
-/** How often a silent endpoint is asked whether it is back. */
-const ASK_SILENT_MS = 1000;
-/** The least time for a login: a quorum read, a password check (bcrypt, 60 ms and more) and a commit. */
-const LOGIN_MS = 1000;
+/** The interval between probes of an unresponsive endpoint. */
+const PROBE_INTERVAL_MS = 1000;
+/** A login needs a quorum read, a password check (bcrypt, 60 ms and more) and a commit. */
+const LOGIN_TIMEOUT_MIN_MS = 1000;
 
 export class Endpoints {
   readonly #options: EndpointsOptions;
   readonly #access: AccessSource;
   readonly #connections: Connections;
-  readonly #choice: EndpointSelector;
+  readonly #selector: EndpointSelector;
   readonly #closing = new AbortController();
-  readonly #missed = new Map<string, number>();
+  readonly #missedChecks = new Map<string, number>();
   readonly #clusterIds = new Map<string, bigint | undefined>();
   /** The cluster of the last accepted response. */
   #clusterId: bigint | undefined;
-  #returning: NodeJS.Timeout | undefined;
-  #asking: NodeJS.Timeout | undefined;
+  #failbackTimer: NodeJS.Timeout | undefined;
+  #probeTimer: NodeJS.Timeout | undefined;
   /** Empty if authentication is off in etcd, and null before login. */
   #token: string | null = null;
 
@@ -85,81 +86,87 @@ export class Endpoints {
     this.#options = options;
     this.#access = options.access ?? (() => Promise.resolve({}));
     this.#connections = new Connections(this.#access);
-    this.#choice = new EndpointSelector(options.endpoints);
+    this.#selector = new EndpointSelector(options.endpoints);
   }
 
-  /** Begins with the nearest endpoint, since each call to a distant one, and each event from it, takes longer. */
-  async arrange(): Promise<void> {
+  /**
+   * Selects the nearest endpoint, to minimize the latency of calls and events, and starts the background
+   * checks.
+   */
+  async startEndpointSelection(): Promise<void> {
     await this.#measure(this.#options.endpoints);
-    const [nearest] = this.#choice.better;
-    if (nearest !== undefined) this.#choice.use(nearest);
+    const [nearest] = this.#selector.preferredUrls;
+    if (nearest !== undefined) this.#selector.use(nearest);
     if (this.#options.endpoints.length === 1 || this.closing.aborted) return;
-    this.#returning = setInterval(() => void Promise.all([this.#goBack(), this.callTheRoll()]), RETURN_MS);
-    this.#returning.unref();
-    void this.#measureSoon();
+    this.#failbackTimer = setInterval(
+      () => void Promise.all([this.#failBack(), this.checkMembers()]),
+      FAILBACK_INTERVAL_MS,
+    );
+    this.#failbackTimer.unref();
+    void this.#remeasureAfterStartup();
   }
 
-  /** Asks the endpoints that are not in use, since no call would show that one of them is gone. */
-  async callTheRoll(): Promise<void> {
-    const ask = async (url: string) => {
-      const isThere = url === this.#choice.url || (await this.#isPresent(url));
-      this.#missed.set(url, isThere ? 0 : (this.#missed.get(url) ?? 0) + 1);
-      if (this.#missed.get(url) === ABSENT_AFTER) void this.#awaitReturn(url);
+  /** Probes the endpoints that are not in use, since regular calls would not detect their failure. */
+  async checkMembers(): Promise<void> {
+    const check = async (url: string) => {
+      const isPresent = url === this.#selector.url || (await this.#isPresent(url));
+      this.#missedChecks.set(url, isPresent ? 0 : (this.#missedChecks.get(url) ?? 0) + 1);
+      if (this.#missedChecks.get(url) === ABSENT_AFTER) void this.#pollUntilPresent(url);
     };
-    await Promise.all(this.#options.endpoints.map(ask));
+    await Promise.all(this.#options.endpoints.map(check));
   }
 
   /**
    * Polls an absent member, because an operator who has started it checks the status before the next regular
    * check.
    */
-  async #awaitReturn(url: string): Promise<void> {
+  async #pollUntilPresent(url: string): Promise<void> {
     while (this.absent.includes(url) && !this.closing.aborted) {
-      await pause(ASK_SILENT_MS, undefined, { signal: this.closing, ref: false }).catch(() => {});
-      if (await this.#isPresent(url)) this.#missed.set(url, 0);
+      await pause(PROBE_INTERVAL_MS, undefined, { signal: this.closing, ref: false }).catch(() => {});
+      if (await this.#isPresent(url)) this.#missedChecks.set(url, 0);
     }
   }
 
-  /** A member of another cluster is no member of this store. */
+  /** Whether the endpoint responds, and is not known to belong to another cluster. */
   async #isPresent(url: string): Promise<boolean> {
-    if ((await this.#roundTripMs(url, ROLL_WITHIN_MS)) === null) return false;
+    if ((await this.#measureRoundTripMs(url, MEMBER_CHECK_TIMEOUT_MS)) === null) return false;
     return (
       this.#clusterId === undefined || (this.#clusterIds.get(url) ?? this.#clusterId) === this.#clusterId
     );
   }
 
   get absent(): readonly string[] {
-    return this.#options.endpoints.filter((url) => ABSENT_AFTER <= (this.#missed.get(url) ?? 0));
+    return this.#options.endpoints.filter((url) => ABSENT_AFTER <= (this.#missedChecks.get(url) ?? 0));
   }
 
   /** Members that start together with the agent respond a little later, or much later on a busy machine. */
-  async #measureSoon(): Promise<void> {
-    for (let tries = 0; tries < MEASURE_SOON; tries += 1) {
-      await pause(ASK_SILENT_MS, undefined, { signal: this.closing, ref: false }).catch(() => {});
+  async #remeasureAfterStartup(): Promise<void> {
+    for (let tries = 0; tries < STARTUP_MEASUREMENT_ROUNDS; tries += 1) {
+      await pause(PROBE_INTERVAL_MS, undefined, { signal: this.closing, ref: false }).catch(() => {});
       if (this.closing.aborted) return;
-      const known = this.#choice.better.join();
+      const previousOrder = this.#selector.preferredUrls.join();
       await this.#measure(this.#options.endpoints);
-      if (this.#choice.better.join() !== known) await this.#goBack();
+      if (this.#selector.preferredUrls.join() !== previousOrder) await this.#failBack();
     }
   }
 
   async #measure(urls: readonly string[]): Promise<void> {
-    const roundTrips = urls.map(async (url) => [url, await this.#roundTripMs(url)] as const);
-    this.#choice.measured(new Map(await Promise.all(roundTrips)));
+    const roundTrips = urls.map(async (url) => [url, await this.#measureRoundTripMs(url)] as const);
+    this.#selector.measured(new Map(await Promise.all(roundTrips)));
   }
 
-  async #roundTripMs(url: string, withinMs = MEASURE_WITHIN_MS): Promise<number | null> {
-    const signal = AbortSignal.any([this.closing, AbortSignal.timeout(withinMs)]);
+  async #measureRoundTripMs(url: string, timeoutMs = ROUND_TRIP_TIMEOUT_MS): Promise<number | null> {
+    const signal = AbortSignal.any([this.closing, AbortSignal.timeout(timeoutMs)]);
     let bestMs = Number.POSITIVE_INFINITY;
     try {
       const { maintenance } = await this.#connect(url, signal);
-      for (let n = 0; n < MEASURES; n++) {
-        const begunAt = performance.now();
+      for (let n = 0; n < ROUND_TRIP_SAMPLES; n++) {
+        const startedAt = performance.now();
         // With authentication on, some versions refuse this request, with or without a login. The refusal
         // takes as long as a response.
-        const status = await maintenance.status({}, { signal }).catch(unlessAnswer);
+        const status = await maintenance.status({}, { signal }).catch(rethrowUnlessEtcdResponse);
         this.#clusterIds.set(url, status?.header?.clusterId);
-        bestMs = Math.min(bestMs, performance.now() - begunAt);
+        bestMs = Math.min(bestMs, performance.now() - startedAt);
       }
       return bestMs;
     } catch {
@@ -169,15 +176,15 @@ export class Endpoints {
   }
 
   /**
-   * Returns to a preferred endpoint once it responds as a member of a quorum. Streams from another endpoint
-   * check `isBetter`.
+   * Switches to a preferred endpoint once it responds as part of a quorum. Open streams follow by checking
+   * `isBetter`.
    */
-  async #goBack(): Promise<void> {
-    await this.#measure(this.#choice.unmeasured);
-    const before = this.#choice.url;
-    for (const url of this.#choice.better) {
+  async #failBack(): Promise<void> {
+    await this.#measure(this.#selector.unmeasured);
+    const previousUrl = this.#selector.url;
+    for (const url of this.#selector.preferredUrls) {
       if (!(await this.#isServing(url))) continue;
-      if (this.#choice.url === before) this.#choice.use(url);
+      if (this.#selector.url === previousUrl) this.#selector.use(url);
       return;
     }
   }
@@ -187,14 +194,14 @@ export class Endpoints {
     try {
       const connection = await this.#connect(url, this.closing);
       const headers = await this.#headers(url, connection, this.closing);
-      const timeoutMs = this.#options.callTimeoutMs + this.#choice.wayMs(url);
+      const timeoutMs = this.#options.callTimeoutMs + this.#selector.roundTripMs(url);
       const options = { headers, timeoutMs, signal: this.closing };
       await this.#checkCluster(
-        await connection.kv.range({ key: anyKey }, options).catch(unlessAnswer),
+        await connection.kv.range({ key: probeKey }, options).catch(rethrowUnlessEtcdResponse),
         connection,
         options,
       );
-      this.#choice.answered(url);
+      this.#selector.answered(url);
       return true;
     } catch {
       this.#connections.drop(url);
@@ -203,17 +210,17 @@ export class Endpoints {
   }
 
   /** ETCD-4. */
-  #askTheSilent(): void {
-    const { silent } = this.#choice;
-    for (const url of silent) if (url !== this.#choice.url) void this.#askAgain(url);
+  #probeUnresponsive(): void {
+    const { silent } = this.#selector;
+    for (const url of silent) if (url !== this.#selector.url) void this.#probeAndFailBack(url);
     if (silent.length > 0) return;
-    clearInterval(this.#asking);
-    this.#asking = undefined;
+    clearInterval(this.#probeTimer);
+    this.#probeTimer = undefined;
   }
 
   /** ETCD-6. */
-  async #askAgain(url: string): Promise<void> {
-    if ((await this.#isServing(url)) && this.#choice.isForgiven(url)) this.#choice.use(url);
+  async #probeAndFailBack(url: string): Promise<void> {
+    if ((await this.#isServing(url)) && this.#selector.canFailBackTo(url)) this.#selector.use(url);
   }
 
   /** Aborts when the store is closed. */
@@ -225,27 +232,28 @@ export class Endpoints {
     return this.#options.endpoints.join(", ");
   }
 
-  /** Rejects with `EtcdFailure`. `repeatable`: repeating the call does no harm (ETCD-2). */
+  /** Rejects with `EtcdFailure`. Set `repeatable` if the call is idempotent (ETCD-2). */
   async call<T>(
     attempt: (clients: Clients, options: CallOptions) => Promise<T>,
     { signal, repeatable }: { readonly signal: AbortSignal; readonly repeatable: boolean },
   ): Promise<T> {
-    const over = AbortSignal.any([signal, this.closing]);
-    let last: Failure | null = null;
-    for (let tries = 1; !over.aborted; tries += 1) {
-      const running = this.#attempt(attempt, over);
-      const outcome = await orAborted(running.outcome, over);
+    const callSignal = AbortSignal.any([signal, this.closing]);
+    let lastFailure: Failure | null = null;
+    for (let tries = 1; !callSignal.aborted; tries += 1) {
+      const running = this.#attempt(attempt, callSignal);
+      const outcome = await orAborted(running.outcome, callSignal);
       // `certain` concerns writes. The failure of a read is always certain.
-      if (outcome === "aborted") throw new EtcdFailure(timedOut(last, !running.isSent() || repeatable));
+      if (outcome === "aborted")
+        throw new EtcdFailure(timedOut(lastFailure, !running.isSent() || repeatable));
       if (outcome.kind === "answered") return outcome.value;
       const { failure, error } = outcome;
       if (failure.next === "give-up" || (!failure.certain && !repeatable))
         throw new EtcdFailure(failure, error);
-      last = failure;
+      lastFailure = failure;
       if (tries % this.#options.endpoints.length === 0)
-        await pause(ROUND_PAUSE_MS, undefined, { signal: over }).catch(() => {});
+        await pause(ROUND_PAUSE_MS, undefined, { signal: callSignal }).catch(() => {});
     }
-    throw new EtcdFailure(timedOut(last, true));
+    throw new EtcdFailure(timedOut(lastFailure, true));
   }
 
   /** Makes a single attempt. Resolves with null if it fails. */
@@ -258,7 +266,7 @@ export class Endpoints {
     const { header } = (response ?? {}) as { readonly header?: ResponseHeader };
     if (!header || header.clusterId === this.#clusterId) return;
     await this.#options.checkCluster?.(clients, options).catch((error: unknown) => {
-      // The call itself may have taken effect, however its check failed.
+      // The call itself may have taken effect, regardless of why the check failed.
       throw new EtcdFailure({ ...toFailure(error), certain: false }, error);
     });
     this.#clusterId = header.clusterId;
@@ -266,31 +274,31 @@ export class Endpoints {
 
   /**
    * Makes one attempt at one endpoint. It runs to its own deadline even if the caller has given up. Otherwise, callers with
-   * shorter deadlines would never detect a silent endpoint (ETCD-1). A request that was not sent before the caller gave up is
+   * shorter deadlines would never detect an unresponsive endpoint (ETCD-1). A request that was not sent before the caller gave up is
    * never sent.
    */
   #attempt<T>(
     attempt: (clients: Clients, options: CallOptions) => Promise<T>,
-    over: AbortSignal,
+    callSignal: AbortSignal,
   ): { readonly outcome: Promise<Outcome<T>>; readonly isSent: () => boolean } {
-    const { url } = this.#choice;
+    const { url } = this.#selector;
     // A separate signal, so that the call's listeners are released with it: `closing` lives as long as the store.
-    const life = AbortSignal.any([this.closing]);
+    const attemptSignal = AbortSignal.any([this.closing]);
     let sent = false;
     const run = async (): Promise<Outcome<T>> => {
       try {
-        const connection = await this.#connect(url, life);
-        const headers = await this.#headers(url, connection, life);
-        if (over.aborted) return { kind: "failed", failure: timedOut(null, true), error: null };
+        const connection = await this.#connect(url, attemptSignal);
+        const headers = await this.#headers(url, connection, attemptSignal);
+        if (callSignal.aborted) return { kind: "failed", failure: timedOut(null, true), error: null };
         sent = true;
-        const timeoutMs = this.#options.callTimeoutMs + this.#choice.wayMs(url);
-        const options = { headers, timeoutMs, signal: life };
+        const timeoutMs = this.#options.callTimeoutMs + this.#selector.roundTripMs(url);
+        const options = { headers, timeoutMs, signal: attemptSignal };
         const value = await attempt(connection, options);
         await this.#checkCluster(value, connection, options);
-        this.#choice.answered(url);
+        this.#selector.answered(url);
         return { kind: "answered", value };
       } catch (error) {
-        const failure = await this.#explained(toFailure(error, url));
+        const failure = await this.#withAccessAdvice(toFailure(error, url));
         if (failure.next === "authenticate") this.#token = null;
         else if (failure.next === "elsewhere") this.leave(url);
         return { kind: "failed", failure: { ...failure, certain: !sent || failure.certain }, error };
@@ -301,12 +309,12 @@ export class Endpoints {
 
   /** The endpoint in use, with a separate connection for a stream (ETCD-3). Call `leave(url)` if the stream fails. */
   async forStream(signal: AbortSignal): Promise<StreamEndpoint> {
-    const { url } = this.#choice;
-    const over = AbortSignal.any([signal, this.closing]);
+    const { url } = this.#selector;
+    const callSignal = AbortSignal.any([signal, this.closing]);
     let clients: Connection | undefined;
     try {
-      clients = await this.#connections.own(url, this.#within(url, over));
-      const headers = await this.#headers(url, clients, over);
+      clients = await this.#connections.own(url, this.#connectOptions(url, callSignal));
+      const headers = await this.#headers(url, clients, callSignal);
       return { url, clients, headers, [Symbol.dispose]: clients[Symbol.dispose] };
     } catch (error) {
       clients?.[Symbol.dispose]();
@@ -318,49 +326,50 @@ export class Endpoints {
   /** The next call uses another endpoint, and never this connection (ETCD-3). */
   leave(url: string): void {
     this.#connections.drop(url);
-    this.#choice.leave(url, performance.now());
+    this.#selector.leave(url, performance.now());
     if (!this.closing.aborted)
-      this.#asking ??= setInterval(() => this.#askTheSilent(), ASK_SILENT_MS).unref();
+      this.#probeTimer ??= setInterval(() => this.#probeUnresponsive(), PROBE_INTERVAL_MS).unref();
   }
 
   close(): void {
     this.#closing.abort();
-    clearInterval(this.#returning);
-    clearInterval(this.#asking);
+    clearInterval(this.#failbackTimer);
+    clearInterval(this.#probeTimer);
     this.#connections.close();
   }
 
-  /** When `url` fell silent, by the clock of this process, or undefined if it has responded since. */
+  /** When `url` last failed to respond, by the monotonic clock, or undefined if it has responded since. */
   silentSince(url: string): number | undefined {
-    return this.#choice.silentSince(url);
+    return this.#selector.silentSince(url);
   }
 
-  /** Whether the endpoint in use is preferred to `url`, and is not silent. */
+  /** Whether the endpoint in use is responsive and preferred to `url`. */
   isBetter(url: string): boolean {
-    return this.#choice.isBetterThan(url);
+    return this.#selector.isBetterThan(url);
   }
 
   #connect(url: string, signal: AbortSignal): Promise<Connection> {
-    return this.#connections.shared(url, this.#within(url, signal));
+    return this.#connections.shared(url, this.#connectOptions(url, signal));
   }
 
-  /** Half of an attempt's deadline, so that a lost packet costs less than a request without a response. */
-  #within(url: string, signal: AbortSignal) {
-    return { ms: Math.ceil(this.#options.callTimeoutMs / 2) + this.#choice.wayMs(url), signal };
+  /** Connecting gets half the call timeout, so that a lost packet costs less than a request without a response. */
+  #connectOptions(url: string, signal: AbortSignal) {
+    return { ms: Math.ceil(this.#options.callTimeoutMs / 2) + this.#selector.roundTripMs(url), signal };
   }
 
   /** `hasleader`: a member without a leader refuses at once, instead of letting the call wait. */
   async #headers(url: string, clients: Clients, signal: AbortSignal): Promise<Record<string, string>> {
     if (this.#token === null) {
       const { credentials = [] } = await this.#access();
-      const timeoutMs = Math.max(this.#options.callTimeoutMs, LOGIN_MS) + this.#choice.wayMs(url);
+      const timeoutMs =
+        Math.max(this.#options.callTimeoutMs, LOGIN_TIMEOUT_MIN_MS) + this.#selector.roundTripMs(url);
       this.#token = await logIn(clients.auth, credentials, { signal, timeoutMs });
     }
     return this.#token === "" ? { hasleader: "true" } : { hasleader: "true", token: this.#token };
   }
 
-  /** Adds what is wrong with the local files, if that may be the reason. */
-  async #explained(failure: Failure): Promise<Failure> {
+  /** Adds any problem with the local credential files to an access-denied failure. */
+  async #withAccessAdvice(failure: Failure): Promise<Failure> {
     if (failure.code !== "HOLDFAST_STORE_DENIED") return failure;
     const { problem, credentials }: Access = await this.#access().catch(() => ({}));
     const next = failure.next === "authenticate" && credentials === undefined ? "give-up" : failure.next;
@@ -368,23 +377,25 @@ export class Endpoints {
   }
 }
 
-/** A key without a record: only the response matters. */
-const anyKey = new TextEncoder().encode("holdfast/");
+/** This key does not exist. A probe only needs etcd to respond. */
+const probeKey = new TextEncoder().encode("holdfast/");
 
-/** A member that refuses a request for lack of rights has responded. */
-function unlessAnswer(error: unknown): undefined {
+/** A permission error still proves that the member responds. */
+function rethrowUnlessEtcdResponse(error: unknown): undefined {
   if (!isEtcdResponse(error)) throw error;
 }
 
-function timedOut(last: Failure | null, certain: boolean): Failure {
+function timedOut(lastFailure: Failure | null, certain: boolean): Failure {
   // If etcd refused the access until the deadline, that reason is more useful than the timeout.
-  if (last?.code === "HOLDFAST_STORE_DENIED") return { ...last, certain };
+  if (lastFailure?.code === "HOLDFAST_STORE_DENIED") return { ...lastFailure, certain };
   return {
     code: "HOLDFAST_STORE_TIMEOUT",
     retryable: true,
     problem:
-      last === null ? "no answer before the deadline" : `no answer before the deadline (${last.problem})`,
-    advice: last?.advice ?? "check that a majority of its members runs and is reachable",
+      lastFailure === null
+        ? "no answer before the deadline"
+        : `no answer before the deadline (${lastFailure.problem})`,
+    advice: lastFailure?.advice ?? "check that a majority of its members runs and is reachable",
     certain,
     next: "give-up",
   };

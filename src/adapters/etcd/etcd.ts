@@ -38,9 +38,9 @@ export interface EtcdStoreOptions {
    */
   readonly access?: AccessSource;
   /**
-   * Deadline of one attempt at one endpoint, 50 ms or more; the round trip to it is added. Default 700: longer than an election
-   * at 500 ms, and short enough for two attempts within the 1.5 s lease. Shorter: a slow commit becomes `unknown`. Longer: a
-   * silent endpoint costs more renewals.
+   * The deadline of one attempt at one endpoint, at least 50 ms. The round trip is added. The default of 700
+   * exceeds an election at 500 ms, and allows two attempts within the 1.5 s lease. With a shorter one, a slow
+   * commit becomes `unknown`. With a longer one, an unresponsive endpoint costs more renewals.
    */
   readonly callTimeoutMs?: number;
   /** The ID of the store's last recovery, or an empty string for none. If omitted, any cluster is accepted. */
@@ -53,7 +53,7 @@ export interface EtcdStoreOptions {
 export async function openEtcdStore(options: EtcdStoreOptions): Promise<Store> {
   const store = new EtcdStore(options);
   try {
-    await store.arrange();
+    await store.startEndpointSelection();
     await store.checkSchema(AbortSignal.timeout(options.openTimeoutMs ?? 5000));
     return store;
   } catch (error) {
@@ -108,9 +108,9 @@ class EtcdStore implements Store {
     prefix: string,
     signal: AbortSignal,
   ): Promise<{ readonly records: readonly StoredRecord[]; readonly revision: Revision }> {
-    const attempt = `list ${JSON.stringify(prefix)}`;
+    const action = `list ${JSON.stringify(prefix)}`;
     // The empty prefix matches every key.
-    const { kvs, header } = await this.#read(attempt, prefix || "-", signal, this.#keys.under(prefix));
+    const { kvs, header } = await this.#read(action, prefix || "-", signal, this.#keys.under(prefix));
     return { records: kvs.map((kv) => toRecord(this.#keys, kv)), revision: revisionOf(header) };
   }
 
@@ -121,7 +121,7 @@ class EtcdStore implements Store {
     signal: AbortSignal,
     orValue?: string,
   ): Promise<CasOutcome> {
-    const refusal = this.#refuse(key, value);
+    const refusal = this.#validate(key, value);
     if (refusal !== null) return Promise.resolve(this.#unknown(key, refusal));
     return this.#swap(this.#keys.of(key), expect, value, signal, orValue).catch((error: unknown) =>
       this.#unknown(key, toFailure(error)),
@@ -133,8 +133,8 @@ class EtcdStore implements Store {
       endpoints: this.#endpoints,
       keys: this.#keys,
       callTimeoutMs: this.#callTimeoutMs,
-      head: (attempt: AbortSignal) => this.#head(attempt),
-      list: (of: string, attempt: AbortSignal) => this.list(of, attempt),
+      head: (attemptSignal: AbortSignal) => this.#head(attemptSignal),
+      list: (listPrefix: string, attemptSignal: AbortSignal) => this.list(listPrefix, attemptSignal),
     };
     return watchPrefix(source, prefix, from, AbortSignal.any([signal, this.#endpoints.closing]));
   }
@@ -144,21 +144,21 @@ class EtcdStore implements Store {
     return Promise.resolve();
   }
 
-  arrange(): Promise<void> {
-    return this.#endpoints.arrange();
+  startEndpointSelection(): Promise<void> {
+    return this.#endpoints.startEndpointSelection();
   }
 
   /** Checks the schema, and writes it if there is none. */
   async checkSchema(signal: AbortSignal): Promise<void> {
     for (;;) {
       const { kvs } = await this.#read("begin", "-", signal, { key: this.#keys.schema });
-      const found = kvs[0] === undefined ? null : decode(kvs[0].value);
-      if (found === SCHEMA) return;
-      if (found !== null)
+      const storedSchema = kvs[0] === undefined ? null : decode(kvs[0].value);
+      if (storedSchema === SCHEMA) return;
+      if (storedSchema !== null)
         throw this.#toError("begin", {
           code: "HOLDFAST_STORE_OTHER_SCHEMA",
           retryable: false,
-          problem: `its records have schema ${found}, but this version supports only schema ${SCHEMA}`,
+          problem: `its records have schema ${storedSchema}, but this version supports only schema ${SCHEMA}`,
           advice: "run the version of Holdfast that wrote them, or use another topology name",
           certain: true,
           next: "give-up",
@@ -183,7 +183,7 @@ class EtcdStore implements Store {
       target: Compare_CompareTarget.MOD,
       targetUnion: { case: "modRevision", value: BigInt(expect) },
     });
-    // A missing record has no value, so it equals none.
+    // A value comparison always fails for a missing record.
     const orTxn =
       orValue === undefined
         ? null
@@ -191,7 +191,7 @@ class EtcdStore implements Store {
             target: Compare_CompareTarget.VALUE,
             targetUnion: { case: "value", value: encode(orValue) },
           });
-    const answer = await this.#endpoints.call(
+    const response = await this.#endpoints.call(
       ({ kv }, options) =>
         kv.txn(
           orTxn === null
@@ -204,9 +204,10 @@ class EtcdStore implements Store {
         ),
       { signal, repeatable: false },
     );
-    const [inner] = answer.responses;
-    const last = inner?.response.case === "responseTxn" ? inner.response.value : answer;
-    if (answer.succeeded || last.succeeded) return { kind: "succeeded", revision: revisionOf(answer.header) };
+    const [inner] = response.responses;
+    const last = inner?.response.case === "responseTxn" ? inner.response.value : response;
+    if (response.succeeded || last.succeeded)
+      return { kind: "succeeded", revision: revisionOf(response.header) };
     const found = last.responses[0]?.response;
     const kv = found?.case === "responseRange" ? found.value.kvs[0] : undefined;
     return { kind: "conflict", current: kv === undefined ? null : toRecord(this.#keys, kv) };
@@ -218,25 +219,25 @@ class EtcdStore implements Store {
   }
 
   async #read(
-    attempt: string,
+    action: string,
     key: string,
     signal: AbortSignal,
     range: { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array },
   ) {
-    const refusal = this.#refuse(key, null);
-    if (refusal !== null) throw this.#toError(attempt, refusal);
+    const refusal = this.#validate(key, null);
+    if (refusal !== null) throw this.#toError(action, refusal);
     try {
       return await this.#endpoints.call(({ kv }, options) => kv.range(range, options), {
         signal,
         repeatable: true,
       });
     } catch (error) {
-      throw this.#toError(attempt, this.#endpoints.closing.aborted ? closed : toFailure(error), error);
+      throw this.#toError(action, this.#endpoints.closing.aborted ? closedFailure : toFailure(error), error);
     }
   }
 
-  #refuse(key: string, value: string | null): Failure | null {
-    if (this.#endpoints.closing.aborted) return closed;
+  #validate(key: string, value: string | null): Failure | null {
+    if (this.#endpoints.closing.aborted) return closedFailure;
     const problem = whyNotStorable(key, value);
     if (problem === null) return null;
     return {
@@ -258,20 +259,20 @@ class EtcdStore implements Store {
     };
   }
 
-  #toError(attempt: string, { code, retryable, problem, advice }: Failure, cause?: unknown): StoreError {
-    const message = `cannot ${attempt} in etcd at ${this.#endpoints.names}: ${problem}; ${advice}`;
+  #toError(action: string, { code, retryable, problem, advice }: Failure, cause?: unknown): StoreError {
+    const message = `cannot ${action} in etcd at ${this.#endpoints.names}: ${problem}; ${advice}`;
     return new StoreError(code, retryable, message, cause instanceof EtcdFailure ? cause.cause : cause);
   }
 }
 
-/** Writes or deletes if the record is as `compared`; otherwise reads it. */
+/** Builds a transaction that writes or deletes the record if `condition` holds, and reads it otherwise. */
 function swapIf(
   key: Uint8Array,
   value: string | null,
-  compared: Pick<MessageInitShape<typeof CompareSchema>, "target" | "targetUnion">,
+  condition: Pick<MessageInitShape<typeof CompareSchema>, "target" | "targetUnion">,
 ) {
   return {
-    compare: [{ result: Compare_CompareResult.EQUAL, key, ...compared }],
+    compare: [{ result: Compare_CompareResult.EQUAL, key, ...condition }],
     success: [
       value === null
         ? { request: { case: "requestDeleteRange", value: { key } } }
@@ -281,7 +282,7 @@ function swapIf(
   } as const satisfies MessageInitShape<typeof TxnRequestSchema>;
 }
 
-const closed: Failure = {
+const closedFailure: Failure = {
   code: "HOLDFAST_STORE_CLOSED",
   retryable: false,
   problem: "it was closed",

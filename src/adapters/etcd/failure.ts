@@ -28,7 +28,7 @@ export class EtcdFailure extends Error {
 
 // Texts of etcd's errors: https://github.com/etcd-io/etcd, api/v3rpc/rpctypes/error.go. The gRPC code alone does not
 // distinguish a refusal from an uncertain result.
-const byText: readonly (readonly [text: string, failure: Omit<Failure, "problem">])[] = [
+const failuresByText: readonly (readonly [text: string, failure: Omit<Failure, "problem">])[] = [
   // An interceptor sends this because of `hasleader`, before etcd processes the request.
   [
     "no leader",
@@ -86,18 +86,21 @@ const byText: readonly (readonly [text: string, failure: Omit<Failure, "problem"
 
 /** Whether etcd itself responded, even with a refusal. Errors such as a missing leader do not count. */
 export function isEtcdResponse(error: unknown): boolean {
-  return error instanceof ConnectError && toFailure(error).code === "HOLDFAST_STORE_DENIED" && !isTls(error);
+  return (
+    error instanceof ConnectError && toFailure(error).code === "HOLDFAST_STORE_DENIED" && !isTlsError(error)
+  );
 }
 
 /** `url`: the endpoint that was asked, if it is known. */
 export function toFailure(error: unknown, url = ""): Failure {
   if (error instanceof EtcdFailure) return error.failure;
   const text = describe(error);
-  if (isTls(error)) {
-    const [problem, advice] = whyNoHandshake(text);
+  if (isTlsError(error)) {
+    const [problem, advice] = explainHandshakeError(text);
     return { ...denied(advice), next: "elsewhere", problem };
   }
-  for (const [known, failure] of byText) if (text.includes(known)) return { ...failure, problem: text };
+  for (const [fragment, failure] of failuresByText)
+    if (text.includes(fragment)) return { ...failure, problem: text };
   if (error instanceof ConnectError && error.code === Code.DeadlineExceeded)
     return {
       ...unreachable("check that the endpoint runs and is reachable", false),
@@ -110,13 +113,13 @@ export function toFailure(error: unknown, url = ""): Failure {
       ...unreachable("check that it runs, and use http:// if it does not serve TLS", false),
       problem: text,
     };
-  // So does a member that waits for a handshake.
+  // A TLS member also closes the connection when it receives plain HTTP.
   const hasHungUp = url.startsWith("http:") && /error code CANCEL|ECONNRESET|EPIPE|Protocol error/.test(text);
   const advice = `check that its members run and are reachable${hasHungUp ? ", and use https:// if they serve TLS" : ""}`;
   return { ...unreachable(advice, false), problem: text };
 }
 
-function whyNoHandshake(text: string): readonly [problem: string, advice: string] {
+function explainHandshakeError(text: string): readonly [problem: string, advice: string] {
   const files = "etcd-cert.pem and etcd-key.pem in the secrets directory";
   const alert = /alert ([a-z ]+)/.exec(text)?.[1];
   if (alert !== undefined)
@@ -131,7 +134,7 @@ function whyNoHandshake(text: string): readonly [problem: string, advice: string
   if (/expired|not yet valid/.test(text))
     return [`its ${text}`, "renew the certificate of that member, and check the clock of this host"];
   return [
-    // Node advises an option of its own, which changes nothing here.
+    // Remove Node's suggestion of a command-line option, which has no effect here.
     text.replace(/; if the root CA .*/s, ""),
     `give the right CA (etcd-ca.pem), client certificate and key (${files})`,
   ];
@@ -154,9 +157,9 @@ function authenticateAgain(): Omit<Failure, "problem"> {
 }
 
 /** A handshake fails before a request is sent. */
-function isTls(error: unknown): boolean {
-  for (let at: unknown = error; at instanceof Error; at = at.cause) {
-    const code = "code" in at ? at.code : undefined;
+function isTlsError(error: unknown): boolean {
+  for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
+    const code = "code" in cause ? cause.code : undefined;
     if (typeof code === "string" && /^(ERR_SSL_|ERR_TLS_|CERT_|UNABLE_TO_|.*SELF_SIGNED)/.test(code))
       return true;
   }
@@ -165,8 +168,8 @@ function isTls(error: unknown): boolean {
 
 function describe(error: unknown): string {
   const texts: string[] = [];
-  for (let at: unknown = error; at instanceof Error && texts.length < 3; at = at.cause) {
-    const text = at instanceof ConnectError ? at.rawMessage : at.message;
+  for (let cause: unknown = error; cause instanceof Error && texts.length < 3; cause = cause.cause) {
+    const text = cause instanceof ConnectError ? cause.rawMessage : cause.message;
     if (text !== "" && !texts.includes(text)) texts.push(text);
   }
   return texts.length === 0 ? String(error) : texts.join(": ");

@@ -25,23 +25,23 @@ export interface Range {
 
 /** The name is encoded, so that it contains no `/`. Otherwise topology `a/record/b` would be part of topology `a`. */
 export function keysOf(topology: string): Keys {
-  const home = `holdfast/${encodeURIComponent(topology)}/`;
-  const base = encoder.encode(`${home}record/`);
+  const topologyPrefix = `holdfast/${encodeURIComponent(topology)}/`;
+  const recordPrefix = encoder.encode(`${topologyPrefix}record/`);
   const under = (prefix: string): Range => {
-    const key = encoder.encode(`${home}record/${prefix}`);
-    return { key, rangeEnd: successor(key) };
+    const key = encoder.encode(`${topologyPrefix}record/${prefix}`);
+    return { key, rangeEnd: prefixRangeEnd(key) };
   };
   return {
-    schema: encoder.encode(`${home}schema`),
+    schema: encoder.encode(`${topologyPrefix}schema`),
     all: under(""),
-    of: (key) => encoder.encode(`${home}record/${key}`),
+    of: (key) => encoder.encode(`${topologyPrefix}record/${key}`),
     under,
-    parse: (key) => decoder.decode(key.subarray(base.length)),
+    parse: (key) => decoder.decode(key.subarray(recordPrefix.length)),
   };
 }
 
 /** The first key that does not begin with `prefix`. The prefix is never empty, and text has no byte 0xff. */
-function successor(prefix: Uint8Array): Uint8Array {
+function prefixRangeEnd(prefix: Uint8Array): Uint8Array {
   const next = prefix.slice();
   next[next.length - 1] = (next.at(-1) as number) + 1;
   return next;

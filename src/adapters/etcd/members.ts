@@ -14,7 +14,7 @@ export interface ClusterMember {
   readonly isLearner: boolean;
 }
 
-interface Told {
+interface MemberJson {
   readonly ID: string;
   readonly name?: string;
   readonly peerURLs: readonly string[];
@@ -22,13 +22,13 @@ interface Told {
 }
 
 const callTimeoutMs: SpanMs = 5000;
-const tryEveryMs: SpanMs = 300;
+const retryMs: SpanMs = 300;
 
 export class EtcdCluster {
   readonly #endpoints: readonly string[];
   readonly #agent: Agent;
 
-  /** `endpoints`: asked in turn until one responds. */
+  /** `endpoints` are tried in order until one accepts the request. */
   constructor(endpoints: readonly string[], { ca, certificate, key }: Tls = {}) {
     this.#endpoints = endpoints;
     this.#agent = new Agent({
@@ -42,65 +42,66 @@ export class EtcdCluster {
   }
 
   async members(): Promise<readonly ClusterMember[]> {
-    return membersOf(await this.#ask("list", {}));
+    return membersOf(await this.#request("list", {}));
   }
 
   /**
-   * Returns all members with the new one. A member with this address that exists is left as it is.
+   * Adds a learner, unless a member with this address exists, and returns all members.
    *
-   * etcd takes one learner at a time, so one that was left behind by a host that failed would keep all others out. If it runs, it gets its
-   * vote. If it has not started by half of the time, it is removed: its host adds it again when it joins.
+   * etcd allows one learner at a time, so a learner left by a failed host would block all others. Such a
+   * learner is promoted if it runs. If it has not started halfway to the deadline, it is removed, and its
+   * host adds it again when it joins.
    */
   async addLearner(peerUrl: string, untilMs: number): Promise<readonly ClusterMember[]> {
-    const startsBy = (performance.now() + untilMs) / 2;
+    const learnerStartDeadline = (performance.now() + untilMs) / 2;
     for (;;) {
-      const known = await this.members();
-      if (known.some(({ peerUrls }) => peerUrls.includes(peerUrl))) return known;
+      const members = await this.members();
+      if (members.some(({ peerUrls }) => peerUrls.includes(peerUrl))) return members;
       try {
-        return membersOf(await this.#ask("add", { peerURLs: [peerUrl], isLearner: true }));
+        return membersOf(await this.#request("add", { peerURLs: [peerUrl], isLearner: true }));
       } catch (error) {
         // etcd also rejects a learner in the first seconds after a member has joined.
         if (untilMs < performance.now()) throw error;
-        const left = known.find(({ isLearner }) => isLearner);
-        if (left !== undefined && left.name !== "")
-          await this.#ask("promote", { ID: left.id }).catch(() => {});
-        else if (left !== undefined && startsBy < performance.now())
-          await this.remove(left.peerUrls[0] ?? "");
-        await sleep(tryEveryMs);
+        const staleLearner = members.find(({ isLearner }) => isLearner);
+        if (staleLearner !== undefined && staleLearner.name !== "")
+          await this.#request("promote", { ID: staleLearner.id }).catch(() => {});
+        else if (staleLearner !== undefined && learnerStartDeadline < performance.now())
+          await this.remove(staleLearner.peerUrls[0] ?? "");
+        await sleep(retryMs);
       }
     }
   }
 
   /** Removes the member with this address, if it has ever run. */
   async removeStarted(peerUrl: string): Promise<void> {
-    const known = (await this.members()).find(({ peerUrls }) => peerUrls.includes(peerUrl));
-    if (known !== undefined && known.name !== "") await this.#ask("remove", { ID: known.id });
+    const member = (await this.members()).find(({ peerUrls }) => peerUrls.includes(peerUrl));
+    if (member !== undefined && member.name !== "") await this.#request("remove", { ID: member.id });
   }
 
-  /** Whether there was a member with this address. Others may remove it at the same time. */
+  /** Removes the member with this address, and returns whether it existed. It tolerates a concurrent removal. */
   async remove(peerUrl: string): Promise<boolean> {
     const find = async () => (await this.members()).find(({ peerUrls }) => peerUrls.includes(peerUrl));
-    const known = await find();
-    if (known === undefined) return false;
+    const member = await find();
+    if (member === undefined) return false;
     try {
-      await this.#ask("remove", { ID: known.id });
+      await this.#request("remove", { ID: member.id });
     } catch (error) {
       if ((await find()) !== undefined) throw error;
     }
     return true;
   }
 
-  /** Gives the learner its vote as soon as it has the data. Rejects if it has not by `untilMs` of `performance.now()`. */
+  /** Promotes the learner once it has caught up. Rejects if it has not by `untilMs`, a `performance.now()` time. */
   async promote(peerUrl: string, untilMs: number): Promise<void> {
     for (;;) {
       const member = (await this.members()).find(({ peerUrls }) => peerUrls.includes(peerUrl));
       if (member === undefined) throw failure(`etcd has no member at ${peerUrl} any more`);
       if (!member.isLearner) return;
       try {
-        await this.#ask("promote", { ID: member.id });
+        await this.#request("promote", { ID: member.id });
       } catch (error) {
         if (untilMs < performance.now()) throw error;
-        await sleep(tryEveryMs);
+        await sleep(retryMs);
       }
     }
   }
@@ -109,31 +110,32 @@ export class EtcdCluster {
     return this.#agent.destroy();
   }
 
-  async #ask(
-    what: "list" | "add" | "promote" | "remove",
+  async #request(
+    operation: "list" | "add" | "promote" | "remove",
     body: object,
-  ): Promise<{ readonly members?: readonly Told[] }> {
-    const silent: string[] = [];
+  ): Promise<{ readonly members?: readonly MemberJson[] }> {
+    const errors: string[] = [];
     for (const endpoint of this.#endpoints) {
       try {
-        const answer = await request(`${endpoint}/v3/cluster/member/${what}`, {
+        const response = await request(`${endpoint}/v3/cluster/member/${operation}`, {
           method: "POST",
           body: JSON.stringify(body),
           dispatcher: this.#agent,
           signal: AbortSignal.timeout(callTimeoutMs),
         });
-        const text = await answer.body.text();
-        if (answer.statusCode === 200) return JSON.parse(text) as { readonly members?: readonly Told[] };
-        silent.push(`${endpoint}: ${messageIn(text)}`);
+        const text = await response.body.text();
+        if (response.statusCode === 200)
+          return JSON.parse(text) as { readonly members?: readonly MemberJson[] };
+        errors.push(`${endpoint}: ${messageIn(text)}`);
       } catch (error) {
-        silent.push(`${endpoint}: ${(error as Error).message}`);
+        errors.push(`${endpoint}: ${(error as Error).message}`);
       }
     }
-    throw failure(`no etcd member accepted "member ${what}":\n  ${silent.join("\n  ")}`);
+    throw failure(`no etcd member accepted "member ${operation}":\n  ${errors.join("\n  ")}`);
   }
 }
 
-function membersOf({ members = [] }: { readonly members?: readonly Told[] }): readonly ClusterMember[] {
+function membersOf({ members = [] }: { readonly members?: readonly MemberJson[] }): readonly ClusterMember[] {
   return members.map(({ ID, name = "", peerURLs, isLearner = false }) => ({
     id: ID,
     name,

@@ -16,10 +16,10 @@ export interface MemberReader {
 }
 
 /** Half of it is for the connection, which is enough between continents with one lost packet. */
-const readWithinMs = 4000;
+const readTimeoutMs = 4000;
 
 export function openMemberReader(endpoint: string, topology: string, access: AccessSource): MemberReader {
-  const member = new Endpoints({ endpoints: [endpoint], access, callTimeoutMs: readWithinMs });
+  const member = new Endpoints({ endpoints: [endpoint], access, callTimeoutMs: readTimeoutMs });
   return {
     endpoint,
     readRecovery: () => member.tryOnce((clients, options) => readRecovery(topology, clients, options, true)),

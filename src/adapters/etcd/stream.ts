@@ -6,28 +6,28 @@ import { type WatchRequest, WatchRequestSchema, type WatchResponse } from "./gen
 import type { Range } from "./keys.ts";
 
 /** How often a `WatchProgressRequest` is sent while a reader waits. etcd sometimes leaves one unanswered. */
-const BEAT_MS = 300;
+const HEARTBEAT_MS = 300;
 
 export class WatchStream implements Disposable {
   readonly #stop = new AbortController();
   readonly #responses: AsyncIterator<WatchResponse>;
-  readonly #beat: NodeJS.Timeout;
+  readonly #heartbeatTimer: NodeJS.Timeout;
   readonly #outbox: WatchRequest[] = [];
   #wakeSender: () => void = () => {};
   #pending: Promise<IteratorResult<WatchResponse>> | null = null;
-  readonly #over: AbortSignal;
-  readonly #onOver = () => this[Symbol.dispose]();
+  readonly #closeSignal: AbortSignal;
+  readonly #onClose = () => this[Symbol.dispose]();
 
   constructor(
     clients: Clients,
     headers: Record<string, string>,
     range: Range,
     startRevision: number,
-    over: AbortSignal,
+    closeSignal: AbortSignal,
   ) {
-    // A reader that ends its watch may never request another event, which is when a generator would notice.
-    this.#over = over;
-    over.addEventListener("abort", this.#onOver, { once: true });
+    // Dispose on abort, because a consumer that cancels its watch may never resume the generator.
+    this.#closeSignal = closeSignal;
+    closeSignal.addEventListener("abort", this.#onClose, { once: true });
     this.#send(
       create(WatchRequestSchema, {
         requestUnion: { case: "createRequest", value: { ...range, startRevision: BigInt(startRevision) } },
@@ -35,36 +35,36 @@ export class WatchStream implements Disposable {
     );
     const signal = this.#stop.signal;
     this.#responses = clients.watch.watch(this.#requests(), { headers, signal })[Symbol.asyncIterator]();
-    this.#beat = setInterval(() => {
+    this.#heartbeatTimer = setInterval(() => {
       if (this.#pending === null) return;
       this.#send(create(WatchRequestSchema, { requestUnion: { case: "progressRequest", value: {} } }));
-    }, BEAT_MS);
+    }, HEARTBEAT_MS);
   }
 
-  /** Rejects if the stream ends, if nothing arrives within `silenceMaxMs`, or if the signal aborts. */
-  async next(silenceMaxMs: number, signal: AbortSignal): Promise<WatchResponse> {
+  /** Rejects if the stream ends, if nothing arrives within `timeoutMs`, or if the signal aborts. */
+  async next(timeoutMs: number, signal: AbortSignal): Promise<WatchResponse> {
     this.#pending ??= this.#responses.next();
-    const result = await this.#within(this.#pending, silenceMaxMs, signal);
+    const result = await this.#withTimeout(this.#pending, timeoutMs, signal);
     this.#pending = null;
-    if (result.done) throw silent("the stream ended");
+    if (result.done) throw streamFailure("the stream ended");
     return result.value;
   }
 
   [Symbol.dispose](): void {
-    this.#over.removeEventListener("abort", this.#onOver);
-    clearInterval(this.#beat);
+    this.#closeSignal.removeEventListener("abort", this.#onClose);
+    clearInterval(this.#heartbeatTimer);
     this.#pending?.catch(() => {});
     this.#stop.abort();
     this.#wakeSender();
   }
 
-  #within<T>(promise: Promise<T>, ms: number, signal: AbortSignal): Promise<T> {
+  #withTimeout<T>(promise: Promise<T>, ms: number, signal: AbortSignal): Promise<T> {
     return new Promise((resolve, reject) => {
       // When a stopped process wakes up, its timers run first. Data that arrived meanwhile takes precedence.
-      const onTime = () =>
-        setImmediate(() => setImmediate(settle, () => reject(silent("an endpoint does not respond"))));
-      const timer = setTimeout(onTime, ms);
-      const onAbort = () => settle(() => reject(silent("the watch was ended")));
+      const onTimeout = () =>
+        setImmediate(() => setImmediate(settle, () => reject(streamFailure("an endpoint does not respond"))));
+      const timer = setTimeout(onTimeout, ms);
+      const onAbort = () => settle(() => reject(streamFailure("the watch was ended")));
       const settle = (finish: () => void) => {
         clearTimeout(timer);
         signal.removeEventListener("abort", onAbort);
@@ -93,7 +93,7 @@ export class WatchStream implements Disposable {
   }
 }
 
-function silent(problem: string): EtcdFailure {
+function streamFailure(problem: string): EtcdFailure {
   return new EtcdFailure({
     code: "HOLDFAST_STORE_UNREACHABLE",
     retryable: true,

@@ -58,15 +58,15 @@ export function readMigratingLease(text: string): MigratingLease | null {
  * Rejects with HOLDFAST_STORE_MOVED if the store's records have moved away or are incomplete. An agent must not act on such a
  * store.
  */
-export async function refuseIfMoved(store: Store, place: string, signal: AbortSignal): Promise<void> {
+export async function refuseIfMoved(store: Store, storeName: string, signal: AbortSignal): Promise<void> {
   const marker = readMigrationMarker(await store.get(markerKey, signal));
   if (marker === null) return;
-  const when = new Date(marker.at).toISOString();
+  const markedAt = new Date(marker.at).toISOString();
   const because =
     marker.state === "left"
-      ? `its records were moved to ${marker.other} on ${when}: name that store in the topology`
+      ? `its records were moved to ${marker.other} on ${markedAt}: name that store in the topology`
       : marker.state === "leaving"
-        ? `a migration of its records to ${marker.other} started at ${when} and is incomplete: rerun "holdfast server store migrate", or roll it back with --undo`
-        : `a migration of the records of ${marker.other} to this store started at ${when} and is incomplete: rerun "holdfast server store migrate"`;
-  throw new HoldfastError("HOLDFAST_STORE_MOVED", `cannot act on ${place}: ${because}`);
+        ? `a migration of its records to ${marker.other} started at ${markedAt} and is incomplete: rerun "holdfast server store migrate", or roll it back with --undo`
+        : `a migration of the records of ${marker.other} to this store started at ${markedAt} and is incomplete: rerun "holdfast server store migrate"`;
+  throw new HoldfastError("HOLDFAST_STORE_MOVED", `cannot act on ${storeName}: ${because}`);
 }

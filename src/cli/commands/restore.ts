@@ -18,7 +18,7 @@ import { withTimeLimit } from "../time-limit.ts";
 import { topologyForCommand } from "../topology/effective-topology.ts";
 import { defaultFile } from "../topology/topology-file.ts";
 
-const modes = {
+const modeFlags = {
   beside: "--beside",
   inPlace: "--in-place",
   asFirst: "--as-first",
@@ -29,8 +29,8 @@ const modes = {
   end: "--end",
   verify: "--verify",
 };
-/** The operator's clock may be ahead of this host's. */
-const aheadMaxMs = 5 * 60_000;
+/** How far `--to` may be in the future, because the operator's clock may be ahead of this host's. */
+const clockSkewMaxMs = 5 * 60_000;
 
 export function register(program: Command): void {
   program
@@ -111,19 +111,20 @@ export function register(program: Command): void {
     .action(run);
 }
 
-async function run(named: string | undefined, options: Options): Promise<void> {
-  const [one, other] = Object.entries(modes).filter(
-    ([name]) => options[name as keyof typeof modes] !== undefined,
+async function run(storeName: string | undefined, options: Options): Promise<void> {
+  const [mode, conflictingMode] = Object.entries(modeFlags).filter(
+    ([name]) => options[name as keyof typeof modeFlags] !== undefined,
   );
-  if (one && other) return reportError(`${one[1]} and ${other[1]} cannot be combined`, exit.usage);
-  const copied = options.table?.join(", ") ?? options.schema ?? options.database;
+  if (mode && conflictingMode)
+    return reportError(`${mode[1]} and ${conflictingMode[1]} cannot be combined`, exit.usage);
+  const objectsToCopy = options.table?.join(", ") ?? options.schema ?? options.database;
   // These options would take effect despite --plan.
-  if (options.plan && one && (copied !== undefined || options.end || options.back))
+  if (options.plan && mode && (objectsToCopy !== undefined || options.end || options.back))
     return reportError(
-      `--plan needs --to, and cannot be combined with ${one[1]}: nothing was done`,
+      `--plan needs --to, and cannot be combined with ${mode[1]}: nothing was done`,
       exit.usage,
     );
-  if (copied === undefined && (options.as ?? options.into) !== undefined)
+  if (objectsToCopy === undefined && (options.as ?? options.into) !== undefined)
     return reportError("--as and --into need --table, --schema or --database: nothing was done", exit.usage);
   // The agents read the archive for a restore in place.
   if (options.includeDeleted && (options.inPlace || options.back))
@@ -132,23 +133,26 @@ async function run(named: string | undefined, options: Options): Promise<void> {
       exit.usage,
     );
   const { topology } = topologyForCommand(options.topology);
-  const store = chooseStore(topology, named, options.from);
+  const store = chooseStore(topology, storeName, options.from);
   if (store.shared && (options.inPlace || options.back))
     return reportError(
       `${store.shared.of} is active-active, so the other regions would send the later writes again: restore a copy with --to, and copy tables back with --table`,
       exit.invalid,
     );
-  const places = store.archive?.places.map(({ name }) => name) ?? [];
-  if (options.from !== undefined && !places.includes(options.from))
+  const destinations = store.archive?.places.map(({ name }) => name) ?? [];
+  if (options.from !== undefined && !destinations.includes(options.from))
     return reportError(
-      `there is no archive destination ${options.from}; the archive has ${places.join(", ")}`,
+      `there is no archive destination ${options.from}; the archive has ${destinations.join(", ")}`,
       exit.usage,
     );
   const directory = join(resolve(options.folder), store.name);
   if (options.end) return removeSideCopy(directory);
-  if (copied !== undefined)
-    return withTimeLimit(options.within, `the copy of ${copied}`, "HOLDFAST_RESTORE_FAILED", (signal) =>
-      copyToPrimary(topology, store, directory, options, signal),
+  if (objectsToCopy !== undefined)
+    return withTimeLimit(
+      options.within,
+      `the copy of ${objectsToCopy}`,
+      "HOLDFAST_RESTORE_FAILED",
+      (signal) => copyToPrimary(topology, store, directory, options, signal),
     );
   if (options.verify)
     return withTimeLimit(
@@ -160,7 +164,7 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   if (options.back) return requestInPlace(store, null, options);
   if (options.to === undefined)
     return reportError("specify the recovery target time, such as --to 14:03 or --to latest", exit.usage);
-  if (options.to !== "latest" && Date.now() + aheadMaxMs < options.to)
+  if (options.to !== "latest" && Date.now() + clockSkewMaxMs < options.to)
     return reportError(
       `${new Date(options.to).toISOString()} is in the future: check date and time zone, or use --to latest`,
       exit.usage,
@@ -176,16 +180,16 @@ async function run(named: string | undefined, options: Options): Promise<void> {
   if (options.inPlace && !options.plan && !process.exitCode) await requestInPlace(store, to, options);
 }
 
-function chooseStore({ dataStores }: Topology, named: string | undefined, from?: string): DataStore {
+function chooseStore({ dataStores }: Topology, storeName: string | undefined, from?: string): DataStore {
   const archived = dataStores.filter(({ archive }) => archive !== undefined);
-  const found = archivedStores(dataStores, named, from);
-  const [only] = found;
-  if (only && found.length === 1) return only;
+  const matches = archivedStores(dataStores, storeName, from);
+  const [only] = matches;
+  if (only && matches.length === 1) return only;
   const names = archived.map(({ name }) => name).join(", ");
   if (names === "")
     fail(
       "no data store of the topology has an archive: add spec.archive to it, and wait for its first base backup",
       exit.invalid,
     );
-  fail(`choose a data store with an archive: ${names}`, found.length > 1 ? exit.usage : exit.invalid);
+  fail(`choose a data store with an archive: ${names}`, matches.length > 1 ? exit.usage : exit.invalid);
 }

@@ -5,7 +5,7 @@ import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { seededRandom } from "../../core/model/primitives/random.ts";
 import { linksWithRoundTrip } from "../../lab/net/hub.ts";
 import { drawRound, withRewindTime } from "../../lab/scenarios/chaos.ts";
-import type { Installed } from "../../lab/scenarios/lab.ts";
+import type { InstallationOptions } from "../../lab/scenarios/lab.ts";
 import type { ScenarioOptions } from "../../lab/scenarios/play.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
 import type { Verdict } from "../../lab/scenarios/verdict.ts";
@@ -29,7 +29,7 @@ interface ChaosOptions {
   readonly logs?: string;
 }
 
-const asInstalled: Installed = { withDefaults: true, withZones: true, edgeProcesses: 2 };
+const asInstalled: InstallationOptions = { withDefaults: true, withZones: true, edgeProcesses: 2 };
 
 export async function chaos(options: ChaosOptions): Promise<void> {
   if (options.drivers && !options.installed) fail("--drivers needs --installed", exit.usage);

@@ -1,4 +1,4 @@
-/** `holdfast restore --table`, `--schema` and `--database`: from the copy beside a data store to its primary. */
+/** `holdfast restore --table`, `--schema` and `--database`: copies data from the restored copy to the primary. */
 
 import {
   copyScope,
@@ -36,10 +36,11 @@ export async function copyToPrimary(
   if (as !== undefined && (names.length > 1 || schema !== undefined))
     return reportError("--as renames a single --table or a --database: nothing was done", exit.usage);
   const server = sideCopyIn(directory);
-  // A relative time means another moment at each call, and the copy has its own.
+  // The restored copy already has a recovery target. `--to` is not compared with it, because a relative time such
+  // as "10m ago" resolves differently in each command.
   if (options.to !== undefined)
     printProgress(`--to is not used: the restored copy has the data of ${server.to}`);
-  const named = (into && decodeURIComponent(new URL(into).pathname.slice(1))) || null;
+  const urlDatabase = (into && decodeURIComponent(new URL(into).pathname.slice(1))) || null;
   const urlsFor = async (name: string, owners: Owners) => {
     const urls = into ? [into] : await edgeUrls(topology, store, owners, secretsDir);
     return urls.map((url) => Object.assign(new URL(url), { pathname: `/${encodeURIComponent(name)}` }).href);
@@ -51,8 +52,8 @@ export async function copyToPrimary(
     const scope =
       schema === undefined
         ? await findDatabase(server, database ?? "", signal)
-        : await findSchema(server, schema, named, signal);
-    const target = (schema === undefined ? as : named) ?? scope.database;
+        : await findSchema(server, schema, urlDatabase, signal);
+    const target = (schema === undefined ? as : urlDatabase) ?? scope.database;
     const { tables, remarks, isPartial } = await copyScope(
       {
         server,
@@ -61,7 +62,10 @@ export async function copyToPrimary(
         binDir: options.pgBin,
         onProgress: printProgress,
         into: await urlsFor(target, scope),
-        createFrom: await urlsFor(named !== null && named !== target ? named : "postgres", scope),
+        createFrom: await urlsFor(
+          urlDatabase !== null && urlDatabase !== target ? urlDatabase : "postgres",
+          scope,
+        ),
       },
       signal,
     );
@@ -74,15 +78,15 @@ export async function copyToPrimary(
   }
 
   const tables: FoundTable[] = [];
-  for (const name of names) tables.push(await findTable(server, name, named, signal));
+  for (const name of names) tables.push(await findTable(server, name, urlDatabase, signal));
   const [first] = tables as [FoundTable];
-  const other = tables.find((one) => one.database !== first.database);
-  if (other)
+  const inOtherDatabase = tables.find((one) => one.database !== first.database);
+  if (inOtherDatabase)
     return reportError(
-      `${first.title} and ${other.title} are in different databases, and one transaction covers one database: run the command once for each; nothing was done`,
+      `${first.title} and ${inOtherDatabase.title} are in different databases, and one transaction covers one database: run the command once for each; nothing was done`,
       exit.usage,
     );
-  const target = named ?? first.database;
+  const target = urlDatabase ?? first.database;
   const request = { server, tables, as: as ?? null, into: await urlsFor(target, first) };
   const copied = await copyTables(request, signal);
   for (const { table, rows, remarks } of copied)
@@ -106,9 +110,11 @@ async function edgeUrls(
   { owner, databaseOwner }: Owners,
   secretsDir: string,
 ): Promise<readonly string[]> {
-  const here = await localRegions(topology, secretsDir);
+  const localHosts = await localRegions(topology, secretsDir);
   const addresses = topology.edges
-    .toSorted((a, b) => Number(here?.has(hostOf(b)) ?? false) - Number(here?.has(hostOf(a)) ?? false))
+    .toSorted(
+      (a, b) => Number(localHosts?.has(hostOf(b)) ?? false) - Number(localHosts?.has(hostOf(a)) ?? false),
+    )
     .flatMap(({ tcp, admin }) => {
       const address = tcp[store.name] ?? Object.values(tcp).find(({ or }) => or?.includes(store.name));
       if (address === undefined) return [];

@@ -38,8 +38,8 @@ export interface Step {
 const constraints = ["not null on", "constraint"];
 const rowSecurity = ["policy", "row security", "forced row security"];
 const dependencies = ["schema", "extension", "collation", "type", "function"];
-/** They belong to more than the table, and each region may have its own. */
-const regional = ["schema", "schema usage", "extension", "dependency on"];
+/** These kinds are not specific to the table, and may differ between regions. */
+const regionalKinds = ["schema", "schema usage", "extension", "dependency on"];
 
 export const stepsOf = (parts: readonly Part[]): readonly Step[] =>
   parts.flatMap(({ role, make }) => (make === undefined ? [] : [{ role, sql: make }]));
@@ -47,38 +47,45 @@ export const stepsOf = (parts: readonly Part[]): readonly Step[] =>
 export interface Difference {
   readonly part: string;
   readonly found: "only here" | "only there" | "different";
-  /** It decides who may read or write rows. */
+  /** Whether the part controls who may read or write rows. */
   readonly isAccess: boolean;
 }
 
 export function differences(local: Definition, remote: Definition): readonly Difference[] {
-  const [own, other] = [local, remote].map(
+  const [localParts, remoteParts] = [local, remote].map(
     ({ parts }) =>
-      new Map(parts.filter(({ kind }) => !regional.includes(kind)).map((part) => [part.name, part])),
+      new Map(parts.filter(({ kind }) => !regionalKinds.includes(kind)).map((part) => [part.name, part])),
   ) as [Map<string, Part>, Map<string, Part>];
-  const ofParts = [...new Map([...own, ...other]).values()].flatMap(({ name, kind }): Difference[] => {
-    const [a, b] = [own.get(name), other.get(name)];
-    if (a && b && a.make === b.make) return [];
-    const isAccess = kind === "privileges" || rowSecurity.includes(kind);
-    return [{ part: name, found: a && b ? "different" : a ? "only here" : "only there", isAccess }];
-  });
+  const partDifferences = [...new Map([...localParts, ...remoteParts]).values()].flatMap(
+    ({ name, kind }): Difference[] => {
+      const [a, b] = [localParts.get(name), remoteParts.get(name)];
+      if (a && b && a.make === b.make) return [];
+      const isAccess = kind === "privileges" || rowSecurity.includes(kind);
+      return [{ part: name, found: a && b ? "different" : a ? "only here" : "only there", isAccess }];
+    },
+  );
   return local.owner === remote.owner
-    ? ofParts
-    : [{ part: "owner", found: "different", isAccess: true }, ...ofParts];
+    ? partDifferences
+    : [{ part: "owner", found: "different", isAccess: true }, ...partDifferences];
 }
 
 /**
- * Parts that this region takes over although both regions have applied the same changes. They only restrict.
+ * Returns the parts to copy from the other region although both have applied the same changes. They only add
+ * restrictions.
  *
- * - Row security, which 0.3.0 left behind when it created a table.
+ * - Row security, which 0.3.0 omitted when it created a table.
  * - Constraints, if one had to be left out of a change (`Step.isConstraint`).
  */
-export function repairs(local: Definition, remote: Definition, owesConstraints: boolean): readonly Part[] {
+export function repairs(
+  local: Definition,
+  remote: Definition,
+  hasDeferredConstraints: boolean,
+): readonly Part[] {
   if (local.owner !== remote.owner) return [];
   const missing = remote.parts.filter(({ name }) => !local.parts.some((part) => part.name === name));
   const kinds = missing.some(({ kind }) => kind === "row security")
     ? rowSecurity
-    : owesConstraints
+    : hasDeferredConstraints
       ? constraints
       : [];
   if (!missing.some(({ kind }) => kinds.includes(kind))) return [];

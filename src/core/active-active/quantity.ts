@@ -12,7 +12,7 @@ function parse(text: string): Decimal {
 
 const rescale = ({ digits, scale }: Decimal, to: number) => digits * 10n ** BigInt(to - scale);
 
-/** Without zeros at the end of a fraction, as `trim_scale` leaves them. */
+/** Returns the exact sum without trailing fractional zeros, like PostgreSQL's `trim_scale`. */
 export function sumOf(texts: readonly string[]): string {
   const terms = texts.map(parse);
   const scale = Math.max(0, ...terms.map((term) => term.scale));
@@ -28,7 +28,7 @@ export const negated = (text: string): string =>
 
 const decimalPattern = /^-?\d+(\.\d+)?$/;
 
-/** Numbers, dates and times; null is the smallest, as `greatest` has it. */
+/** Compares numbers, dates or times. Any value is larger than null, as in PostgreSQL's `greatest`. */
 export function isLarger(a: string | null, b: string | null): boolean {
   if (a === null || b === null) return b === null && a !== null;
   if (decimalPattern.test(a) && decimalPattern.test(b)) {

@@ -18,22 +18,25 @@ import { includesVersion, mergeVectors, newestOf, type Version, type VersionVect
 /** Column values in PostgreSQL's text format. A set is a sorted JSON array. */
 export type Values = Readonly<Record<string, string | null>>;
 
+/** The replicated state of a row. Its field names are part of the stored format. */
 export interface Row {
+  /** The version vector: each region's newest write that this state includes. */
   readonly seen: VersionVector;
+  /** Whether the row is deleted, which makes this state a tombstone. */
   readonly isGone: boolean;
   readonly values: Values;
   /**
-   * The version of each part's value, by default the row's newest. For a `larger` column, the delete after
-   * which it restarted, if any.
+   * The version of each part (a merge unit, see `partOf`), by default the row's newest. A `larger` column
+   * keeps its maximum value, and its entry is the version of the delete that last reset it, if any.
    */
   readonly at: Readonly<Record<string, Version>>;
   /** Each counter's contributions by region number. Region 0 holds the initial value. */
   readonly shares: Readonly<Record<string, Readonly<Record<string, string>>>>;
-  /** Set -> element -> the writes that put it there. */
+  /** For each set column, maps each element to the versions of the writes that added it. */
   readonly members: Readonly<Record<string, Readonly<Record<string, readonly Version[]>>>>;
 }
 
-/** A version that lost. */
+/** A version that lost a conflict. */
 export interface LosingVersion {
   /** The column, or `defaultPart` for all columns without their own rule. */
   readonly part: string;
@@ -41,6 +44,7 @@ export interface LosingVersion {
   /** Null for a delete. */
   readonly values: Values | null;
   readonly winner: Version;
+  /** The winning values, or null if a delete won. */
   readonly instead: Values | null;
 }
 
@@ -49,37 +53,37 @@ export function mergeRows(
   mine: Row,
   theirs: Row,
 ): { readonly row: Row; readonly lost: readonly LosingVersion[] } {
-  const [newer, older] = newest(mine) < newest(theirs) ? [theirs, mine] : [mine, theirs];
+  const [newer, older] = newestVersion(mine) < newestVersion(theirs) ? [theirs, mine] : [mine, theirs];
   const values: Record<string, string | null> = {};
-  const at: Record<string, Version> = {};
-  const shares: Record<string, Row["shares"][string]> = {};
-  const members: Record<string, Row["members"][string]> = {};
+  const unitVersions: Record<string, Version> = {};
+  const counterShares: Record<string, Row["shares"][string]> = {};
+  const setElements: Record<string, Row["members"][string]> = {};
   const winners = new Map<string, Row>();
   for (const column of Object.keys({ ...older.values, ...newer.values })) {
     const part = partOf(rule, column);
     const kind = part === defaultPart ? undefined : rule.columns[column];
     if (kind === "counter") {
-      shares[column] = mergeCounter(column, newer, older);
-      values[column] = sumOf(Object.values(shares[column]));
+      counterShares[column] = mergeCounter(column, newer, older);
+      values[column] = sumOf(Object.values(counterShares[column]));
     } else if (kind === "set") {
-      members[column] = mergeSet(column, newer, older);
-      values[column] = elementsText(Object.keys(members[column]));
+      setElements[column] = mergeSet(column, newer, older);
+      values[column] = elementsText(Object.keys(setElements[column]));
     } else {
       const winner = winners.get(part) ?? winnerOf(rule, part, column, newer, older);
       winners.set(part, winner);
       const other = winner === newer ? older : newer;
       values[column] = (column in winner.values ? winner : other).values[column] ?? null;
-      const since = winner.at[part];
-      if (since !== undefined) at[part] = since;
+      const winnerVersion = winner.at[part];
+      if (winnerVersion !== undefined) unitVersions[part] = winnerVersion;
     }
   }
   const row = {
     seen: mergeVectors(mine.seen, theirs.seen),
     isGone: newer.isGone,
     values,
-    at,
-    shares,
-    members,
+    at: unitVersions,
+    shares: counterShares,
+    members: setElements,
   };
   return { row, lost: losingVersions(rule, newer, older, winners) };
 }
@@ -99,8 +103,8 @@ export function mergeAllRows(
   return { row, lost };
 }
 
-const newest = ({ seen }: Row): Version => seen[0] ?? 0;
-const valueAt = (row: Row, part: string): Version => row.at[part] ?? newest(row);
+const newestVersion = ({ seen }: Row): Version => seen[0] ?? 0;
+const versionOfPart = (row: Row, part: string): Version => row.at[part] ?? newestVersion(row);
 
 /**
  * Picks the winning row for one part. If versions tie but values differ, as after corruption, any
@@ -111,18 +115,18 @@ function winnerOf(rule: TableRule, part: string, column: string, newer: Row, old
   const isMaximum = rule.columns[column] === "larger";
   const [a, b] = isMaximum
     ? [newer.at[part] ?? 0, older.at[part] ?? 0]
-    : [valueAt(newer, part), valueAt(older, part)];
+    : [versionOfPart(newer, part), versionOfPart(older, part)];
   if (a !== b) return a < b ? older : newer;
   if (isMaximum) return isLarger(older.values[column] ?? null, newer.values[column] ?? null) ? older : newer;
-  const text = ({ values }: Row) =>
+  const sortKey = ({ values }: Row) =>
     JSON.stringify(
       Object.entries(valuesOf(rule, part, values))
         .sort(([one], [two]) => (one < two ? -1 : 1))
         .map(([name, value]) => [name, value === null ? "" : `=${value}`]),
     );
-  const decided = part === defaultPart ? Object.keys(newer.values) : [column];
-  const isSame = decided.every((one) => newer.values[one] === older.values[one]);
-  return !isSame && text(newer) < text(older) ? older : newer;
+  const columns = part === defaultPart ? Object.keys(newer.values) : [column];
+  const isSame = columns.every((one) => newer.values[one] === older.values[one]);
+  return !isSame && sortKey(newer) < sortKey(older) ? older : newer;
 }
 
 /** A region's share is the one that it had at its newest write. */
@@ -131,9 +135,9 @@ function mergeCounter(column: string, a: Row, b: Row): Row["shares"][string] {
   const regions = Object.keys({ ...one, ...other });
   return Object.fromEntries(
     regions.map((region) => {
-      const [knownA, knownB] = [newestOf(a.seen, Number(region)), newestOf(b.seen, Number(region))];
+      const [versionA, versionB] = [newestOf(a.seen, Number(region)), newestOf(b.seen, Number(region))];
       const [mine = "0", theirs = "0"] = [one[region], other[region]];
-      if (knownA !== knownB) return [region, knownA < knownB ? theirs : mine];
+      if (versionA !== versionB) return [region, versionA < versionB ? theirs : mine];
       return [region, isLarger(theirs, mine) ? theirs : mine];
     }),
   );
@@ -172,22 +176,22 @@ function losingVersions(
     if (writes.some((write) => !includesVersion(newer.seen, write)))
       lost.push({
         part: defaultPart,
-        version: newest(older),
+        version: newestVersion(older),
         values: older.isGone ? null : older.values,
-        winner: newest(newer),
+        winner: newestVersion(newer),
         instead: newer.isGone ? null : newer.values,
       });
   }
   if (newer.isGone) return lost;
   for (const [part, winner] of winners) {
     const loser = winner === newer ? older : newer;
-    const version = valueAt(loser, part);
-    const isTie = version === valueAt(winner, part);
+    const version = versionOfPart(loser, part);
+    const isTie = version === versionOfPart(winner, part);
     if (loser.isGone || rule.columns[part] === "larger") continue;
     if (isTie ? !differs(rule, part, loser.values, winner.values) : includesVersion(winner.seen, version))
       continue;
-    const [values, instead] = [valuesOf(rule, part, loser.values), valuesOf(rule, part, winner.values)];
-    lost.push({ part, version, values, winner: valueAt(winner, part), instead });
+    const [values, winningValues] = [valuesOf(rule, part, loser.values), valuesOf(rule, part, winner.values)];
+    lost.push({ part, version, values, winner: versionOfPart(winner, part), instead: winningValues });
   }
   return lost;
 }

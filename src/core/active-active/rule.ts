@@ -5,7 +5,7 @@ import type { TableRule } from "../model/database/active-active.ts";
 /** The name of the part that has all columns without a rule of their own. */
 export const defaultPart = "";
 
-/** Whether one write decides all of a row. */
+/** Whether the row is merged as a single unit. */
 export function isWholeRow({ row, columns }: TableRule): boolean {
   return row !== "last-writer-per-column" && Object.keys(columns).length === 0;
 }

@@ -12,7 +12,10 @@ export interface TableFacts {
   readonly isKeyDeferrable: boolean;
   /** Unique or exclusion constraints and indexes that rows with different keys can violate. */
   readonly uniques: readonly string[];
-  /** What would make a row mean something else in another region. It does not stop a table that is replicated already. */
+  /**
+   * Features that would change a row's meaning in another region. They block only tables that are not
+   * replicated yet.
+   */
   readonly hazards: readonly { readonly reason: string; readonly hint: string }[];
   /** Foreign keys, from this table or to it. */
   readonly references: readonly { readonly name: string; readonly on: string }[];
@@ -112,7 +115,7 @@ export function checkEligibility(
       `alter table ${on} drop constraint ${name}; the column stays`,
       true,
     );
-  for (const [name, wanted] of Object.entries(rule.columns)) {
+  for (const [name, columnRule] of Object.entries(rule.columns)) {
     const column = columns.find((one) => one.name === name);
     if (!column)
       refuse(
@@ -121,10 +124,10 @@ export function checkEligibility(
       );
     else if (key.includes(name) || column.isGenerated)
       refuse(`${name} cannot have a rule, since it never changes`, `remove ${name} from "columns"`);
-    else if (!supportedTypes[wanted].includes(column.base) || column.isArray !== (wanted === "set"))
+    else if (!supportedTypes[columnRule].includes(column.base) || column.isArray !== (columnRule === "set"))
       refuse(
-        `${name} cannot be a ${wanted}: its type is ${column.type}`,
-        `use ${wanted === "set" ? "an array of" : ""} ${supportedTypes[wanted].join(", ")}`,
+        `${name} cannot be a ${columnRule}: its type is ${column.type}`,
+        `use ${columnRule === "set" ? "an array of" : ""} ${supportedTypes[columnRule].join(", ")}`,
       );
   }
   const home = columns.find(({ name }) => name === rule.home);
@@ -139,8 +142,8 @@ export function checkEligibility(
   if (!isWholeRow(rule))
     for (const check of checks) {
       const parts = new Set(check.columns.map((column) => partOf(rule, column)));
-      const isCounted = check.columns.some((column) => rule.columns[column] === "counter");
-      if (parts.size > 1 || isCounted)
+      const involvesCounter = check.columns.some((column) => rule.columns[column] === "counter");
+      if (parts.size > 1 || involvesCounter)
         refuse(
           `the check ${check.name} could fail for values that come from several regions`,
           `alter table ${table} drop constraint ${check.name}, or resolve conflicts by whole row (the last writer wins)`,

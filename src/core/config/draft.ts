@@ -21,7 +21,8 @@ export interface Violation {
   readonly path: Path;
   readonly message: string;
   readonly hint: string;
-  readonly first?: { readonly draft: Draft<KindName>; readonly path: Path; readonly label: string };
+  /** A second location that explains the violation, such as the first use of a duplicate name. */
+  readonly related?: { readonly draft: Draft<KindName>; readonly path: Path; readonly label: string };
 }
 
 /** See `warnings.ts`. */

@@ -53,7 +53,7 @@ function readIn(topology: Named, slo: Named): SloImport {
       message,
       hint,
       related: [],
-      ...reading.place(rangeOf(node)),
+      ...reading.spanOf(rangeOf(node)),
     });
   for (const { content } of reading.documents)
     for (const document of isSeq(content) ? content.items : [content])

@@ -124,7 +124,7 @@ function decodeDocument(
   } else {
     const value = decode(scope, documentShape(exact), document.content, rangeOf(document, ["kind"]));
     const name = value?.metadata?.name;
-    const place = (path: Path) => reading.place(rangeOf(document, path));
+    const place = (path: Path) => reading.spanOf(rangeOf(document, path));
     // The shape of a document is one of several, and `found` keeps each under its own kind.
     found[exact].push({ kind: exact, name, spec: value?.spec ?? {}, at: place } as Draft<KindName>);
   }
@@ -143,7 +143,15 @@ function decodeDocument(
     severity: Problem["severity"],
   ): Problem => {
     const where = `${label}${formatPath(path)}`.trimEnd();
-    return { severity, file: reading.file, path: where, message, hint, related: [], ...reading.place(range) };
+    return {
+      severity,
+      file: reading.file,
+      path: where,
+      message,
+      hint,
+      related: [],
+      ...reading.spanOf(range),
+    };
   };
   for (const misfit of mismatches) {
     const problem = tell(misfit, "error");
@@ -228,7 +236,7 @@ function tellAbsentKinds(reading: ParsedText, documents: readonly TextDocument[]
     if (near.has(kind)) continue;
     const message = `the file has no ${kind}`;
     const hint = `add a document with "apiVersion: ${apiVersion}" and "kind: ${kind}"; examples/topologies shows how`;
-    const place = reading.place([0, 1]);
+    const place = reading.spanOf([0, 1]);
     reading.problems.push({
       severity: "error",
       file: reading.file,
@@ -241,8 +249,8 @@ function tellAbsentKinds(reading: ParsedText, documents: readonly TextDocument[]
   }
 }
 
-function problemOf(file: string, { draft, path, message, hint, first }: Violation): Problem {
+function problemOf(file: string, { draft, path, message, hint, related }: Violation): Problem {
   const where = `${draft.kind}/${draft.name ?? "?"} ${formatPath(path)}`;
-  const related = first ? [{ ...first.draft.at(first.path), label: first.label }] : [];
-  return { severity: "error", file, path: where, message, hint, related, ...draft.at(path) };
+  const relatedSpans = related ? [{ ...related.draft.at(related.path), label: related.label }] : [];
+  return { severity: "error", file, path: where, message, hint, related: relatedSpans, ...draft.at(path) };
 }

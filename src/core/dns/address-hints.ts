@@ -19,10 +19,10 @@ export function withoutHints(
     records.filter(({ type }) => type === types.CNAME).map(({ name, data }) => [name, data]),
   );
   const isDynamic = (name: WireName) => {
-    let found = name;
-    for (let steps = 0; steps < aliasesMax && aliases.has(found); steps++)
-      found = aliases.get(found) ?? found;
-    return dynamicNames.has(found);
+    let canonicalName = name;
+    for (let steps = 0; steps < aliasesMax && aliases.has(canonicalName); steps++)
+      canonicalName = aliases.get(canonicalName) ?? canonicalName;
+    return dynamicNames.has(canonicalName);
   };
   return records.map((record) => {
     const { name, type, data } = record;
@@ -42,8 +42,8 @@ function stripHints(params: string): string {
     const next = at + 4 + readU16(params, at + 2);
     const value = params.slice(at + 4, next);
     if (key === keys.mandatory) {
-      const named = (value.match(/../gs) ?? []).filter((each) => !isHint(readU16(each, 0))).join("");
-      if (named !== "") kept += u16(key) + u16(named.length) + named;
+      const mandatoryKeys = (value.match(/../gs) ?? []).filter((each) => !isHint(readU16(each, 0))).join("");
+      if (mandatoryKeys !== "") kept += u16(key) + u16(mandatoryKeys.length) + mandatoryKeys;
     } else if (!isHint(key)) kept += params.slice(at, next);
     at = next;
   }

@@ -44,8 +44,8 @@ export function cloudflare(zoneId: string): ProviderApi {
           ...changes.flatMap(({ posts }) => posts),
         ],
       };
-      const filled = Object.fromEntries(Object.entries(batch).filter(([, each]) => each.length > 0));
-      return { method: "POST", path: `${path}/batch`, body: JSON.stringify(filled) };
+      const nonEmpty = Object.fromEntries(Object.entries(batch).filter(([, each]) => each.length > 0));
+      return { method: "POST", path: `${path}/batch`, body: JSON.stringify(nonEmpty) };
     },
     refusalIn: (response) => (readReply(response).success ? "" : messageIn(response)),
   };
@@ -95,17 +95,17 @@ function recordOf({ id, name, type, content, ttl, proxied = false }: CloudflareR
 function changesOf({ name, type, ttlSeconds, addresses, before }: SetChange) {
   const isWanted = ({ text }: ProviderRecord) => addresses.some((address) => isSameIp(address, text));
   const kept = before.filter(isWanted);
-  const spare = before.filter((record) => !isWanted(record));
+  const obsolete = before.filter((record) => !isWanted(record));
   const missing = addresses.filter((address) => !kept.some(({ text }) => isSameIp(address, text)));
   const proxied = before.some(({ isProxied }) => isProxied);
   const ttl = proxied ? automaticTtl : ttlSeconds;
   return {
-    deletes: spare.slice(missing.length),
+    deletes: obsolete.slice(missing.length),
     patches: [
       ...kept.filter((record) => record.ttlSeconds !== ttl).map(({ id }) => ({ id, ttl })),
-      ...spare.slice(0, missing.length).map(({ id }, at) => ({ id, content: missing[at], ttl })),
+      ...obsolete.slice(0, missing.length).map(({ id }, at) => ({ id, content: missing[at], ttl })),
     ],
-    posts: missing.slice(spare.length).map((content) => ({ name, type, content, ttl, proxied })),
+    posts: missing.slice(obsolete.length).map((content) => ({ name, type, content, ttl, proxied })),
   };
 }
 

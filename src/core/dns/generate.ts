@@ -13,9 +13,9 @@ const widthMax = 127;
 
 /** `1-254` or `0-255/2`. */
 export function parseRange(text: string): NumberRange | null {
-  const found = /^(\d{1,10})-(\d{1,10})(?:\/(\d{1,10}))?$/.exec(text);
-  if (found === null) return null;
-  const [start, stop, step] = [Number(found[1]), Number(found[2]), Number(found[3] ?? 1)];
+  const match = /^(\d{1,10})-(\d{1,10})(?:\/(\d{1,10}))?$/.exec(text);
+  if (match === null) return null;
+  const [start, stop, step] = [Number(match[1]), Number(match[2]), Number(match[3] ?? 1)];
   return 0 < step && start <= stop && stop <= numberMax ? { start, stop, step } : null;
 }
 
@@ -25,8 +25,8 @@ export function countOf({ start, stop, step }: NumberRange): number {
 
 /** Returns the first invalid `${...}` modifier, if any. */
 export function findInvalidModifier(template: string): string | null {
-  for (const [found] of template.matchAll(placeholder))
-    if (found.startsWith("${") && parseModifier(found) === null) return found;
+  for (const [match] of template.matchAll(placeholder))
+    if (match.startsWith("${") && parseModifier(match) === null) return match;
   return null;
 }
 
@@ -34,10 +34,10 @@ export function findInvalidModifier(template: string): string | null {
 export function expandTemplate(template: string, number: number): string {
   // BIND applies an offset to every later `$` too.
   let offset = 0;
-  return template.replace(placeholder, (found) => {
-    if (found.startsWith("\\")) return found;
-    if (found === "$$") return "$";
-    const modifier = parseModifier(found);
+  return template.replace(placeholder, (match) => {
+    if (match.startsWith("\\")) return match;
+    if (match === "$$") return "$";
+    const modifier = parseModifier(match);
     offset = modifier?.offset ?? offset;
     return formatNumber(number + offset, modifier?.width ?? 0, modifier?.base ?? "d");
   });
@@ -46,11 +46,11 @@ export function expandTemplate(template: string, number: number): string {
 const placeholder = /\\.|\$\$|\$\{[^}]*\}?|\$/g;
 
 function parseModifier(text: string) {
-  const found = /^\$\{([+-]?\d{1,9})(?:,(\d{1,3})(?:,([doxXnN]))?)?\}$/.exec(text);
-  const width = Number(found?.[2] ?? 0);
-  return found === null || widthMax < width
+  const match = /^\$\{([+-]?\d{1,9})(?:,(\d{1,3})(?:,([doxXnN]))?)?\}$/.exec(text);
+  const width = Number(match?.[2] ?? 0);
+  return match === null || widthMax < width
     ? null
-    : { offset: Number(found[1]), width, base: found[3] ?? "d" };
+    : { offset: Number(match[1]), width, base: match[3] ?? "d" };
 }
 
 function formatNumber(value: number, width: number, base: string): string {

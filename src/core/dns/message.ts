@@ -105,6 +105,7 @@ export function readQuery(message: string): ParsedQuery {
 
 interface Head {
   readonly base: Pick<Query, "id" | "flags" | "question" | "rawQuestion">;
+  /** The number of records before the additional section. */
   readonly before: number;
   readonly count: number;
 }
@@ -115,10 +116,10 @@ function readRecords(message: string, end: number, { base, before, count }: Head
   let tsig: Query["tsig"] = null;
   const authority: Resource[] = [];
   for (let index = 0; index < count; index++) {
-    const found = readResource(message, at);
+    const parsed = readResource(message, at);
     // TSIG must be the last record.
-    if (found === null || tsig !== null) return malformed;
-    const { resource } = found;
+    if (parsed === null || tsig !== null) return malformed;
+    const { resource } = parsed;
     if (index < before) authority.push(resource);
     else if (resource.type === types.TSIG) tsig = { ...resource, at };
     else if (resource.type === types.OPT) {
@@ -127,7 +128,7 @@ function readRecords(message: string, end: number, { base, before, count }: Head
       const version = (resource.ttl >>> 16) & 0xff;
       edns = { udpBytes: resource.class, version, dnssecOk: (resource.ttl & 0x8000) !== 0, options };
     }
-    at = found.end;
+    at = parsed.end;
   }
   return { kind: "query", query: { ...base, edns, authority, tsig } };
 }
@@ -196,10 +197,10 @@ const compressibleNames: ReadonlyMap<number, readonly [before: number, names: nu
 
 /** Returns RDATA with its names decompressed, or unchanged if they are malformed. */
 function readData(message: string, type: number, from: number, end: number): string {
-  const [before, names] = compressibleNames.get(type) ?? [0, 0];
-  let at = from + before;
+  const [nameOffset, names] = compressibleNames.get(type) ?? [0, 0];
+  let at = from + nameOffset;
   let data = message.slice(from, at);
-  for (let left = names; 0 < left; left--) {
+  for (let remaining = names; 0 < remaining; remaining--) {
     const name = readName(message, at);
     if (name === null || end < name.end) return message.slice(from, end);
     data += name.name;

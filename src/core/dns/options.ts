@@ -19,8 +19,8 @@ export function readSubnet(
   const prefix = value.slice(4);
   const isWellFormed = size > 0 && bits <= 8 * size && prefix.length === Math.ceil(bits / 8);
   // Address bits beyond the prefix length must be zero.
-  const rest = bits % 8 === 0 ? 0 : prefix.charCodeAt(prefix.length - 1) & (0xff >> (bits % 8));
-  if (!isWellFormed || rest !== 0 || value.charCodeAt(3) !== 0) return "malformed";
+  const hostBits = bits % 8 === 0 ? 0 : prefix.charCodeAt(prefix.length - 1) & (0xff >> (bits % 8));
+  if (!isWellFormed || hostBits !== 0 || value.charCodeAt(3) !== 0) return "malformed";
   const bytes = Array.from(prefix.padEnd(size, "\0"), (character) => character.charCodeAt(0));
   return { address: family === 1 ? bytes.join(".") : formatIpv6(bytes), bits, value };
 }
@@ -40,7 +40,7 @@ export type Cookie =
  */
 const cookieMaxSeconds = 3600;
 const renewedAfterSeconds = 1800;
-const aheadMaxSeconds = 300;
+const clockSkewMaxSeconds = 300;
 
 export function readCookie(
   options: readonly Option[],
@@ -53,7 +53,7 @@ export function readCookie(
   if (value.length !== 8 && (value.length < 16 || 40 < value.length)) return { kind: "malformed" };
   const client = value.slice(0, 8);
   const age = value.length === 24 ? nowSeconds - readU32(value, 12) : Number.POSITIVE_INFINITY;
-  const isFresh = -aheadMaxSeconds <= age && age <= cookieMaxSeconds;
+  const isFresh = -clockSkewMaxSeconds <= age && age <= cookieMaxSeconds;
   const isOurs = isFresh && value.slice(8) === serverCookie(client, address, readU32(value, 12), mac);
   const optionData =
     isOurs && age < renewedAfterSeconds ? value : client + serverCookie(client, address, nowSeconds, mac);

@@ -52,13 +52,13 @@ export function* diffRecords(api: ProviderApi, desired: DesiredRecords): Provide
   const listing = yield* api.list(textOf(origin));
   if (listing.kind === "failed") return listing;
   const { records } = listing;
-  const markName = textOf(versionMarkerNameOf(origin));
-  const marks = records.filter(({ name, type }) => name === markName && type === "TXT");
-  const tables = marks
+  const markerName = textOf(versionMarkerNameOf(origin));
+  const marks = records.filter(({ name, type }) => name === markerName && type === "TXT");
+  const versions = marks
     .map(({ text }) => parseMark(text.replace(/^"(.*)"$/, "$1")))
     .filter((mark) => mark !== null);
-  if (tables.length < marks.length)
-    return { kind: "failed", because: `the TXT record ${markName} is not from Holdfast: remove it` };
+  if (versions.length < marks.length)
+    return { kind: "failed", because: `the TXT record ${markerName} is not from Holdfast: remove it` };
   const changes = addressSets(desired, api.leastTtlSeconds)
     .map((set) => ({
       ...set,
@@ -70,7 +70,7 @@ export function* diffRecords(api: ProviderApi, desired: DesiredRecords): Provide
     const because = `${special.name} ${special.type} is an alias or has a routing policy: remove it, so that edges can write addresses there`;
     return { kind: "failed", because };
   }
-  return { kind: "found", marks, newest: tables.toSorted(compareVersionMarkers).at(-1) ?? null, changes };
+  return { kind: "found", marks, newest: versions.toSorted(compareVersionMarkers).at(-1) ?? null, changes };
 }
 
 /** Other edges write the same records, and the loser of a race retries. */
@@ -83,17 +83,17 @@ export function* syncRecords(
   mark: TableVersionMarker,
 ): ProviderExchange<string> {
   let refusal = "";
-  let refusedAt: string | null = null;
+  let markersAtRefusal: string | null = null;
   let fewestChanges = Number.POSITIVE_INFINITY;
   for (let round = 0; round < roundsMax; ) {
     const diff = yield* diffRecords(api, desired);
     if (diff.kind === "failed") return diff.because;
     const { marks, newest, changes } = diff;
-    const ahead = newest === null ? -1 : compareVersionMarkers(newest, mark);
-    if (0 < ahead || (ahead === 0 && !newest?.isUnfinished && marks.length === 1)) return "";
-    const seen = marks.map(({ id, text }) => `${id} ${text}`).join();
+    const versionOrder = newest === null ? -1 : compareVersionMarkers(newest, mark);
+    if (0 < versionOrder || (versionOrder === 0 && !newest?.isUnfinished && marks.length === 1)) return "";
+    const currentMarkers = marks.map(({ id, text }) => `${id} ${text}`).join();
     // The marker is unchanged since the last refusal, so a race was not the cause.
-    if (refusedAt === seen) return `the change is refused: ${refusal}`;
+    if (markersAtRefusal === currentMarkers) return `the change is refused: ${refusal}`;
     const name = textOf(versionMarkerNameOf(desired.from.origin));
     const batch = nextBatch(api, changes);
     const isUnfinished = batch.length < changes.length;
@@ -101,7 +101,7 @@ export function* syncRecords(
     const response = yield api.write({ name, text, ttlSeconds: markTtlSeconds, before: marks }, batch);
     refusal = api.refusalIn(response);
     if (refusal === "" && marks.length > 0 && !isUnfinished) return "";
-    refusedAt = refusal === "" ? null : seen;
+    markersAtRefusal = refusal === "" ? null : currentMarkers;
     if (refusal !== "" || fewestChanges <= changes.length) round++;
     fewestChanges = Math.min(fewestChanges, changes.length);
   }
@@ -113,10 +113,13 @@ export function* syncRecords(
  *   clients wait for them.
  */
 function nextBatch(api: ProviderApi, changes: readonly SetChange[]): readonly SetChange[] {
-  const isMoved = ({ before, addresses }: SetChange) =>
+  const changesAddresses = ({ before, addresses }: SetChange) =>
     before.length !== addresses.length ||
     !before.every(({ text }) => addresses.some((address) => isSameIp(address, text)));
-  const ordered = [...changes.filter(isMoved), ...changes.filter((change) => !isMoved(change))];
+  const ordered = [
+    ...changes.filter(changesAddresses),
+    ...changes.filter((change) => !changesAddresses(change)),
+  ];
   let share = 0;
   const end = ordered.findIndex((change) => {
     share += api.shareOf(change);

@@ -109,8 +109,8 @@ const rdataFormats: Readonly<Record<string, readonly (Part | VariadicPart)[]>> =
 export function typeNamed(word: string): number | null {
   const name = word.toUpperCase();
   if (Object.hasOwn(rdataFormats, name)) return types[name as keyof typeof types];
-  const number = /^TYPE(\d{1,5})$/.exec(name)?.[1];
-  return number !== undefined && Number(number) < 65536 ? Number(number) : null;
+  const typeNumber = /^TYPE(\d{1,5})$/.exec(name)?.[1];
+  return typeNumber !== undefined && Number(typeNumber) < 65536 ? Number(typeNumber) : null;
 }
 
 export function typeName(type: number): string {
@@ -125,13 +125,13 @@ export function parseData(type: number, words: readonly string[], origin: WireNa
   let bytes = "";
   for (const [at, part] of format.entries()) {
     const rest = words.slice(at);
-    const found = part.endsWith("...")
+    const encoded = part.endsWith("...")
       ? parseVariadic(part, rest)
       : rest[0] === undefined
         ? null
         : parsePart(part as Part, rest[0], origin);
-    if (found === null) return null;
-    bytes += found;
+    if (encoded === null) return null;
+    bytes += encoded;
   }
   const isVariadic = format.at(-1)?.endsWith("...") === true;
   return (isVariadic || words.length === format.length) && bytes.length < 65536 ? bytes : null;
@@ -212,11 +212,11 @@ function parseVariadic(part: string, words: readonly string[]): string | null {
 function parsePart(part: Part, word: string, origin: WireName): string | null {
   switch (part) {
     case "u8":
-      return number(word, 0xff, u8);
+      return encodeNumber(word, 0xff, u8);
     case "u16":
-      return number(word, 0xffff, u16);
+      return encodeNumber(word, 0xffff, u16);
     case "u32":
-      return number(word, 0xffffffff, u32);
+      return encodeNumber(word, 0xffffffff, u32);
     case "span": {
       const seconds = parseTtl(word);
       return seconds === null ? null : u32(seconds);
@@ -236,7 +236,7 @@ function parsePart(part: Part, word: string, origin: WireName): string | null {
   }
 }
 
-function number(text: string, max: number, write: (value: number) => string): string | null {
+function encodeNumber(text: string, max: number, write: (value: number) => string): string | null {
   return /^\d{1,10}$/.test(text) && Number(text) <= max ? write(Number(text)) : null;
 }
 
@@ -282,13 +282,13 @@ const base64Digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz012345
 
 function base64Bytes(text: string): string | null {
   if (!/^([0-9a-z+/]{4})*([0-9a-z+/]{2}==|[0-9a-z+/]{3}=)?$/i.test(text)) return null;
-  const fours = text.match(/.{4}/g) ?? [];
-  const bytes = fours.map((four) => {
-    const value = Array.from(four).reduce(
+  const groups = text.match(/.{4}/g) ?? [];
+  const bytes = groups.map((group) => {
+    const value = Array.from(group).reduce(
       (sum, digit) => sum * 64 + Math.max(0, base64Digits.indexOf(digit)),
       0,
     );
-    return u32(value).slice(1, 4 - (four.split("=").length - 1));
+    return u32(value).slice(1, 4 - (group.split("=").length - 1));
   });
   return bytes.join("");
 }
@@ -334,26 +334,26 @@ function keyOf(name: string): number | null {
 
 function paramBytes(key: number, value: string): string | null {
   const items = value.split(",");
-  const each = (read: (item: string) => string | null): string | null => {
+  const parseItems = (read: (item: string) => string | null): string | null => {
     const parts = items.map(read);
     return parts.includes(null) ? null : parts.join("");
   };
   switch (paramKeys[key]) {
     case "mandatory":
-      return each((item) => {
-        const named = keyOf(item);
-        return named === null || named === 0 ? null : u16(named);
+      return parseItems((item) => {
+        const itemKey = keyOf(item);
+        return itemKey === null || itemKey === 0 ? null : u16(itemKey);
       });
     case "alpn":
-      return each((item) => (item === "" ? null : characterString(item)));
+      return parseItems((item) => (item === "" ? null : characterString(item)));
     case "no-default-alpn":
       return value === "" ? "" : null;
     case "port":
-      return number(value, 0xffff, u16);
+      return encodeNumber(value, 0xffff, u16);
     case "ipv4hint":
-      return each((item) => addressBytes(item, 4));
+      return parseItems((item) => addressBytes(item, 4));
     case "ipv6hint":
-      return each((item) => addressBytes(item, 6));
+      return parseItems((item) => addressBytes(item, 6));
     case "ech":
       return null;
     default:

@@ -17,7 +17,7 @@ export interface Reply {
 export function readReply(message: string): Reply | null {
   if (message.length < 12 || (readU16(message, 2) & 0x8000) === 0) return null;
   let at = 12;
-  for (let left = readU16(message, 4); 0 < left; left--) {
+  for (let remaining = readU16(message, 4); 0 < remaining; remaining--) {
     const name = readName(message, at);
     if (name === null) return null;
     at = name.end + 4;
@@ -26,12 +26,12 @@ export function readReply(message: string): Reply | null {
   const sections: Resource[][] = [];
   for (const countOffset of [6, 8, 10]) {
     const section: Resource[] = [];
-    for (let left = readU16(message, countOffset); 0 < left; left--) {
-      const found = readResource(message, at);
-      if (found === null) return null;
-      if (found.resource.type === types.TSIG) tsig = { ...found.resource, at };
-      else section.push(found.resource);
-      at = found.end;
+    for (let remaining = readU16(message, countOffset); 0 < remaining; remaining--) {
+      const parsed = readResource(message, at);
+      if (parsed === null) return null;
+      if (parsed.resource.type === types.TSIG) tsig = { ...parsed.resource, at };
+      else section.push(parsed.resource);
+      at = parsed.end;
     }
     sections.push(section);
   }

@@ -50,7 +50,7 @@ export function route53(zoneId: string): ProviderApi {
   };
 }
 
-/** Route 53 lists records in the order of their names, a domain before all below it, and begins where it is asked to. */
+/** Route 53 lists records in name order, with a domain before its subdomains, starting at the requested name. */
 function* list(path: string, domain: string): ProviderExchange<Listing> {
   const records: ProviderRecord[] = [];
   let from = `name=${encodeURIComponent(domain)}`;

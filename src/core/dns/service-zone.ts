@@ -60,7 +60,7 @@ export function withdrawnKey(region: RegionName, service: string): string {
 export const plainView: View = { near: [], allowed: () => null, avoided: new Set(), draw: null };
 
 /** The TTL of records that change only with the topology. */
-const steadyTtlSeconds = 300;
+const staticTtlSeconds = 300;
 /**
  * SOA refresh, retry and expire. The first two are short because a NOTIFY may be lost. A secondary keeps
  * serving for two weeks without a primary.
@@ -69,7 +69,7 @@ const soaTimers = [60, 15, 1_209_600] as const;
 /** How long resolvers cache the absence of a name. */
 const negativeTtlSeconds = 5;
 
-/** All that a zone is made of. */
+/** The inputs from which a zone is compiled. */
 export interface ZoneSource {
   readonly plan: ZonePlan;
   /** The zone file's records. */
@@ -82,17 +82,17 @@ export interface ZoneSource {
 export function compileZone(source: ZoneSource, view: View): Zone {
   const { plan, records, table } = source;
   const origin = originOf(plan);
-  const found: ZoneRecord[] = [soaRecord(source), ...serverRecords(plan, origin)];
-  for (const [label, named] of Object.entries(plan.names)) {
+  const generated: ZoneRecord[] = [soaRecord(source), ...serverRecords(plan, origin)];
+  for (const [label, entry] of Object.entries(plan.names)) {
     const name = parseName(label, origin);
     if (name === null) continue;
-    const ttlSeconds = ttlOf(plan, named, table, view);
-    for (const region of regionsFor(plan, named, table, view))
-      found.push(...addressRecords(name, ttlSeconds, plan.regions[region] ?? []));
+    const ttlSeconds = ttlOf(plan, entry, table, view);
+    for (const region of regionsFor(plan, entry, table, view))
+      generated.push(...addressRecords(name, ttlSeconds, plan.regions[region] ?? []));
   }
-  const generatedNames = new Set(found.map(({ name }) => name));
+  const generatedNames = new Set(generated.map(({ name }) => name));
   const generatedAncestors = new Set([...generatedNames].flatMap((name) => ancestorsOf(name, origin)));
-  const others = records.filter(
+  const fileRecords = records.filter(
     ({ name, type }) =>
       type !== types.SOA &&
       // Generated addresses replace the file's, and a CNAME cannot coexist with other records.
@@ -100,14 +100,14 @@ export function compileZone(source: ZoneSource, view: View): Zone {
       !(type === types.DNAME && generatedAncestors.has(name)),
   );
   const dynamicNames = new Set(serviceNamesOf(plan));
-  return zoneOf(origin, [...found, ...withoutHints(withoutOccluded(others, origin), dynamicNames)]);
+  return zoneOf(origin, [...generated, ...withoutHints(withoutOccluded(fileRecords, origin), dynamicNames)]);
 }
 
 /** A DNAME occludes all names below it (RFC 6672 section 2.4). */
 function withoutOccluded(records: readonly ZoneRecord[], origin: WireName): readonly ZoneRecord[] {
   const redirects = new Set(records.filter(({ type }) => type === types.DNAME).map(({ name }) => name));
   if (redirects.size === 0) return records;
-  return records.filter(({ name }) => !ancestorsOf(name, origin).some((above) => redirects.has(above)));
+  return records.filter(({ name }) => !ancestorsOf(name, origin).some((ancestor) => redirects.has(ancestor)));
 }
 
 export function originOf({ domain }: Pick<ZonePlan, "domain">): WireName {
@@ -161,7 +161,7 @@ function soaRecord({ plan, records, table, serialOffset }: ZoneSource): ZoneReco
   return {
     name: origin,
     type: types.SOA,
-    ttlSeconds: steadyTtlSeconds,
+    ttlSeconds: staticTtlSeconds,
     data: `${primary}${contact}${numbers}`,
   };
 }
@@ -174,10 +174,10 @@ function serverRecords({ servers, secondaries }: ZonePlan, origin: WireName): re
   return [
     ...delegated
       .filter((data) => data !== null)
-      .map((data) => ({ name: origin, type: types.NS, ttlSeconds: steadyTtlSeconds, data })),
+      .map((data) => ({ name: origin, type: types.NS, ttlSeconds: staticTtlSeconds, data })),
     ...servers.flatMap(({ name, addresses }) => {
       const host = parseName(name, origin);
-      return host === null ? [] : addressRecords(host, steadyTtlSeconds, addresses);
+      return host === null ? [] : addressRecords(host, staticTtlSeconds, addresses);
     }),
   ];
 }
@@ -198,34 +198,34 @@ function hasAddresses(plan: ZonePlan, region: RegionName): boolean {
   return Object.hasOwn(plan.regions, region);
 }
 
-function ttlOf(plan: ZonePlan, named: NamedService, table: RoutingTable, { avoided }: View): number {
-  const route = table.services[named.service];
-  const usualMs: SpanMs = route?.rules.ttlMs ?? plan.failingTtlMs;
-  const isHealthy = named.runsIn.every((region) => {
+function ttlOf(plan: ZonePlan, entry: NamedService, table: RoutingTable, { avoided }: View): number {
+  const route = table.services[entry.service];
+  const healthyTtlMs: SpanMs = route?.rules.ttlMs ?? plan.failingTtlMs;
+  const isHealthy = entry.runsIn.every((region) => {
     const state = table.regions[region];
     return (
       !avoided.has(region) &&
-      !avoided.has(withdrawnKey(region, named.service)) &&
+      !avoided.has(withdrawnKey(region, entry.service)) &&
       (state === "active" || state === "standby") &&
       route?.targets.some((target) => target.region === region)
     );
   });
-  return Math.ceil((isHealthy ? usualMs : Math.min(usualMs, plan.failingTtlMs)) / 1000);
+  return Math.ceil((isHealthy ? healthyTtlMs : Math.min(healthyTtlMs, plan.failingTtlMs)) / 1000);
 }
 
 function regionsFor(
   plan: ZonePlan,
-  named: NamedService,
+  entry: NamedService,
   table: RoutingTable,
   view: View,
 ): readonly RegionName[] {
-  const route = table.services[named.service];
-  const limit = view.allowed(named.service);
-  const allow = (route?.allow ?? named.allow).filter((region) => hasAddresses(plan, region));
+  const route = table.services[entry.service];
+  const limit = view.allowed(entry.service);
+  const allow = (route?.allow ?? entry.allow).filter((region) => hasAddresses(plan, region));
   const narrowed = allow.filter((region) => limit === null || limit.has(region));
   // A client that no region may serve gets its refusal from any edge.
   const permitted = narrowed.length > 0 ? narrowed : allow;
-  const serving = permitted.filter((region) => !view.avoided.has(withdrawnKey(region, named.service)));
+  const serving = permitted.filter((region) => !view.avoided.has(withdrawnKey(region, entry.service)));
   const allowed = serving.length > 0 ? serving : permitted;
   const targets = orderTargets({
     table,
@@ -248,11 +248,11 @@ function regionsFor(
 
 function pickWeighted(targets: readonly Target[], draw: number): readonly RegionName[] {
   if (new Set(targets.map(weightFor)).size < 2) return targets.map(({ region }) => region);
-  let left = draw * targets.reduce((sum, target) => sum + weightFor(target), 0);
+  let remaining = draw * targets.reduce((sum, target) => sum + weightFor(target), 0);
   for (const target of targets) {
     const weight = weightFor(target);
-    if (left < weight) return [target.region];
-    left -= weight;
+    if (remaining < weight) return [target.region];
+    remaining -= weight;
   }
   return [(targets.at(-1) as Target).region];
 }

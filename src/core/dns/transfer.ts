@@ -11,9 +11,9 @@ const messageMaxBytes = 48_000;
 
 /** The recent versions of one zone, oldest first. */
 export class ZoneHistory {
-  readonly #zones = new Map<number, readonly string[]>();
+  readonly #recordsBySerial = new Map<number, readonly string[]>();
   #newest: Zone | null = null;
-  #isForgotten = false;
+  #needsFullTransfer = false;
 
   get newest(): Zone | null {
     return this.#newest;
@@ -21,7 +21,7 @@ export class ZoneHistory {
 
   /** Forces a full transfer of the next version. */
   forget(): void {
-    this.#isForgotten = true;
+    this.#needsFullTransfer = true;
   }
 
   /**
@@ -32,14 +32,14 @@ export class ZoneHistory {
     const serial = serialOf(zone);
     if (this.#newest !== null && serialOf(this.#newest) === serial) return false;
     this.#newest = zone;
-    if (this.#isForgotten) this.#zones.clear();
-    this.#isForgotten = false;
-    this.#zones.set(serial, recordsOf(zone));
-    let records = [...this.#zones.values()].reduce((sum, { length }) => sum + length, 0);
-    for (const [serial, { length }] of this.#zones) {
-      if (this.#zones.size <= versionsMax && records <= recordsMax) break;
+    if (this.#needsFullTransfer) this.#recordsBySerial.clear();
+    this.#needsFullTransfer = false;
+    this.#recordsBySerial.set(serial, recordsOf(zone));
+    let records = [...this.#recordsBySerial.values()].reduce((sum, { length }) => sum + length, 0);
+    for (const [serial, { length }] of this.#recordsBySerial) {
+      if (this.#recordsBySerial.size <= versionsMax && records <= recordsMax) break;
       if (serial === serialOf(zone)) break;
-      this.#zones.delete(serial);
+      this.#recordsBySerial.delete(serial);
       records -= length;
     }
     return true;
@@ -54,19 +54,19 @@ export class ZoneHistory {
   }
 
   #transferRecords(zone: Zone, soa: string, { question, authority }: Query): readonly string[] {
-    const current = this.#zones.get(serialOf(zone)) ?? [];
+    const current = this.#recordsBySerial.get(serialOf(zone)) ?? [];
     if (question.type === types.IXFR) {
       const data = authority.find(({ type }) => type === types.SOA)?.data ?? "";
       const clientSerial = data.length < 20 ? -1 : readU32(data, data.length - 20);
       if (clientSerial === serialOf(zone)) return [soa];
-      const before = this.#zones.get(clientSerial);
-      if (before !== undefined) {
-        const [previousSet, currentSet] = [new Set(before), new Set(current)];
-        const [oldSoa] = before;
+      const previous = this.#recordsBySerial.get(clientSerial);
+      if (previous !== undefined) {
+        const [previousSet, currentSet] = [new Set(previous), new Set(current)];
+        const [oldSoa] = previous;
         return [
           soa,
           oldSoa as string,
-          ...before.slice(1).filter((record) => !currentSet.has(record)),
+          ...previous.slice(1).filter((record) => !currentSet.has(record)),
           soa,
           ...current.slice(1).filter((record) => !previousSet.has(record)),
           soa,

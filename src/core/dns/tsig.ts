@@ -26,9 +26,9 @@ export function parseTsigKey(text: string): TsigKey | null {
       text,
     );
   const short = /^\s*#?\s*hmac-(sha\d+):([^:\s]+):([A-Za-z0-9+/=]+)\s*$/im.exec(text);
-  const found = clause ? [clause[1], clause[2], clause[3]] : short ? [short[2], short[1], short[3]] : null;
-  if (found === null) return null;
-  const [keyName = "", hash = "", secret = ""] = found;
+  const fields = clause ? [clause[1], clause[2], clause[3]] : short ? [short[2], short[1], short[3]] : null;
+  if (fields === null) return null;
+  const [keyName = "", hash = "", secret = ""] = fields;
   const name = parseName(`${keyName.replace(/\.$/, "")}.`);
   return name === null ? null : { name, hash: hash.toLowerCase(), secret };
 }
@@ -50,11 +50,11 @@ export function signMessage(
   key: TsigKey,
   nowSeconds: number,
   hmac: Mac,
-  before: SignedBefore | null = null,
+  previous: SignedBefore | null = null,
   error = 0,
 ): SignedMessage {
   const timers = time48(nowSeconds) + u16(fudgeSeconds);
-  const mac = hmac(key, macInput(message, key, timers, error, before));
+  const mac = hmac(key, macInput(message, key, timers, error, previous));
   return { message: withRecord(message, key.name, algorithmOf(key), timers, mac, error), mac };
 }
 
@@ -124,10 +124,10 @@ function macInput(
   key: TsigKey,
   timers: string,
   error: number,
-  before: SignedBefore | null,
+  previous: SignedBefore | null,
 ): string {
-  const prior = before === null ? "" : u16(before.mac.length) + before.mac;
-  if (before?.isFollowing) return prior + message + timers;
+  const prior = previous === null ? "" : u16(previous.mac.length) + previous.mac;
+  if (previous?.isFollowing) return prior + message + timers;
   return `${prior}${message}${key.name}\0\xff\0\0\0\0${algorithmOf(key)}${timers}${u16(error)}\0\0`;
 }
 

@@ -24,13 +24,13 @@ export interface TableVersionMarker extends Pick<RoutingTable, "epoch" | "genera
 const updateFlags = 5 << 11;
 const classes = { in: 1, none: 254, any: 255 } as const;
 /** The label of the version marker. */
-const markLabel = "\x09_holdfast";
+const markerLabel = "\x09_holdfast";
 export const markTtlSeconds = 60;
 
 export const updateCodes = { ok: 0, exists: 7, absent: 8 } as const;
 
 export function versionMarkerNameOf(origin: WireName): WireName {
-  return markLabel + origin;
+  return markerLabel + origin;
 }
 
 /** Returns null if there is no TXT record, or Holdfast did not write it. */
@@ -40,17 +40,17 @@ export function readVersionMarker(answers: readonly Resource[]): TableVersionMar
 
 /** Returns null if the text is not a version marker. */
 export function parseMark(text: string): TableVersionMarker | null {
-  const found = /^epoch=(\d{1,15}) generation=(\d{1,15})( unfinished)?$/.exec(text);
-  if (found === null) return null;
-  const mark = { epoch: Number(found[1]), generation: Number(found[2]) };
-  return found[3] === undefined ? mark : { ...mark, isUnfinished: true };
+  const match = /^epoch=(\d{1,15}) generation=(\d{1,15})( unfinished)?$/.exec(text);
+  if (match === null) return null;
+  const mark = { epoch: Number(match[1]), generation: Number(match[2]) };
+  return match[3] === undefined ? mark : { ...mark, isUnfinished: true };
 }
 
 export function markText({ epoch, generation, isUnfinished = false }: TableVersionMarker): string {
   return `epoch=${epoch} generation=${generation}${isUnfinished ? " unfinished" : ""}`;
 }
 
-function markData(mark: TableVersionMarker): string {
+function markerData(mark: TableVersionMarker): string {
   const text = markText(mark);
   return u8(text.length) + text;
 }
@@ -68,12 +68,12 @@ export interface Update {
 }
 
 /** The longest message over TCP, with room for a signature. */
-const messageMax = 65_000;
+const messageMaxBytes = 65_000;
 
-/** UPDATE-4: as many messages as it takes. */
+/** Splits an update into messages that fit the size limit (UPDATE-4). */
 export function writeUpdates(update: Update): readonly Update[] {
   const { names, mark } = update;
-  if (names.length < 2 || writeUpdate(update).length <= messageMax) return [update];
+  if (names.length < 2 || writeUpdate(update).length <= messageMaxBytes) return [update];
   const middle = Math.ceil(names.length / 2);
   const unfinished = { ...mark, isUnfinished: true };
   const first = writeUpdates({ ...update, names: names.slice(0, middle), mark: unfinished });
@@ -81,14 +81,14 @@ export function writeUpdates(update: Update): readonly Update[] {
 }
 
 export function writeUpdate({ id, zone, names, from, mark, before }: Update): string {
-  const markName = versionMarkerNameOf(from.origin);
+  const markerName = versionMarkerNameOf(from.origin);
   const prerequisite =
     before === null
-      ? record(markName, types.TXT, classes.none, 0, "")
-      : record(markName, types.TXT, classes.in, 0, markData(before));
+      ? record(markerName, types.TXT, classes.none, 0, "")
+      : record(markerName, types.TXT, classes.in, 0, markerData(before));
   const changes = [
-    record(markName, types.TXT, classes.any, 0, ""),
-    record(markName, types.TXT, classes.in, markTtlSeconds, markData(mark)),
+    record(markerName, types.TXT, classes.any, 0, ""),
+    record(markerName, types.TXT, classes.in, markTtlSeconds, markerData(mark)),
     ...names.flatMap((name) =>
       [types.A, types.AAAA].flatMap((type) => {
         const set = from.nodes.get(name)?.get(type);

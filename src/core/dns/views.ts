@@ -33,15 +33,15 @@ export interface ScopedView {
 
 export interface ZoneViews {
   readonly origin: WireName;
-  /** The view for secondaries. */
-  readonly plain: Zone;
+  /** The zone without client-specific rules or avoided regions. Secondaries and DNS providers receive it. */
+  readonly baseZone: Zone;
   /** The view for all clients, or null if views differ between clients. */
   readonly common: Zone | null;
   viewFor(client: Client): ScopedView;
 }
 
-/** The resolution of weighted shares. Each draw is a separate view. */
-const draws = 64;
+/** Weighted routing spreads queries over this many buckets. Each bucket is a separate view. */
+const weightBuckets = 64;
 /** Further views are not cached, so that queries from many networks cannot exhaust memory. */
 const cachedMax = 1024;
 
@@ -53,30 +53,34 @@ export function viewsOf(
 ): ZoneViews {
   const { plan, table } = source;
   const origin = originOf(plan);
-  const plain = sign(compileZone(source, plainView));
-  const defaultZone = avoided.size === 0 ? plain : sign(compileZone(source, { ...plainView, avoided }));
-  const near = plan.near.flatMap(({ network, regions }) => {
+  const baseZone = sign(compileZone(source, plainView));
+  const defaultZone = avoided.size === 0 ? baseZone : sign(compileZone(source, { ...plainView, avoided }));
+  const proximityRules = plan.near.flatMap(({ network, regions }) => {
     const parsed = parseNetwork(network);
     return parsed === null ? [] : [{ network: parsed, regions }];
   });
-  const limits = limitsOf(plan, table, origin);
-  const hasWeights = Object.values(plan.names).some((named) => isWeighted(plan, named, table));
-  const networks = [...near.map(({ network }) => network), ...limits.networks];
+  const sovereignty = compileNetworkSovereignty(plan, table, origin);
+  const hasWeights = Object.values(plan.names).some((entry) => isWeighted(plan, entry, table));
+  const networks = [...proximityRules.map(({ network }) => network), ...sovereignty.networks];
   const cache = new Map<string, Zone>();
   let queryCount = 0;
 
-  const see = ({ address, bits }: Client): ScopedView => {
+  const viewFor = ({ address, bits }: Client): ScopedView => {
     const words = parseIp(address);
     if (words === null) return { zone: defaultZone, scopeBits: 0 };
     const offset = address.includes(":") ? 0 : 96;
     const prefixBits = Math.min(bits, 128 - offset) + offset;
-    const rule = near.findIndex(({ network }) => isInside(network, words, prefixBits));
-    const allowed = new Map(limits.of.map(([service, of]) => [service, of(address)] as const));
-    const draw = hasWeights ? reverseBits(queryCount++ % draws) / draws : null;
-    const key = [rule, draw, ...[...allowed.values()].map((set) => (set ? [...set].join() : "*"))].join("|");
+    const ruleIndex = proximityRules.findIndex(({ network }) => isInside(network, words, prefixBits));
+    const allowed = new Map(
+      sovereignty.lookups.map(([service, lookup]) => [service, lookup(address)] as const),
+    );
+    const draw = hasWeights ? reverseBits(queryCount++ % weightBuckets) / weightBuckets : null;
+    const key = [ruleIndex, draw, ...[...allowed.values()].map((set) => (set ? [...set].join() : "*"))].join(
+      "|",
+    );
     let zone = cache.get(key);
     if (zone === undefined) {
-      const regions: readonly RegionName[] = near[rule]?.regions ?? [];
+      const regions: readonly RegionName[] = proximityRules[ruleIndex]?.regions ?? [];
       const view = {
         near: regions,
         allowed: (service: string) => allowed.get(service) ?? null,
@@ -88,25 +92,25 @@ export function viewsOf(
     }
     return { zone, scopeBits: Math.max(0, scopeOf(networks, words) - offset) };
   };
-  return { origin, plain, common: networks.length === 0 && !hasWeights ? defaultZone : null, viewFor: see };
+  return { origin, baseZone, common: networks.length === 0 && !hasWeights ? defaultZone : null, viewFor };
 }
 
-type LimitOfClient = (address: string) => AllowedRegions | null;
+type AllowedRegionsLookup = (address: string) => AllowedRegions | null;
 
 /** DNS knows only the client's address and the host name. The edge enforces all other sovereignty rules. */
-function limitsOf(plan: ZonePlan, table: RoutingTable, origin: WireName) {
-  const of: (readonly [string, LimitOfClient])[] = [];
+function compileNetworkSovereignty(plan: ZonePlan, table: RoutingTable, origin: WireName) {
+  const lookups: (readonly [string, AllowedRegionsLookup])[] = [];
   const networks: Network[] = [];
   for (const [label, { service }] of Object.entries(plan.names)) {
     const rules = table.services[service]?.traffic?.sovereignty;
     const cidrs = (rules?.limits ?? []).flatMap(({ when }) => (when.kind === "network" ? [when.cidr] : []));
     if (rules === undefined || cidrs.length === 0) continue;
-    const limitOf = compileSovereignty(rules);
+    const allowedRegionsOf = compileSovereignty(rules);
     const host = formatName(parseName(label, origin) ?? origin);
-    of.push([service, (client) => limitOf({ host, path: "/", headers: [], client })]);
+    lookups.push([service, (client) => allowedRegionsOf({ host, path: "/", headers: [], client })]);
     networks.push(...cidrs.map(parseNetwork).filter((network) => network !== null));
   }
-  return { of, networks };
+  return { lookups, networks };
 }
 
 /** `prefixBits` is the number of known bits of the address. */
@@ -123,16 +127,16 @@ export function scopeOf(networks: readonly Network[], address: readonly number[]
 }
 
 function commonBits(one: readonly number[], other: readonly number[]): number {
-  for (let at = 0; at < 8; at++) {
-    const difference = (one[at] as number) ^ (other[at] as number);
-    if (difference !== 0) return 16 * at + Math.clz32(difference) - 16;
+  for (let index = 0; index < 8; index++) {
+    const difference = (one[index] as number) ^ (other[index] as number);
+    if (difference !== 0) return 16 * index + Math.clz32(difference) - 16;
   }
   return 128;
 }
 
 /** Yields 0, 32, 16, 48, ..., so that even a short run of queries is spread evenly. */
 function reverseBits(index: number): number {
-  let found = 0;
-  for (let bit = 1; bit < draws; bit <<= 1) found = (found << 1) | (index & bit ? 1 : 0);
-  return found;
+  let reversed = 0;
+  for (let bit = 1; bit < weightBuckets; bit <<= 1) reversed = (reversed << 1) | (index & bit ? 1 : 0);
+  return reversed;
 }

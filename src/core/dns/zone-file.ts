@@ -67,19 +67,15 @@ const unsupportedTypes: Readonly<Record<string, number>> = {
   EUI64: 109,
 };
 
-const nothingIncluded: ReadIncluded = () => ({ kind: "failed", because: "$INCLUDE is not supported here" });
+const rejectInclude: ReadIncluded = () => ({ kind: "failed", because: "$INCLUDE is not supported here" });
 
-export function parseZoneFile(
-  text: string,
-  zone: WireName,
-  include: ReadIncluded = nothingIncluded,
-): ZoneFile {
+export function parseZoneFile(text: string, zone: WireName, include: ReadIncluded = rejectInclude): ZoneFile {
   const reader = new ZoneFileReader(zone, include);
   reader.read(text, { origin: zone, name: null, depth: 0 });
   return reader;
 }
 
-interface Start {
+interface ParseContext {
   readonly origin: WireName;
   readonly name: WireName | null;
   readonly depth: number;
@@ -87,7 +83,7 @@ interface Start {
   readonly file?: string;
 }
 
-type Outcome =
+type DirectiveOutcome =
   | { readonly kind: "obeyed"; readonly origin: WireName }
   | { readonly kind: "failed"; readonly because: string };
 
@@ -105,16 +101,16 @@ class ZoneFileReader implements ZoneFile {
     this.#include = include;
   }
 
-  read(text: string, start: Start): void {
-    let { origin, name } = start;
+  read(text: string, context: ParseContext): void {
+    let { origin, name } = context;
     const report = (line: number, message: string) =>
-      this.problems.push({ ...(start.file !== undefined && { file: start.file }), line, message });
+      this.problems.push({ ...(context.file !== undefined && { file: context.file }), line, message });
 
     for (const { line, words, isIndented } of entriesOf(text, report)) {
       if (problemsMax <= this.problems.length) return;
       const [first = ""] = words;
       if (first.startsWith("$")) {
-        const outcome = this.#applyDirective(words, { ...start, origin, name });
+        const outcome = this.#applyDirective(words, { ...context, origin, name });
         if (outcome.kind === "obeyed") origin = outcome.origin;
         else report(line, `${words.slice(0, 2).join(" ")}: ${outcome.because}`);
         continue;
@@ -129,9 +125,12 @@ class ZoneFileReader implements ZoneFile {
     }
   }
 
-  #applyDirective([directive = "", value = "", ...more]: readonly string[], start: Start): Outcome {
-    const { origin } = start;
-    const outcomeOf = (because: string): Outcome =>
+  #applyDirective(
+    [directive = "", value = "", ...more]: readonly string[],
+    context: ParseContext,
+  ): DirectiveOutcome {
+    const { origin } = context;
+    const outcomeOf = (because: string): DirectiveOutcome =>
       because === "" ? { kind: "obeyed", origin } : { kind: "failed", because };
     switch (directive.toUpperCase()) {
       case "$ORIGIN": {
@@ -146,7 +145,7 @@ class ZoneFileReader implements ZoneFile {
       }
       case "$INCLUDE":
         return outcomeOf(
-          this.#readIncluded(value, { ...start, origin: parseName(more[0] ?? "@", origin) ?? origin }),
+          this.#readIncluded(value, { ...context, origin: parseName(more[0] ?? "@", origin) ?? origin }),
         );
       case "$GENERATE":
         return outcomeOf(this.#generate(value, more, origin));
@@ -178,9 +177,9 @@ class ZoneFileReader implements ZoneFile {
     this.#generated = generated;
     // BIND requires the RDATA to be a single token, so it is quoted.
     const data = rest.join(" ").replaceAll('\\"', '"');
-    const wrong = findInvalidModifier(owner) ?? findInvalidModifier(data);
-    if (wrong !== null)
-      return `${wrong} must be \${OFFSET,WIDTH,BASE}, such as \${0,3,d}: WIDTH up to 127, BASE d, o, x, X, n or N`;
+    const invalidModifier = findInvalidModifier(owner) ?? findInvalidModifier(data);
+    if (invalidModifier !== null)
+      return `${invalidModifier} must be \${OFFSET,WIDTH,BASE}, such as \${0,3,d}: WIDTH up to 127, BASE d, o, x, X, n or N`;
     for (let number = range.start; number <= range.stop; number += range.step) {
       let problem = "";
       const [entry] = entriesOf(expandTemplate(data, number), (_line, message) => {
@@ -196,12 +195,12 @@ class ZoneFileReader implements ZoneFile {
   }
 
   /** Returns an error message, or "" on success. */
-  #readIncluded(file: string, start: Start): string {
+  #readIncluded(file: string, context: ParseContext): string {
     if (file === "") return "the name of a file is missing";
-    if (depthMax <= start.depth) return `more than ${depthMax} files include one another`;
+    if (depthMax <= context.depth) return `more than ${depthMax} files include one another`;
     const found = this.#include(file);
     if (found.kind === "failed") return `it cannot be read: ${found.because}`;
-    this.read(found.text, { ...start, depth: start.depth + 1, file });
+    this.read(found.text, { ...context, depth: context.depth + 1, file });
     return "";
   }
 }
@@ -220,13 +219,13 @@ function readRecord(
   origin: WireName,
   defaultTtl: number | null,
 ): ZoneRecord | string | null {
-  let writtenTtl: number | null = null;
+  let explicitTtl: number | null = null;
   let at = 0;
-  // TTL and class may stand in either order.
+  // TTL and class may appear in either order.
   for (; at < 2; at++) {
     const word = words[at] ?? "";
     const ttl = /^\d/.test(word) ? parseTtl(word) : null;
-    if (ttl !== null) writtenTtl = ttl;
+    if (ttl !== null) explicitTtl = ttl;
     else if (word.toUpperCase() !== "IN") break;
   }
   const typeText = words[at] ?? "";
@@ -239,7 +238,7 @@ function readRecord(
   if (data === null)
     return `${typeText} records must contain ${describeData(type)}, and not "${shorten(rdataTokens.join(" "))}"`;
   const fallbackTtl = type === types.SOA ? minimumIn(data) : fallbackTtlSeconds;
-  return { name, type, ttlSeconds: writtenTtl ?? defaultTtl ?? fallbackTtl, data };
+  return { name, type, ttlSeconds: explicitTtl ?? defaultTtl ?? fallbackTtl, data };
 }
 
 function shorten(text: string): string {
@@ -251,13 +250,13 @@ function minimumIn(data: string): number {
   return readU32(data, data.length - 4);
 }
 
-function unknownType(written: string): string {
-  if (written === "") return "the type is missing, such as A";
-  const other = unsupportedTypes[written.toUpperCase()];
-  const what = `${JSON.stringify(written)} is not a supported record type`;
-  return other === undefined
-    ? what
-    : `${what}: write it as TYPE${other} \\# LENGTH HEX, as dig +unknownformat does`;
+function unknownType(typeText: string): string {
+  if (typeText === "") return "the type is missing, such as A";
+  const typeNumber = unsupportedTypes[typeText.toUpperCase()];
+  const message = `${JSON.stringify(typeText)} is not a supported record type`;
+  return typeNumber === undefined
+    ? message
+    : `${message}: write it as TYPE${typeNumber} \\# LENGTH HEX, as dig +unknownformat does`;
 }
 
 /** Splits the text into entries, joining lines within parentheses. */
@@ -267,8 +266,8 @@ function entriesOf(text: string, report: (line: number, message: string) => void
   let depth = 0;
   let startLine = 1;
   let isIndented = false;
-  const written = text.startsWith(byteOrderMark) ? text.slice(byteOrderMark.length) : text;
-  for (const [index, line] of written.split(/\r\n?|\n/).entries()) {
+  const content = text.startsWith(byteOrderMark) ? text.slice(byteOrderMark.length) : text;
+  for (const [index, line] of content.split(/\r\n?|\n/).entries()) {
     if (depth === 0) {
       startLine = index + 1;
       isIndented = /^[ \t]/.test(line);

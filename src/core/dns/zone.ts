@@ -15,18 +15,18 @@ export interface Zone {
 
 /** If the TTLs in an RRset differ, the lowest applies (RFC 2181 section 5.2). */
 export function zoneOf(origin: WireName, records: readonly ZoneRecord[]): Zone {
-  const found = new Map<WireName, Map<number, { ttl: number; data: string[] }>>();
+  const grouped = new Map<WireName, Map<number, { ttl: number; data: string[] }>>();
   for (const { name, type, ttlSeconds, data } of records) {
-    const node = found.get(name) ?? new Map<number, { ttl: number; data: string[] }>();
+    const node = grouped.get(name) ?? new Map<number, { ttl: number; data: string[] }>();
     const set = node.get(type) ?? { ttl: ttlSeconds, data: [] };
     set.ttl = Math.min(set.ttl, ttlSeconds);
     set.data.push(data);
-    found.set(name, node.set(type, set));
+    grouped.set(name, node.set(type, set));
   }
   const nodes = new Map<WireName, ZoneNode>();
-  for (const [name, sets] of found)
+  for (const [name, sets] of grouped)
     nodes.set(name, new Map([...sets].map(([type, { ttl, data }]) => [type, recordSet(type, ttl, data)])));
-  for (const name of found.keys())
+  for (const name of grouped.keys())
     for (let ancestor = name; ancestor !== origin; ancestor = parentOf(ancestor))
       if (!nodes.has(ancestor)) nodes.set(ancestor, new Map());
   return { origin, nodes, chain: [] };
@@ -53,8 +53,8 @@ export function negativeTtlOf(zone: Zone): number {
 
 /** Returns the highest delegation point at or above `name`, excluding the apex. */
 export function cutAbove(zone: Zone, name: WireName): WireName | null {
-  let found: WireName | null = null;
-  for (let at = name; at !== zone.origin; at = parentOf(at))
-    if (zone.nodes.get(at)?.has(types.NS)) found = at;
-  return found;
+  let cut: WireName | null = null;
+  for (let ancestor = name; ancestor !== zone.origin; ancestor = parentOf(ancestor))
+    if (zone.nodes.get(ancestor)?.has(types.NS)) cut = ancestor;
+  return cut;
 }

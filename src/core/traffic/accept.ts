@@ -37,12 +37,19 @@ export function accept(current: RoutingTable | null, next: RoutingTable, digest:
   return acceptDigested(current, next, digestOf(next, digest));
 }
 
-/** `actual`: the result of `digestOf`, for callers that already have the canonical text of a large table. */
-export function acceptDigested(current: RoutingTable | null, next: RoutingTable, actual: string): Acceptance {
-  if (actual !== next.digest)
+/**
+ * Like `accept`, with a precomputed `digestOf`, for callers that already have the canonical text of a large
+ * table.
+ */
+export function acceptDigested(
+  current: RoutingTable | null,
+  next: RoutingTable,
+  actualDigest: string,
+): Acceptance {
+  if (actualDigest !== next.digest)
     return refuse(
       "digest",
-      `the routing table declares digest ${next.digest.slice(0, 12)}, but its content has ${actual.slice(0, 12)}`,
+      `the routing table declares digest ${next.digest.slice(0, 12)}, but its content has ${actualDigest.slice(0, 12)}`,
     );
   if (current && current.digest === next.digest) return { kind: "unchanged" };
   const refusal = (current && refuseOrder(current, next)) ?? refuseContent(next);
@@ -59,10 +66,10 @@ function refuseOrder(current: RoutingTable, next: RoutingTable): Acceptance | nu
       return refuse("older", `data store ${name} went back from epoch ${route.epoch} to ${epoch}`);
   }
   if (next.topology !== current.topology) return null;
-  const gone = Object.keys(current.services).find((name) => !next.services[name]);
-  return gone === undefined
+  const missingService = Object.keys(current.services).find((name) => !next.services[name]);
+  return missingService === undefined
     ? null
-    : refuse("empty", `service ${gone} is missing, although the topology is unchanged`);
+    : refuse("empty", `service ${missingService} is missing, although the topology is unchanged`);
 }
 
 function refuseContent(next: RoutingTable): Acceptance | null {

@@ -43,7 +43,7 @@ export function fieldOf(headers: readonly string[], lowerName: string): string |
   return null;
 }
 
-/** RFC 6265 section 4.2.1: `a=1; b=2`. Names differ by case. */
+/** RFC 6265 section 4.2.1: `a=1; b=2`. Names are case-sensitive. */
 function cookieOf(cookies: string, name: string): string | null {
   for (const pair of cookies.split(";")) {
     const equals = pair.indexOf("=");

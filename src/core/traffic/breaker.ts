@@ -16,7 +16,10 @@ export interface Breaker {
 }
 
 export interface BreakerLimits {
-  /** Failures in a row that eject. Lower: faster away from a dead region; higher: fewer false ejections. */
+  /**
+   * Consecutive failures that cause an ejection. A lower value leaves a dead region sooner, but ejects
+   * falsely more often.
+   */
   readonly failuresMax: number;
   /** The n-th ejection lasts n times this long before a probe may end it (Envoy: 30 s). */
   readonly baseEjectionMs: SpanMs;
@@ -41,15 +44,15 @@ export function isOpen(breaker: Breaker): boolean {
 
 export function afterFailure(breaker: Breaker, now: InstantMs, limits: BreakerLimits): Breaker {
   const failuresInRow = breaker.failuresInRow + 1;
-  // Requests that were under way when the breaker opened may still fail. These failures say nothing new.
+  // Requests that were in flight when the breaker opened may still fail. They do not extend the ejection.
   if (breaker.openUntil !== null) return { ...breaker, failuresInRow };
   if (failuresInRow < limits.failuresMax) return { ...breaker, failuresInRow };
   return eject(breaker, failuresInRow, now, limits);
 }
 
 /**
- * Takes the success of a request or probe, which closes the breaker and resets the count of failures. The number of ejections goes down
- * slowly. Otherwise an upstream that answers probes but fails requests would return every half second.
+ * A successful request or probe closes the breaker and resets the failure count. The ejection count decays
+ * slowly. Otherwise an upstream that passes probes but fails requests would return every half second.
  */
 export function afterSuccess(breaker: Breaker, now: InstantMs): Breaker {
   if (breaker.openUntil !== null)
@@ -67,11 +70,11 @@ export function afterProbeFailure(breaker: Breaker, now: InstantMs, limits: Brea
 
 function eject(breaker: Breaker, failuresInRow: number, now: InstantMs, limits: BreakerLimits): Breaker {
   const healthyForMs = breaker.openUntil === null ? now - breaker.stateChangedAt : 0;
-  const forgotten = Math.floor(healthyForMs / limits.maxEjectionMs);
-  const ejections = Math.max(0, breaker.ejections - forgotten) + 1;
-  const lastsMs = Math.min(ejections * limits.baseEjectionMs, limits.maxEjectionMs);
+  const expiredEjections = Math.floor(healthyForMs / limits.maxEjectionMs);
+  const ejections = Math.max(0, breaker.ejections - expiredEjections) + 1;
+  const durationMs = Math.min(ejections * limits.baseEjectionMs, limits.maxEjectionMs);
   const stateChangedAt = breaker.openUntil === null ? now : breaker.stateChangedAt;
-  return { failuresInRow, ejections, openUntil: now + lastsMs, stateChangedAt };
+  return { failuresInRow, ejections, openUntil: now + durationMs, stateChangedAt };
 }
 
 /**
@@ -82,13 +85,13 @@ export function boundEjections(
   ejectedSince: readonly (InstantMs | null)[],
   shareMax: number,
 ): readonly boolean[] {
-  const most = Math.max(1, Math.floor(ejectedSince.length * shareMax));
+  const ejectedMax = Math.max(1, Math.floor(ejectedSince.length * shareMax));
   const ejected = ejectedSince.flatMap((since, at) => (since === null ? [] : [{ since, at }]));
-  const first = new Set(
+  const earliest = new Set(
     ejected
       .sort((a, b) => a.since - b.since)
-      .slice(0, most)
+      .slice(0, ejectedMax)
       .map(({ at }) => at),
   );
-  return ejectedSince.map((_since, at) => first.has(at));
+  return ejectedSince.map((_since, at) => earliest.has(at));
 }

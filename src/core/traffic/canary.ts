@@ -4,7 +4,7 @@
  * - TRIAL-1. Only requests that enter in the region itself reach the new version, and only while no other
  *   region of the service is lost or drained. Requests that must change region go to the current version.
  * - TRIAL-2. Once it gets all requests, the new version is the current one, and the old one gets none.
- * - TRIAL-3. The new version never gets more than its share. If the region has no proven instance left,
+ * - TRIAL-3. The new version never gets more than its share. If the region has no stable instance left,
  *   requests go to other regions.
  */
 
@@ -24,30 +24,30 @@ export function tryVersions(
   canaries: readonly CanaryRelease[],
   isLost: (region: RegionName) => boolean,
 ): readonly Target[] {
-  const own = canaries.filter((canary) => canary.service === service.name);
-  if (own.length === 0) return targets;
-  const isWhole = !service.endpoints.some(({ region, weight }) => weight > 0 && isLost(region));
+  const serviceCanaries = canaries.filter((canary) => canary.service === service.name);
+  if (serviceCanaries.length === 0) return targets;
+  const areAllRegionsServing = !service.endpoints.some(({ region, weight }) => weight > 0 && isLost(region));
   return targets.flatMap((target): readonly Target[] => {
-    const canary = own.find(({ region }) => region === target.region);
-    const tried = service.versions?.find(
+    const canary = serviceCanaries.find(({ region }) => region === target.region);
+    const canaryEndpoint = service.versions?.find(
       ({ region, version }) => region === target.region && version === canary?.version,
     );
-    if (!canary || !tried) return [target];
+    if (!canary || !canaryEndpoint) return [target];
     const { weight, keeps } = target;
-    const next = {
-      ...targetOf(tried),
+    const canaryTarget = {
+      ...targetOf(canaryEndpoint),
       weight,
       ...(keeps !== undefined && { keeps }),
       version: canary.version,
     };
     // TRIAL-2
-    if (canary.percent === 100) return [next];
-    if (!isWhole) return [target];
+    if (canary.percent === 100) return [canaryTarget];
+    if (!areAllRegionsServing) return [target];
     const share = canary.percent / 100;
-    const before = service.endpoints.find(({ region }) => region === target.region)?.version ?? "";
+    const stableVersion = service.endpoints.find(({ region }) => region === target.region)?.version ?? "";
     return [
-      { ...target, version: before },
-      { ...next, weight: weight * share, isTrial: true },
+      { ...target, version: stableVersion },
+      { ...canaryTarget, weight: weight * share, isTrial: true },
     ];
   });
 }
@@ -56,9 +56,9 @@ export function tryVersions(
 export function hasReducedTraffic(
   state: RegionState | undefined,
   health: "up" | "down" | undefined,
-  kept: number,
+  retainedShare: number,
 ): boolean {
-  return health === "down" || kept < 1 || (state !== "active" && state !== "standby");
+  return health === "down" || retainedShare < 1 || (state !== "active" && state !== "standby");
 }
 
 /**
@@ -70,15 +70,18 @@ export function shareWithCanaries<T extends { readonly target: Target; readonly 
 ): readonly T[] {
   const canaries = candidates.filter(({ target }) => target.isTrial);
   if (canaries.length === 0) return candidates;
-  return candidates.flatMap((each): readonly T[] => {
-    const isBeside = ({ target }: T) =>
-      target.region === each.target.region && target.isTrial !== each.target.isTrial;
-    if (each.target.isTrial) return candidates.some((one) => isBeside(one) && !one.isEjected) ? [each] : [];
-    const tried = weightOf(canaries.filter(isBeside));
-    if (tried === 0) return [each];
-    const proven = candidates.filter(({ target }) => target.region === each.target.region && !target.isTrial);
-    const weight = each.target.weight - tried * (each.target.weight / weightOf(proven));
-    return [{ ...each, target: { ...each.target, weight } }];
+  return candidates.flatMap((candidate): readonly T[] => {
+    const isOtherVersionInRegion = ({ target }: T) =>
+      target.region === candidate.target.region && target.isTrial !== candidate.target.isTrial;
+    if (candidate.target.isTrial)
+      return candidates.some((one) => isOtherVersionInRegion(one) && !one.isEjected) ? [candidate] : [];
+    const canaryWeight = weightOf(canaries.filter(isOtherVersionInRegion));
+    if (canaryWeight === 0) return [candidate];
+    const stable = candidates.filter(
+      ({ target }) => target.region === candidate.target.region && !target.isTrial,
+    );
+    const weight = candidate.target.weight - canaryWeight * (candidate.target.weight / weightOf(stable));
+    return [{ ...candidate, target: { ...candidate.target, weight } }];
   });
 }
 

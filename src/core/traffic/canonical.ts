@@ -11,14 +11,14 @@ import { invariant } from "../model/primitives/invariant.ts";
  * Keys whose value is `undefined` are left out. Only finite numbers: `NaN` would come back as `null`.
  */
 export function canonicalJson(value: unknown): string {
-  return textOf(value, 0);
+  return serialize(value, 0);
 }
 
 /** Depth down to which parts are checked separately, since a sorted table may be inside an unsorted command. */
 const partsDepth = 4;
 
-function textOf(value: unknown, depth: number): string {
-  return depth <= partsDepth && isInOrder(value) ? JSON.stringify(value) : sortedJson(value, depth);
+function serialize(value: unknown, depth: number): string {
+  return depth <= partsDepth && isCanonical(value) ? JSON.stringify(value) : sortedJson(value, depth);
 }
 
 /**
@@ -57,18 +57,18 @@ export function isSameJson(a: unknown, b: unknown): boolean {
 }
 
 /** Whether a value is sorted, and has nothing that `JSON.stringify` would write differently. */
-function isInOrder(value: unknown): boolean {
+function isCanonical(value: unknown): boolean {
   if (value === null || typeof value === "boolean" || typeof value === "string") return true;
   if (typeof value === "number") return Number.isFinite(value);
-  if (Array.isArray(value)) return value.every(isInOrder);
+  if (Array.isArray(value)) return value.every(isCanonical);
   if (typeof value !== "object") return false;
   const record = value as Readonly<Record<string, unknown>>;
-  let before = "";
+  let previousKey = "";
   for (const key of Object.keys(record)) {
-    if (key < before) return false;
-    before = key;
+    if (key < previousKey) return false;
+    previousKey = key;
     const field = record[key];
-    if (field !== undefined && !isInOrder(field)) return false;
+    if (field !== undefined && !isCanonical(field)) return false;
   }
   return true;
 }
@@ -79,14 +79,14 @@ function sortedJson(value: unknown, depth: number): string {
     invariant(Number.isFinite(value), `no canonical JSON for the number ${value}`);
     return JSON.stringify(value);
   }
-  if (Array.isArray(value)) return `[${value.map((item) => textOf(item, depth + 1)).join(",")}]`;
+  if (Array.isArray(value)) return `[${value.map((item) => serialize(item, depth + 1)).join(",")}]`;
   invariant(typeof value === "object", `no canonical JSON for a ${typeof value}`);
   const record = value as Readonly<Record<string, unknown>>;
   let text = "";
   for (const key of Object.keys(record).sort()) {
     const field = record[key];
     if (field !== undefined)
-      text += `${text === "" ? "" : ","}${JSON.stringify(key)}:${textOf(field, depth + 1)}`;
+      text += `${text === "" ? "" : ","}${JSON.stringify(key)}:${serialize(field, depth + 1)}`;
   }
   return `{${text}}`;
 }

@@ -27,7 +27,7 @@ export function mayServe(state: RegionState | undefined): boolean {
   return state !== undefined && (ranks[state] ?? null) !== null;
 }
 
-/** The share of a target among others, less what an operator has drained. */
+/** The target's weight, reduced by any partial drain. */
 export function weightFor({ weight, keeps = 1 }: Target): number {
   return weight * keeps;
 }
@@ -68,15 +68,15 @@ export function orderTargets(choice: ChoiceArguments): readonly Target[] {
       (!target.isTrial || target.region === choice.ownRegion),
   );
   const rankOf = (target: Target): number => {
-    const state = ranks[choice.table.regions[target.region] as RegionState] as number;
-    const ejected = choice.isEjected(target) ? 100 : 0;
-    // A request that failed elsewhere is retried on the proven version.
-    const foreign = target.region === choice.ownRegion ? (target.isTrial ? 19 : 0) : 10;
+    const stateRank = ranks[choice.table.regions[target.region] as RegionState] as number;
+    const ejectionPenalty = choice.isEjected(target) ? 100 : 0;
+    // A request that failed elsewhere is retried on the stable version, not on the canary.
+    const localityPenalty = target.region === choice.ownRegion ? (target.isTrial ? 19 : 0) : 10;
     const { preferred = [] } = choice;
     const position = preferred.indexOf(target.region);
-    if (0 <= position) return ejected - 20 + foreign + position / preferred.length;
+    if (0 <= position) return ejectionPenalty - 20 + localityPenalty + position / preferred.length;
     // A standby in the own region comes after an active target elsewhere.
-    return ejected + (state === 0 ? foreign : 20 * state + foreign);
+    return ejectionPenalty + (stateRank === 0 ? localityPenalty : 20 * stateRank + localityPenalty);
   };
   return [...usable].sort((a, b) => rankOf(a) - rankOf(b));
 }

@@ -7,7 +7,7 @@ export const unclassified: TrafficClass = { name: "other", priority: "standard" 
 export interface ClassifiedRequest {
   readonly method: string;
   readonly path: string;
-  /** Names and values in turn. */
+  /** Alternating names and values. */
   readonly headers: readonly string[];
 }
 
@@ -25,7 +25,7 @@ function matches({ methods, paths, header }: TrafficClass, request: ClassifiedRe
   return header === undefined || hasField(request.headers, header.name, header.value);
 }
 
-/** `/orders/*` matches `/orders/17?full=1`. The search never goes back, so it is fast for every pattern. */
+/** `/orders/*` matches `/orders/17?full=1`. Matching never backtracks, so it is fast for every pattern. */
 export function fitsPath(pattern: string, path: string): boolean {
   const query = path.indexOf("?");
   const end = query < 0 ? path.length : query;

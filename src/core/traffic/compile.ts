@@ -49,7 +49,7 @@ export interface RoutingFacts {
   readonly drains?: readonly Drain[];
   /** Versions of services that get a part of a region's requests. Omitted if there are none. */
   readonly canaries?: readonly CanaryRelease[];
-  /** If omitted, all regions are neighbours. */
+  /** If omitted, all round trips count as 0. */
   readonly roundTripOf?: RoundTripOf;
 }
 
@@ -81,19 +81,25 @@ export interface CompileArguments {
 
 export function compileTable(request: CompileArguments): RoutingTable {
   const { topology, facts, previous } = request;
-  const drained: DrainFacts = {
+  const drainFacts: DrainFacts = {
     drains: facts.drains ?? [],
     regions: regionsOf(topology, facts),
     health: facts.health,
   };
-  const regions = drainRegions(topology, drained);
+  const regions = drainRegions(topology, drainFacts);
   const stores = Object.fromEntries(
     topology.dataStores.map((store) => [store.name, storeRoute(store, facts, regions, previous)]),
   );
-  const plan = new Map(topology.regions.map(({ name }, index) => [name, index]));
-  const places = sharedCapacitiesOf(topology);
-  const placementFacts = { topology, regions, stores, places, roundTripOf: facts.roundTripOf ?? (() => 0) };
-  /** The same object if its preference is unchanged. */
+  const regionOrder = new Map(topology.regions.map(({ name }, index) => [name, index]));
+  const capacities = sharedCapacitiesOf(topology);
+  const placementFacts = {
+    topology,
+    regions,
+    stores,
+    places: capacities,
+    roundTripOf: facts.roundTripOf ?? (() => 0),
+  };
+  /** Returns the same object if its preference is unchanged. */
   const withPreference = (service: Service, route: ServiceRoute): ServiceRoute => {
     const placement = placeService(service, route.targets, placementFacts);
     if (placement.kind === "follow")
@@ -106,26 +112,36 @@ export function compileTable(request: CompileArguments): RoutingTable {
   const hasLongHold = [stores, previous?.stores ?? {}].some((all) =>
     Object.values(all).some(({ holdMs }) => holdMs),
   );
-  const isSteady =
+  const canReuseRoutes =
     isLarge &&
     !hasLongHold &&
     previous?.topology === topology.digest &&
     isSameJson(previous.regions, regions);
   const services = Object.fromEntries(
     topology.services.map((service) => {
-      const known = previous?.services[service.name];
-      if (isSteady && known && isWellAsEver(known, service, facts, regions))
-        return [service.name, withPreference(service, known)];
-      const whole = serviceRoute(withinMode(service, topology), facts, regions, drained, plan, places);
-      const route = withPreference(service, isLarge ? { ...whole, allow: allowedEndpoints(service) } : whole);
+      const previousRoute = previous?.services[service.name];
+      if (canReuseRoutes && previousRoute && isRouteUnchanged(previousRoute, service, facts, regions))
+        return [service.name, withPreference(service, previousRoute)];
+      const fullRoute = serviceRoute(
+        applyPolicyMode(service, topology),
+        facts,
+        regions,
+        drainFacts,
+        regionOrder,
+        capacities,
+      );
+      const route = withPreference(
+        service,
+        isLarge ? { ...fullRoute, allow: allowedEndpoints(service) } : fullRoute,
+      );
       const before = previous?.services[service.name];
       // The same object as in the previous table, so that a comparison of both is fast.
       return [service.name, before && isSameJson(before, route) ? before : route];
     }),
   );
-  const followed = [...drained.drains, ...(facts.canaries ?? [])];
-  const orders = Object.fromEntries(followed.map((order) => [drainName(order), order.number]));
-  const drains = followed.length === 0 ? undefined : orders;
+  const activeOrders = [...drainFacts.drains, ...(facts.canaries ?? [])];
+  const orders = Object.fromEntries(activeOrders.map((order) => [drainName(order), order.number]));
+  const drains = activeOrders.length === 0 ? undefined : orders;
   return issue(request, { regions, stores, services, drains, sites: sitesOf(topology) });
 }
 
@@ -141,7 +157,7 @@ function withLongerHold({ rules, dataStores }: Service, { stores }: RoutingFacts
 }
 
 /** In mode `observe` edges send no request to another region for a comparison. */
-function withinMode(service: Service, { mode }: Topology): Service {
+function applyPolicyMode(service: Service, { mode }: Topology): Service {
   if (mode !== "observe") return service;
   const failover = { ...rulesOf(service), enabled: false };
   return { ...service, traffic: { ...service.traffic, failover } };
@@ -200,8 +216,8 @@ function storeRoute(
 ): StoreRoute {
   const before = previous?.stores[store.name];
   const fact = facts.stores[store.name];
-  const isOld = !fact || (before !== undefined && fact.epoch < before.epoch);
-  const known = isOld
+  const isFactStale = !fact || (before !== undefined && fact.epoch < before.epoch);
+  const latest = isFactStale
     ? {
         epoch: before?.epoch ?? 0,
         writer: before?.writer?.member ?? null,
@@ -209,27 +225,28 @@ function storeRoute(
         history: before?.history,
       }
     : fact;
-  const member = store.members.find((candidate) => candidate.name === known.writer);
+  const member = store.members.find((candidate) => candidate.name === latest.writer);
   const state = member && regions[member.region];
   const allowed = member !== undefined && state !== "forbidden" && state !== "fenced";
   const hasContinuity =
     store.replication === "synchronous" && !store.shared && store.sessionContinuity !== false;
   return {
-    epoch: known.epoch,
+    epoch: latest.epoch,
     writer: allowed ? { member: member.name, region: member.region, gate: member.gate } : null,
-    changing: known.changing,
+    changing: latest.changing,
     ...(fact?.isStalled && { stalled: true }),
     ...(fact?.holdMs && { holdMs: fact.holdMs }),
-    ...(hasContinuity && known.history && { history: known.history }),
+    ...(hasContinuity && latest.history && { history: latest.history }),
     ...(hasContinuity && store.replayAfterLocks && { replayAfterLocks: true }),
   };
 }
 
 /**
- * Whether a route of the same topology is unchanged: it has all its targets, and all of them are healthy. This is so for nearly all of
- * thousands of services. To compile them again would delay the one change that clients wait for.
+ * Whether a route of the same topology can be reused: it has all its targets, and all are healthy. This holds
+ * for nearly every service, and recompiling thousands of them would delay the change that clients are waiting
+ * for.
  */
-function isWellAsEver(
+function isRouteUnchanged(
   route: ServiceRoute,
   { name, levels, endpoints }: Service,
   facts: RoutingFacts,
@@ -239,10 +256,10 @@ function isWellAsEver(
   const isDrainedInPart =
     route.targets.some(({ keeps, version }) => keeps !== undefined || version !== undefined) ||
     endpoints.some(({ region }) => regions[region] !== "drained" && undrainedShare(drains, name, region) < 1);
-  const isOrdered =
+  const mayBeDegraded =
     levels !== undefined || facts.levels?.[name] !== undefined || facts.modes[name] !== undefined;
   return (
-    !isOrdered &&
+    !mayBeDegraded &&
     !isDrainedInPart &&
     !canaries.some((trial) => trial.service === name) &&
     facts.health[name] === undefined &&
@@ -251,33 +268,36 @@ function isWellAsEver(
   );
 }
 
-/** The allowed regions that a route needs. A hundred regions in each of thousands of services would be most of a table. */
+/**
+ * Restricts `allow` to regions with an endpoint. Full lists for thousands of services would make up most of
+ * the table.
+ */
 function allowedEndpoints({ allow, endpoints }: Service): readonly RegionName[] {
-  const places = new Set(endpoints.map(({ region }) => region));
-  return allow.filter((region) => places.has(region));
+  const endpointRegions = new Set(endpoints.map(({ region }) => region));
+  return allow.filter((region) => endpointRegions.has(region));
 }
 
 function serviceRoute(
   service: Service,
   facts: RoutingFacts,
   regions: Readonly<Record<RegionName, RegionState>>,
-  drained: DrainFacts,
-  plan: ReadonlyMap<RegionName, number>,
-  places: ReadonlyMap<RegionName, SharedCapacity>,
+  drainFacts: DrainFacts,
+  regionOrder: ReadonlyMap<RegionName, number>,
+  capacities: ReadonlyMap<RegionName, SharedCapacity>,
 ): ServiceRoute {
-  const { level, step } = orderOf(service, facts);
+  const { level, step } = requestedLevelOf(service, facts);
   const mode = stricter(facts.modes[service.name] ?? "rw", step?.mode ?? "rw");
   const listed: Target[] = service.endpoints
     .filter(({ region }) => service.allow.includes(region) && mayServe(regions[region]))
     .map(targetOf)
-    .sort((a, b) => (plan.get(a.region) ?? -1) - (plan.get(b.region) ?? -1));
+    .sort((a, b) => (regionOrder.get(a.region) ?? -1) - (regionOrder.get(b.region) ?? -1));
   const health = facts.health[service.name] ?? {};
   const targets = tryVersions(
     service,
-    drainTargets(service, listed, drained, regions),
+    drainTargets(service, listed, drainFacts, regions),
     facts.canaries ?? [],
     (name) =>
-      hasReducedTraffic(regions[name], health[name], undrainedShare(drained.drains, service.name, name)),
+      hasReducedTraffic(regions[name], health[name], undrainedShare(drainFacts.drains, service.name, name)),
   );
   const isReachable = (target: Target) => target.weight > 0 && regions[target.region] !== "drained";
   const relayed = [...service.endpoints, ...(service.versions ?? [])].filter(({ relays }) => relays);
@@ -293,20 +313,20 @@ function serviceRoute(
     ...(service.routes && { routes: service.routes }),
     ...(service.grpc && { grpc: service.grpc }),
     ...(relayed.length > 0 && { relayed: relayed.map(targetOf) }),
-    ...degradationOf(places, service, level),
+    ...degradationOf(capacities, service, level),
   };
 }
 
-function orderOf(service: Service, facts: RoutingFacts) {
+function requestedLevelOf(service: Service, facts: RoutingFacts) {
   const steps = service.levels?.steps ?? [];
   const level = orderedStep(steps, facts.levels?.[service.name] ?? 0);
   return { level, step: steps[level - 1] };
 }
 
 /** Omits undeclared classes and levels, so that such tables are the same as before levels existed. */
-function degradationOf(places: ReadonlyMap<RegionName, SharedCapacity>, service: Service, level: number) {
+function degradationOf(capacities: ReadonlyMap<RegionName, SharedCapacity>, service: Service, level: number) {
   const { classes, levels } = service;
-  const capacity = levels && levels.automatic > 0 ? capacityOf(places, service) : [];
+  const capacity = levels && levels.automatic > 0 ? capacityOf(capacities, service) : [];
   return {
     ...(classes === undefined ? {} : { classes }),
     ...(levels === undefined ? {} : { levels, level }),

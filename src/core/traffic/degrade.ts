@@ -17,19 +17,22 @@ export interface LevelState {
   readonly flags: string;
 }
 
-/** `automatic`: the level that an edge sets on its own. It never lowers an ordered level, nor exceeds the allowed one. */
+/**
+ * `automatic` is the level that the edge chose. It never lowers an operator's level, nor exceeds the allowed
+ * one.
+ */
 export function levelStateAt(route: ServiceRoute, automatic: number): LevelState {
   const { levels } = route;
   if (levels === undefined) return { level: 0, name: "", mode: route.mode, classes: {}, flags: "" };
-  const ordered = route.level ?? 0;
-  const level = Math.min(levels.steps.length, Math.max(ordered, Math.min(automatic, levels.automatic)));
+  const requested = route.level ?? 0;
+  const level = Math.min(levels.steps.length, Math.max(requested, Math.min(automatic, levels.automatic)));
   const step = levels.steps[level - 1];
   return {
     level,
     name: step?.name ?? "",
     mode: step ? stricter(route.mode, step.mode) : route.mode,
     classes: step?.classes ?? {},
-    flags: fieldOf(step?.flags ?? levels.flags),
+    flags: formatFlags(step?.flags ?? levels.flags),
   };
 }
 
@@ -43,12 +46,12 @@ export function stricter(a: ServiceMode, b: ServiceMode): ServiceMode {
   return strictness[a] < strictness[b] ? b : a;
 }
 
-/** The level for the table. The topology may now have fewer levels than when the order was given. */
-export function orderedStep(steps: readonly Level[], ordered: number): number {
-  return Math.max(0, Math.min(steps.length, Math.trunc(ordered)));
+/** Clamps a requested level, because the topology may have lost levels since it was set. */
+export function orderedStep(steps: readonly Level[], requested: number): number {
+  return Math.max(0, Math.min(steps.length, Math.trunc(requested)));
 }
 
-function fieldOf(flags: Readonly<Record<string, boolean>>): string {
+function formatFlags(flags: Readonly<Record<string, boolean>>): string {
   return Object.entries(flags)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, isOn]) => `${name}=?${isOn ? 1 : 0}`)

@@ -25,11 +25,11 @@ export function drainRegions(
   { services }: Topology,
   facts: DrainFacts,
 ): Readonly<Record<RegionName, RegionState>> {
-  const left = facts.drains.filter(
+  const fullDrains = facts.drains.filter(
     ({ region, service, percent }) => service === null && percent === 100 && mayServe(facts.regions[region]),
   );
-  if (left.length === 0) return facts.regions;
-  const states = left.map(({ region }) => {
+  if (fullDrains.length === 0) return facts.regions;
+  const states = fullDrains.map(({ region }) => {
     const isNeeded = services.some((service) => needs(service, region, facts));
     return [region, isNeeded ? "draining" : "drained"] as const;
   });
@@ -37,8 +37,9 @@ export function drainRegions(
 }
 
 /**
- * The targets of a service, without those that it has left. One that keeps a part of its requests says so. Those in a region that is drained
- * as a whole stay listed, since its state keeps requests away. `states`: by `drainRegions`.
+ * Removes a service's fully drained targets, and sets `keeps` on partly drained ones. Targets in a region
+ * that is drained as a whole stay listed, since its state keeps requests away. `states` comes from
+ * `drainRegions`.
  */
 export function drainTargets(
   service: Service,
@@ -57,8 +58,8 @@ export function drainTargets(
 }
 
 /**
- * DRAIN-1, also for requests that a limit keeps in a few regions. If no region responds, the regions that are
- * not drained are tried.
+ * Whether the service cannot do without the region (DRAIN-1), including for requests that sovereignty
+ * restricts. If all regions are down, those that are not drained are tried.
  */
 export function needs(service: Service, region: RegionName, facts: DrainFacts): boolean {
   const usable = service.endpoints
@@ -66,9 +67,9 @@ export function needs(service: Service, region: RegionName, facts: DrainFacts): 
     .map((endpoint) => endpoint.region);
   const isUp = (name: RegionName) => facts.health[service.name]?.[name] !== "down";
   const isNeededAmong = (allowed: readonly RegionName[]) => {
-    const able = usable.filter((name) => service.allow.includes(name) && allowed.includes(name));
-    if (!able.includes(region)) return false;
-    const others = able.filter(
+    const eligible = usable.filter((name) => service.allow.includes(name) && allowed.includes(name));
+    if (!eligible.includes(region)) return false;
+    const others = eligible.filter(
       (name) => name !== region && undrainedShare(facts.drains, service.name, name) > 0,
     );
     return others.length === 0 || (isUp(region) && !others.some(isUp));

@@ -4,7 +4,10 @@ import { isSameJson } from "./canonical.ts";
 
 export type TableContent = Pick<RoutingTable, "regions" | "stores" | "services" | "drains" | "sites">;
 
-/** Most changes that are listed. The loss of a region changes all of its services, perhaps thousands, and each edge stores the text. */
+/**
+ * The maximum number of service changes to list. The loss of a region may change thousands, and each edge
+ * stores the text.
+ */
 const servicesNamedMax = 10;
 
 export function explainChange(before: TableContent | null, after: TableContent): string {
@@ -22,18 +25,18 @@ function explainDrains(
   { drains: before = {} }: TableContent,
   { drains: after = {}, services }: TableContent,
 ): string[] {
-  const isToVersion = (name: string) => {
+  const isCanary = (name: string) => {
     const [region, service = ""] = name.split("/");
     return services[service]?.targets.some(
       (target) => target.region === region && target.version !== undefined,
     );
   };
   const ended = Object.keys(before).filter((name) => after[name] === undefined);
-  const begun = Object.keys(after).filter((name) => after[name] !== before[name]);
+  const started = Object.keys(after).filter((name) => after[name] !== before[name]);
   return [
     ...ended.map((name) => `the drain of ${name} has ended`),
-    ...begun.map((name) =>
-      isToVersion(name) ? `requests of ${name} go to another version` : `${name} is drained`,
+    ...started.map((name) =>
+      isCanary(name) ? `requests of ${name} go to another version` : `${name} is drained`,
     ),
   ];
 }
@@ -60,7 +63,7 @@ function explainRegions(before: TableContent, after: TableContent): string[] {
 }
 
 function explainServices(before: TableContent, after: TableContent): string[] {
-  const gone = Object.keys(before.services).filter((name) => !after.services[name]);
+  const removed = Object.keys(before.services).filter((name) => !after.services[name]);
   const changed = Object.entries(after.services).flatMap(([name, service]) => {
     const old = before.services[name];
     if (!old) return [`service ${name} is new`];
@@ -68,24 +71,28 @@ function explainServices(before: TableContent, after: TableContent): string[] {
     if ((old.level ?? 0) !== (service.level ?? 0))
       return [`service ${name}: level ${old.level ?? 0} -> ${service.level ?? 0}, ${service.mode}`];
     if (old.mode !== service.mode) return [`service ${name}: ${old.mode} -> ${service.mode}`];
-    if (placesOf(old) !== placesOf(service))
-      return [`service ${name} is served from ${placesOf(service) || "nowhere"} instead of ${placesOf(old)}`];
+    if (regionListOf(old) !== regionListOf(service))
+      return [
+        `service ${name} is served from ${regionListOf(service) || "nowhere"} instead of ${regionListOf(old)}`,
+      ];
     if (
       !isSameJson(old.prefer?.regions, service.prefer?.regions) ||
       old.prefer?.writesOnly !== service.prefer?.writesOnly
     )
       return [`service ${name} prefers ${service.prefer?.regions.join(", ") ?? "the region of each edge"}`];
-    const keeps = tellKept(service);
-    if (keeps !== tellKept(old))
+    const keeps = describeDrainsAndCanaries(service);
+    if (keeps !== describeDrainsAndCanaries(old))
       return [`service ${name}: ${keeps || "each region keeps all its requests, and runs no canary"}`];
     return [`rules of service ${name}`];
   });
-  const all = [...gone.map((name) => `service ${name} is gone`), ...changed];
-  const more = all.length - servicesNamedMax;
-  return more <= 0 ? all : [...all.slice(0, servicesNamedMax), `${more} more services changed`];
+  const all = [...removed.map((name) => `service ${name} is gone`), ...changed];
+  const omittedCount = all.length - servicesNamedMax;
+  return omittedCount <= 0
+    ? all
+    : [...all.slice(0, servicesNamedMax), `${omittedCount} more services changed`];
 }
 
-function tellKept({ targets }: ServiceRoute): string {
+function describeDrainsAndCanaries({ targets }: ServiceRoute): string {
   return targets
     .flatMap(({ region, keeps, version, isTrial }) => [
       ...(keeps === undefined ? [] : [`${region} keeps ${Math.round(keeps * 100)} % of its requests`]),
@@ -94,6 +101,6 @@ function tellKept({ targets }: ServiceRoute): string {
     .join(", ");
 }
 
-function placesOf(service: ServiceRoute): string {
+function regionListOf(service: ServiceRoute): string {
   return [...new Set(service.targets.map((target) => target.region))].join(", ");
 }

@@ -32,11 +32,11 @@ export interface Freshness {
   readonly freshForMs: SpanMs;
   /** The age on arrival. */
   readonly ageMs: SpanMs;
-  /** `no-cache`: the edge must ask the service before each use. */
+  /** Whether the edge must revalidate before each use (`no-cache`). */
   readonly validates: boolean;
-  /** How long after its lifetime a client with `max-stale` may get it; 0: never. */
+  /** How long after expiry the response may be served to a client with `max-stale`. 0 means never. */
   readonly staleForMs: SpanMs;
-  /** How long after its lifetime every client may get it while the edge fetches a new one. */
+  /** How long after expiry the response may be served to any client during revalidation. */
   readonly refreshForMs: SpanMs;
 }
 
@@ -46,50 +46,52 @@ const heuristicStatuses: ReadonlySet<number> = new Set([
   200, 203, 204, 300, 301, 308, 404, 405, 410, 414, 501,
 ]);
 /** Statuses whose meaning for a cache is defined. */
-const understood: ReadonlySet<number> = new Set([
+const understoodStatuses: ReadonlySet<number> = new Set([
   ...heuristicStatuses,
   ...[302, 303, 307, 400, 403, 500, 502, 503, 504],
 ]);
 
 /** Returns null if the edge must not keep it for other clients (STALE-1), or could never use it. */
 export function freshnessOf(facts: FreshnessFacts, wallNow: WallMs, staleMaxMs: SpanMs): Freshness | null {
-  const { cacheControl: said, status } = facts;
+  const { cacheControl, status } = facts;
   if (status < 200 || status === 206 || status === 304 || facts.vary.includes("*")) return null;
-  if (said.has("no-store") || said.has("private") || facts.setsCookie) return null;
-  if (said.has("must-understand") && !understood.has(status)) return null;
-  const isForShared = said.has("public") || said.has("s-maxage") || said.has("must-revalidate");
-  if (facts.authorized && !isForShared) return null;
+  if (cacheControl.has("no-store") || cacheControl.has("private") || facts.setsCookie) return null;
+  if (cacheControl.has("must-understand") && !understoodStatuses.has(status)) return null;
+  const allowsSharedCache =
+    cacheControl.has("public") || cacheControl.has("s-maxage") || cacheControl.has("must-revalidate");
+  if (facts.authorized && !allowsSharedCache) return null;
   const freshForMs = lifetimeOf(facts, wallNow);
   if (freshForMs === null) return null;
   const neverStale = ["must-revalidate", "proxy-revalidate", "s-maxage", "no-cache"];
-  const staleForMs = neverStale.some((each) => said.has(each)) ? 0 : staleMaxMs;
+  const staleForMs = neverStale.some((each) => cacheControl.has(each)) ? 0 : staleMaxMs;
   return {
     freshForMs,
     ageMs: ageOf(facts, wallNow),
-    validates: said.has("no-cache"),
+    validates: cacheControl.has("no-cache"),
     staleForMs,
-    refreshForMs: Math.min(staleForMs, seconds(said.get("stale-while-revalidate")) ?? 0),
+    refreshForMs: Math.min(staleForMs, parseSecondsAsMs(cacheControl.get("stale-while-revalidate")) ?? 0),
   };
 }
 
 function lifetimeOf(facts: FreshnessFacts, wallNow: WallMs): SpanMs | null {
-  const { cacheControl: said } = facts;
+  const { cacheControl } = facts;
   // FRESH-1.
-  for (const name of ["s-maxage", "max-age"]) if (said.has(name)) return seconds(said.get(name)) ?? 0;
-  const date = only(facts.date) ?? wallNow;
-  if (facts.expires.length > 0) return Math.max(0, (only(facts.expires) ?? date) - date);
-  if (said.has("no-cache")) return 0;
+  for (const name of ["s-maxage", "max-age"])
+    if (cacheControl.has(name)) return parseSecondsAsMs(cacheControl.get(name)) ?? 0;
+  const date = parseSingleDate(facts.date) ?? wallNow;
+  if (facts.expires.length > 0) return Math.max(0, (parseSingleDate(facts.expires) ?? date) - date);
+  if (cacheControl.has("no-cache")) return 0;
   // FRESH-2.
-  const modified = only(facts.lastModified);
-  if (!heuristicStatuses.has(facts.status) && !said.has("public")) return null;
+  const modified = parseSingleDate(facts.lastModified);
+  if (!heuristicStatuses.has(facts.status) && !cacheControl.has("public")) return null;
   return modified === null ? null : Math.min(longestHeuristicMs, Math.max(0, date - modified) / 10);
 }
 
 /** Section 4.2.3. An unreadable age counts as infinite. */
 function ageOf({ age, date }: FreshnessFacts, wallNow: WallMs): SpanMs {
-  const headerAgeMs = age.length === 0 ? 0 : age.length === 1 ? seconds(age[0]) : null;
+  const headerAgeMs = age.length === 0 ? 0 : age.length === 1 ? parseSecondsAsMs(age[0]) : null;
   if (headerAgeMs === null) return Number.POSITIVE_INFINITY;
-  return Math.max(headerAgeMs, wallNow - (only(date) ?? wallNow), 0);
+  return Math.max(headerAgeMs, wallNow - (parseSingleDate(date) ?? wallNow), 0);
 }
 
 export type Reuse =
@@ -99,24 +101,31 @@ export type Reuse =
   | { readonly kind: "validate" }
   | { readonly kind: "ask" };
 
-export function mayReuse(freshness: Freshness, keptAt: InstantMs, now: InstantMs, asked: Directives): Reuse {
-  if (asked.has("no-store")) return { kind: "ask" };
-  if (freshness.validates || asked.has("no-cache")) return { kind: "validate" };
-  const ageMs = freshness.ageMs + now - keptAt;
+export function mayReuse(
+  freshness: Freshness,
+  storedAt: InstantMs,
+  now: InstantMs,
+  requestDirectives: Directives,
+): Reuse {
+  if (requestDirectives.has("no-store")) return { kind: "ask" };
+  if (freshness.validates || requestDirectives.has("no-cache")) return { kind: "validate" };
+  const ageMs = freshness.ageMs + now - storedAt;
   const ttlMs = freshness.freshForMs - ageMs;
-  if ((seconds(asked.get("max-age")) ?? Number.POSITIVE_INFINITY) < ageMs) return { kind: "validate" };
-  if (ttlMs < (seconds(asked.get("min-fresh")) ?? Number.NEGATIVE_INFINITY)) return { kind: "validate" };
+  if ((parseSecondsAsMs(requestDirectives.get("max-age")) ?? Number.POSITIVE_INFINITY) < ageMs)
+    return { kind: "validate" };
+  if (ttlMs < (parseSecondsAsMs(requestDirectives.get("min-fresh")) ?? Number.NEGATIVE_INFINITY))
+    return { kind: "validate" };
   if (ttlMs > 0) return { kind: "use", ageMs, ttlMs, refresh: false };
   // FRESH-4.
   if (-ttlMs < freshness.refreshForMs) return { kind: "use", ageMs, ttlMs, refresh: true };
-  const maxStale = asked.get("max-stale");
-  const takesMs = maxStale === "" ? Number.POSITIVE_INFINITY : (seconds(maxStale) ?? -1);
-  if (-ttlMs <= Math.min(takesMs, freshness.staleForMs) && freshness.staleForMs > 0)
+  const maxStale = requestDirectives.get("max-stale");
+  const maxStaleMs = maxStale === "" ? Number.POSITIVE_INFINITY : (parseSecondsAsMs(maxStale) ?? -1);
+  if (-ttlMs <= Math.min(maxStaleMs, freshness.staleForMs) && freshness.staleForMs > 0)
     return { kind: "use", ageMs, ttlMs, refresh: false };
   return { kind: "validate" };
 }
 
-function only(values: readonly string[]): WallMs | null {
+function parseSingleDate(values: readonly string[]): WallMs | null {
   return values.length === 1 ? parseHttpDate(values[0] as string) : null;
 }
 
@@ -129,11 +138,12 @@ const months = "JanFebMarAprMayJunJulAugSepOctNovDec";
 export function parseHttpDate(text: string): WallMs | null {
   const imf = imfDate.exec(text);
   if (imf) return wallMs(imf[3], imf[2], imf[1], imf.slice(4));
-  const old = rfc850Date.exec(text);
-  // Two digits: this century's first seventy years, or the last one's end.
-  if (old) return wallMs(`${Number(old[3]) < 70 ? 20 : 19}${old[3]}`, old[2], old[1], old.slice(4));
-  const c = asctimeDate.exec(text);
-  return c ? wallMs(c[6], c[1], c[2], c.slice(3, 6)) : null;
+  const rfc850 = rfc850Date.exec(text);
+  // Two-digit years map to 1970 through 2069.
+  if (rfc850)
+    return wallMs(`${Number(rfc850[3]) < 70 ? 20 : 19}${rfc850[3]}`, rfc850[2], rfc850[1], rfc850.slice(4));
+  const asctime = asctimeDate.exec(text);
+  return asctime ? wallMs(asctime[6], asctime[1], asctime[2], asctime.slice(3, 6)) : null;
 }
 
 function wallMs(
@@ -157,6 +167,6 @@ function daysSince1970(year: number, month: number, day: number): number {
   return 365 * y + Math.floor(y / 4) - Math.floor(y / 100) + Math.floor(y / 400) + dayOfYear - 719_468;
 }
 
-function seconds(text: string | undefined): SpanMs | null {
+function parseSecondsAsMs(text: string | undefined): SpanMs | null {
   return text !== undefined && /^\d{1,15}$/.test(text) ? Math.min(Number(text), 2 ** 31) * 1000 : null;
 }

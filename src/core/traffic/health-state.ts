@@ -5,7 +5,7 @@ import type { CheckRules } from "../model/traffic/traffic.ts";
 
 export interface HealthState {
   readonly isHealthy: boolean;
-  /** Results in a row that speak against `isHealthy`. */
+  /** The number of consecutive results that contradict `isHealthy`. */
   readonly contraryResults: number;
 }
 
@@ -13,7 +13,10 @@ export interface HealthState {
 export const unchecked: HealthState = { isHealthy: true, contraryResults: 0 };
 
 /** An instance that joins others gets requests after its first passed check, because DNS may list it before it is ready. */
-export const unproven: HealthState = { isHealthy: false, contraryResults: Number.POSITIVE_INFINITY };
+export const awaitingFirstCheck: HealthState = {
+  isHealthy: false,
+  contraryResults: Number.POSITIVE_INFINITY,
+};
 
 /** For instances of a service without `checks`. Agents only judge a region as a whole, so edges must find its unhealthy instances. */
 export const instanceChecks: CheckRules = {
@@ -25,17 +28,15 @@ export const instanceChecks: CheckRules = {
   unhealthyAfter: 2,
 };
 
-export function afterCheck(before: HealthState, passed: boolean, rules: CheckRules): HealthState {
-  if (passed === before.isHealthy)
-    return before.contraryResults === 0 ? before : { ...before, contraryResults: 0 };
-  const contraryResults = before.contraryResults + 1;
-  const needed = before.isHealthy ? rules.unhealthyAfter : rules.healthyAfter;
-  return contraryResults < needed
-    ? { ...before, contraryResults }
-    : { isHealthy: passed, contraryResults: 0 };
+export function afterCheck(state: HealthState, passed: boolean, rules: CheckRules): HealthState {
+  if (passed === state.isHealthy)
+    return state.contraryResults === 0 ? state : { ...state, contraryResults: 0 };
+  const contraryResults = state.contraryResults + 1;
+  const needed = state.isHealthy ? rules.unhealthyAfter : rules.healthyAfter;
+  return contraryResults < needed ? { ...state, contraryResults } : { isHealthy: passed, contraryResults: 0 };
 }
 
-/** `point` in [0, 1): spreads the pauses evenly around `everyMs`, so that edges do not check at the same moment. */
-export function nextCheckIn({ everyMs, jitter }: CheckRules, point: number): SpanMs {
-  return everyMs * (1 + jitter * (2 * point - 1));
+/** Returns `everyMs` with uniform jitter, so that edges do not check at the same moment. `random` is in [0, 1). */
+export function nextCheckIn({ everyMs, jitter }: CheckRules, random: number): SpanMs {
+  return everyMs * (1 + jitter * (2 * random - 1));
 }

@@ -15,7 +15,7 @@ export interface HoldFacts {
   readonly pauses: number;
   /** Other requests that this edge holds now. */
   readonly held: number;
-  /** Whether an event wakes the request. Its own checks are then only a reserve. */
+  /** Whether an event wakes the request. Polling is then only a fallback. */
   readonly isWokenByEvent: boolean;
 }
 

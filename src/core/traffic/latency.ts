@@ -7,25 +7,25 @@
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
 export interface Latency {
-  /** 0: nothing is known yet. */
+  /** The estimate, or 0 before the first response. */
   readonly ms: SpanMs;
   readonly at: InstantMs;
 }
 
 export const unknownLatency: Latency = { ms: 0, at: 0 };
 
-/** Finagle: 10 s. Shorter: a slow response is forgotten sooner, and the edge tries the upstream again. */
-const forgetsOverMs = 10_000;
+/** Finagle's default. With a shorter time, the edge returns sooner to an upstream that was slow. */
+const decayMs = 10_000;
 
-export function afterLatency(before: Latency, tookMs: SpanMs, now: InstantMs): Latency {
-  if (before.ms < tookMs) return { ms: tookMs, at: now };
-  const kept = Math.exp(-Math.max(0, now - before.at) / forgetsOverMs);
-  return { ms: before.ms * kept + tookMs * (1 - kept), at: now };
+export function afterLatency(previous: Latency, tookMs: SpanMs, now: InstantMs): Latency {
+  if (previous.ms < tookMs) return { ms: tookMs, at: now };
+  const decay = Math.exp(-Math.max(0, now - previous.at) / decayMs);
+  return { ms: previous.ms * decay + tookMs * (1 - decay), at: now };
 }
 
-/** Cost of one more request: the estimated latency times the requests under way, including the new one. */
+/** Cost of one more request: the estimated latency times the requests in flight, including the new one. */
 export function costOf({ ms, at }: Latency, inFlight: number, now: InstantMs): number {
-  const remembered = ms * Math.exp(-Math.max(0, now - at) / forgetsOverMs);
+  const decayedMs = ms * Math.exp(-Math.max(0, now - at) / decayMs);
   // Among upstreams without an estimate, the one with the fewest requests is the cheapest.
-  return (remembered + 0.001) * (inFlight + 1);
+  return (decayedMs + 0.001) * (inFlight + 1);
 }

@@ -5,10 +5,10 @@
  * `share` of the values are below it.
  */
 
-/** Step as a share of the estimate. Larger: follows a change sooner, but varies more. */
+/** The step as a share of the estimate. A larger step follows changes sooner, but is noisier. */
 const step = 0.05;
 
-/** 0: nothing is known yet. */
+/** An `estimate` of 0 means that there is no sample yet. */
 export function updatePercentile(estimate: number, value: number, share: number): number {
   if (estimate === 0) return value;
   return value > estimate ? estimate * (1 + step * share) : estimate * (1 - step * (1 - share));

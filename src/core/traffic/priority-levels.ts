@@ -23,8 +23,11 @@ export interface Candidate<T> {
   readonly isEjected: boolean;
   /** Whether it is in a region that the route prefers. */
   readonly isPreferred?: boolean;
-  /** Whether it was added and has never left service. While it starts, its region has lost no capacity. */
-  readonly isAddition?: boolean;
+  /**
+   * Whether the upstream was added and has never left service. While it starts, its region has lost no
+   * capacity.
+   */
+  readonly isNewInstance?: boolean;
   /** 0 to 1, see `rampAt`. */
   readonly ramp: number;
 }
@@ -61,7 +64,7 @@ export const defaultRankingRules: RankingRules = {
   panicBelow: 0,
 };
 
-/** `all`: in the order of the tries, each with a weight above 0. */
+/** `all` must be in try order, and every weight must be positive. */
 export function rankUpstreams<T>(all: readonly Candidate<T>[], rules: RankingRules): UpstreamRanking<T> {
   const candidates = shareWithCanaries(all);
   const healthy = candidates.filter(({ isEjected }) => !isEjected);
@@ -81,19 +84,19 @@ export function rankUpstreams<T>(all: readonly Candidate<T>[], rules: RankingRul
 }
 
 function levelsOf<T>(candidates: readonly Candidate<T>[], rules: RankingRules): readonly Level<T>[] {
-  const places = new Map<string, Candidate<T>[]>();
+  const byLevel = new Map<string, Candidate<T>[]>();
   for (const candidate of candidates) {
-    const place = placeOf(candidate, rules);
-    const there = places.get(place);
-    if (there) there.push(candidate);
-    else places.set(place, [candidate]);
+    const key = levelKeyOf(candidate, rules);
+    const existing = byLevel.get(key);
+    if (existing) existing.push(candidate);
+    else byLevel.set(key, [candidate]);
   }
-  const groups = [...places.values()];
+  const groups = [...byLevel.values()];
   const loads = spread(
     groups.map((group) => ({
-      total: sum(group.map((each) => (each.isAddition ? healthyWeightOf(each) : weightFor(each.target)))),
+      total: sum(group.map((each) => (each.isNewInstance ? healthyWeightOf(each) : weightFor(each.target)))),
       healthy: sum(group.map(healthyWeightOf)),
-      // PLACE-4. Where regions share a level, their weights do it.
+      // PLACE-4. If regions share a level, their weights already reflect the drain.
       most:
         rules.regions === "shared" && !group[0]?.isPreferred
           ? 1
@@ -102,21 +105,21 @@ function levelsOf<T>(candidates: readonly Candidate<T>[], rules: RankingRules): 
     rules,
   );
   let upTo = 0;
-  return groups.flatMap((group, at) => {
-    const { load, isPanic } = loads[at] as (typeof loads)[number];
-    const drawn = group.filter(({ isEjected }) => isPanic || !isEjected);
-    if (load <= 0 || drawn.length === 0) return [];
+  return groups.flatMap((group, index) => {
+    const { load, isPanic } = loads[index] as (typeof loads)[number];
+    const eligible = group.filter(({ isEjected }) => isPanic || !isEjected);
+    if (load <= 0 || eligible.length === 0) return [];
     upTo += load;
     let weight = 0;
-    const weightsUpTo = Float64Array.from(drawn, (each) => {
+    const weightsUpTo = Float64Array.from(eligible, (each) => {
       weight += weightOf(each);
       return weight;
     });
-    return [{ upTo, upstreams: drawn.map(({ upstream }) => upstream), weightsUpTo }];
+    return [{ upTo, upstreams: eligible.map(({ upstream }) => upstream), weightsUpTo }];
   });
 }
 
-function placeOf(
+function levelKeyOf(
   { state, target, isPreferred = false }: Candidate<unknown>,
   { regions }: RankingRules,
 ): string {
@@ -161,8 +164,8 @@ function drawLevel<T>(levels: readonly Level<T>[], random: RandomSource): Level<
   const { length } = levels;
   if (length <= 1) return levels[0] ?? null;
   const point = random();
-  for (let at = 0; at < length - 1; at++) {
-    const level = levels[at] as Level<T>;
+  for (let index = 0; index < length - 1; index++) {
+    const level = levels[index] as Level<T>;
     if (point < level.upTo) return level;
   }
   return levels[length - 1] as Level<T>;
@@ -172,7 +175,8 @@ function drawFrom<T>({ upstreams, weightsUpTo }: Level<T>, random: RandomSource)
   const last = upstreams.length - 1;
   if (last === 0) return upstreams[0] as T;
   const point = random() * (weightsUpTo[last] as number);
-  for (let at = 0; at < last; at++) if (point < (weightsUpTo[at] as number)) return upstreams[at] as T;
+  for (let index = 0; index < last; index++)
+    if (point < (weightsUpTo[index] as number)) return upstreams[index] as T;
   return upstreams[last] as T;
 }
 
@@ -186,9 +190,9 @@ export function pickByHash<T>(
   let best = Number.POSITIVE_INFINITY;
   for (const { upstream, hash, target } of keyed) {
     if (!isEligible(upstream)) continue;
-    const drawn = drawOf(keyHash, hash, weightFor(target));
-    if (best <= drawn) continue;
-    best = drawn;
+    const score = drawOf(keyHash, hash, weightFor(target));
+    if (best <= score) continue;
+    best = score;
     owner = upstream;
   }
   return owner;

@@ -2,10 +2,13 @@
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
 /** Envoy's `min_weight_percent`. With less, the edge would learn nothing about the upstream. */
-const least = 0.1;
+const weightShareMin = 0.1;
 
-/** Share of the weight that applies at `now`, 0.1 to 1. `since`: when the upstream returned; null: it was never gone. */
-export function rampAt(since: InstantMs | null, overMs: SpanMs, now: InstantMs): number {
-  if (since === null || overMs <= 0) return 1;
-  return Math.min(1, Math.max(least, (now - since) / overMs));
+/**
+ * The share of the weight that applies at `now`, from 0.1 to 1. `returnedAt` is null if the upstream never
+ * left service.
+ */
+export function rampAt(returnedAt: InstantMs | null, durationMs: SpanMs, now: InstantMs): number {
+  if (returnedAt === null || durationMs <= 0) return 1;
+  return Math.min(1, Math.max(weightShareMin, (now - returnedAt) / durationMs));
 }

@@ -16,20 +16,18 @@
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
 /**
- * Being overtaken by less than this means nothing, because parallel workers do not finish in order. The
- * responses to one event take less time.
+ * Reordering within this margin is ignored, because parallel workers finish out of order. The long polls that
+ * one event completes also finish within it.
  */
 const marginMs: SpanMs = 500;
-/** Most long polls without news last longer. Few clients wait in a queue for as long. */
-const longMs: SpanMs = 10_000;
+/** Most idle long polls last longer than this, and few clients wait in a queue for as long. */
+const longPollMinMs: SpanMs = 10_000;
 /**
  * The weight of each new response in the shares. If higher, the newest responses dominate. If lower, a new
  * pattern is noticed late.
  */
 const newestWeight = 0.1;
-/**
- * Requests of one kind. Fewer take up little of the 64 slots that an upstream has at first, and say little.
- */
+/** Fewer concurrent requests of one kind are inconclusive, and use few of an upstream's initial 64 slots. */
 const concurrentMin = 8;
 /**
  * The number of responses after which a pattern is established, and the largest share of exceptions in it.
@@ -48,8 +46,8 @@ export interface TrackedResponse {
 }
 
 /**
- * What is known of one kind of request, or of all, at one upstream. It is changed in place, since every
- * response counts.
+ * Response statistics for one kind of request, or all kinds, at one upstream. It is mutable because every
+ * response updates it.
  */
 export class ResponseTracker {
   /** Requests without a response. */
@@ -57,14 +55,14 @@ export class ResponseTracker {
   #responses = 0;
   /** The time of the last response, and the arrival time of the latest request that got one. */
   #respondedAt: InstantMs = Number.NEGATIVE_INFINITY;
-  #latestSince: InstantMs = Number.NEGATIVE_INFINITY;
+  #latestArrivalAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** The last pause between responses: when it began and ended. */
   #quietFrom: InstantMs = Number.NEGATIVE_INFINITY;
   #quietUntil: InstantMs = Number.NEGATIVE_INFINITY;
-  /** Shares of those that took long, and of those that waited on purpose, 0 to 1. */
-  #slow = 0;
-  #waiting = 0;
-  #hangs = false;
+  /** Moving averages of the shares of slow requests and of long polls, from 0 to 1. */
+  #slowShare = 0;
+  #longPollShare = 0;
+  #isHung = false;
 
   record({ since, now, isSlow, isPassive }: TrackedResponse): void {
     if (this.#respondedAt + marginMs < now) {
@@ -73,13 +71,13 @@ export class ResponseTracker {
     }
     // One event may complete all requests that arrived since the previous one (PACE-4).
     const isEvent = this.#quietFrom < since && now <= this.#quietUntil + marginMs;
-    const isInQueue = !isEvent && now - since < longMs && !this.isOvertaken(since);
-    this.#hangs = false;
+    const isInQueue = !isEvent && now - since < longPollMinMs && !this.isOvertaken(since);
+    this.#isHung = false;
     this.#respondedAt = now;
-    if (this.#latestSince < since) this.#latestSince = since;
+    if (this.#latestArrivalAt < since) this.#latestArrivalAt = since;
     this.#responses++;
-    this.#slow += ((isSlow ? 1 : 0) - this.#slow) * newestWeight;
-    this.#waiting += ((isSlow && isPassive && !isInQueue ? 1 : 0) - this.#waiting) * newestWeight;
+    this.#slowShare += ((isSlow ? 1 : 0) - this.#slowShare) * newestWeight;
+    this.#longPollShare += ((isSlow && isPassive && !isInQueue ? 1 : 0) - this.#longPollShare) * newestWeight;
   }
 
   /**
@@ -91,8 +89,8 @@ export class ResponseTracker {
     if (this.isOvertaken(since)) return true;
     // Some services have a path for each of their pages, so a few requests of a kind may wait in a queue of others.
     if (this.inFlight < concurrentMin) return all.isOvertaken(since);
-    if (!isAlive || since <= this.#respondedAt || this.#isQuick || all.#hangs) return false;
-    this.#waiting = 1;
+    if (!isAlive || since <= this.#respondedAt || this.#isQuick || all.#isHung) return false;
+    this.#longPollShare = 1;
     return true;
   }
 
@@ -102,7 +100,7 @@ export class ResponseTracker {
 
   /** PACE-2. */
   get isLongPoll(): boolean {
-    return 0.5 <= this.#waiting;
+    return 0.5 <= this.#longPollShare;
   }
 
   /** A few exports look like long polls too, but each of them occupies a worker. */
@@ -112,29 +110,29 @@ export class ResponseTracker {
 
   /**
    * Whether a usually fast upstream has responded to none of the `working` requests, which do not wait on
-   * purpose, since `then` (PACE-3). Stays true until the next response.
+   * purpose, since `cutoff` (PACE-3). Stays true until the next response.
    */
-  isStuck(then: InstantMs, working: number): boolean {
-    this.#hangs ||= this.#isQuick && concurrentMin <= working && this.#respondedAt < then;
-    return this.#hangs;
+  isStuck(cutoff: InstantMs, working: number): boolean {
+    this.#isHung ||= this.#isQuick && concurrentMin <= working && this.#respondedAt < cutoff;
+    return this.#isHung;
   }
 
   get #isQuick(): boolean {
-    return samplesMin <= this.#responses && this.#slow <= slowShareMax;
+    return samplesMin <= this.#responses && this.#slowShare <= slowShareMax;
   }
 
   /** Whether a much later request got a response. */
   isOvertaken(since: InstantMs): boolean {
-    return since + marginMs < this.#latestSince;
+    return since + marginMs < this.#latestArrivalAt;
   }
 }
 
 /** Method and path, without what differs from one request to the next: the query, and segments with a digit. */
 export function requestKindOf(method: string, path: string): string {
-  if (!varies.test(path)) return `${method} ${path}`;
+  if (!hasVariablePart.test(path)) return `${method} ${path}`;
   const end = path.indexOf("?");
-  return `${method} ${(end < 0 ? path : path.slice(0, end)).replaceAll(varying, "*")}`;
+  return `${method} ${(end < 0 ? path : path.slice(0, end)).replaceAll(variableSegment, "*")}`;
 }
 
-const varies = /[?\d]/;
-const varying = /[^/]*\d[^/]*/g;
+const hasVariablePart = /[?\d]/;
+const variableSegment = /[^/]*\d[^/]*/g;

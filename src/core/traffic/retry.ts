@@ -6,11 +6,11 @@ import type { SpanMs } from "../model/time.ts";
 export type TryOutcome =
   /** Nothing was sent: refused, unreachable, or no connection in time. */
   | { readonly kind: "not-sent" }
-  /** The request was sent, at least in part; then came a reset, or no head of a response in time. */
+  /** The request was at least partly sent, and then the connection was reset or the response headers timed out. */
   | { readonly kind: "no-answer" }
   /** The target is alive, but its response did not begin in time. Elsewhere it would take as long. */
   | { readonly kind: "too-slow"; readonly afterMs: SpanMs }
-  /** A response came that is no valid HTTP. The same request would get the same again. */
+  /** The response is not valid HTTP. A retry would get the same response. */
   | { readonly kind: "unreadable"; readonly because: string }
   | { readonly kind: "answered"; readonly status: number; readonly hint: RetryHint };
 
@@ -33,9 +33,9 @@ export interface RetrySafety {
 
 export type RetryDecision =
   | { readonly kind: "answer" }
-  /** At another upstream if there is one, within the retry budget. */
+  /** Retry within the retry budget, at another upstream if there is one. */
   | { readonly kind: "repeat"; readonly because: string }
-  /** After a pause, or at once with a new table. Does not count against the budget. */
+  /** Retry after a pause, or as soon as a new table arrives. This does not count against the budget. */
   | { readonly kind: "hold"; readonly because: string }
   | { readonly kind: "fail"; readonly end: LostResponse };
 
@@ -63,13 +63,13 @@ export function decideRetry(request: RetrySafety, end: TryOutcome): RetryDecisio
     case "unreadable":
       return { kind: "fail", end };
     case "answered":
-      return afterAnswer(request, end.status, end.hint);
+      return decideAfterResponse(request, end.status, end.hint);
     default:
       return end satisfies never;
   }
 }
 
-function afterAnswer(request: RetrySafety, status: number, hint: RetryHint): RetryDecision {
+function decideAfterResponse(request: RetrySafety, status: number, hint: RetryHint): RetryDecision {
   if (status !== 502 && status !== 503 && status !== 504) return { kind: "answer" };
   if (!request.replayable) return { kind: "answer" };
   switch (hint) {

@@ -1,13 +1,14 @@
 /**
- * What an edge has seen of a service's requests. From outside, an instance whose workers are all busy looks like a frozen one: it accepts
- * connections, and responds to nothing. Only the work that it may be doing tells them apart.
+ * Tracks how long a service's requests normally take. From outside, an instance whose workers are all busy
+ * looks frozen: it accepts connections, but does not respond. Only the expected duration of its requests
+ * distinguishes the two.
  */
 import type { RegionName } from "../model/id.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
 /** A slow route may be rare, and requests from other edges occupy the same workers. */
 const slowestKeptMs: SpanMs = 3_600_000;
-const quickMs: SpanMs = 2000;
+const slowThresholdMs: SpanMs = 2000;
 const routesMax = 200;
 const kindsMax = 2000;
 const failedSessionsMax = 4096;
@@ -29,7 +30,7 @@ export class ServiceBaseline {
     if (this.#slowest.ms <= tookMs || this.#slowest.at + slowestKeptMs < now)
       this.#slowest = { ms: tookMs, at: now };
     const quickIn = this.#quickIn.get(kind) ?? [];
-    if (quickMs <= tookMs) this.#quickIn.set(kind, []);
+    if (slowThresholdMs <= tookMs) this.#quickIn.set(kind, []);
     else if (!quickIn.includes(region)) this.#quickIn.set(kind, [...quickIn, region]);
     dropOldest(this.#quickIn, kindsMax);
   }
@@ -70,6 +71,6 @@ export class ServiceBaseline {
   }
 }
 
-function dropOldest<Key>(known: Map<Key, unknown>, sizeMax: number): void {
-  if (sizeMax < known.size) known.delete(known.keys().next().value as Key);
+function dropOldest<Key>(entries: Map<Key, unknown>, sizeMax: number): void {
+  if (sizeMax < entries.size) entries.delete(entries.keys().next().value as Key);
 }

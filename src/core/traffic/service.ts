@@ -1,8 +1,9 @@
 /**
  * Finds the service of a request by its host and path. The edge changes neither.
  *
- * A service with routes gets what they match. One without gets the requests whose whole host is its name, and of those that no route
- * matches: all if it is the only service, or else those with its name as the first label of the host or the first segment of the path.
+ * A service with routes gets the requests that they match. A service without routes gets requests whose host
+ * equals its name. It also gets a request that matches no route if it is the only service, or if its name is
+ * the first label of the host or the first segment of the path.
  */
 import type { ServiceName } from "../model/id.ts";
 import { groupBy } from "../model/primitives/group-by.ts";
@@ -14,43 +15,43 @@ import { hostName } from "./sovereignty.ts";
 export type ServiceFinder = (host: string, path: string) => ServiceName | null;
 
 export function compileServiceFinder(services: readonly Routed[]): ServiceFinder {
-  const named = new Set(services.flatMap(({ name, routes }) => (routes ? [] : [name])));
-  const only = services.length === 1 ? ([...named][0] ?? null) : null;
+  const withoutRoutes = new Set(services.flatMap(({ name, routes }) => (routes ? [] : [name])));
+  const soleService = services.length === 1 ? ([...withoutRoutes][0] ?? null) : null;
   const byName: ServiceFinder = (host, path) => {
     const label = /^[^.:]*/.exec(host)?.[0].toLowerCase() ?? "";
-    if (named.has(label)) return label;
+    if (withoutRoutes.has(label)) return label;
     const segment = /^\/([^/?#]*)/.exec(path)?.[1] ?? "";
-    return named.has(segment) ? segment : only;
+    return withoutRoutes.has(segment) ? segment : soleService;
   };
   const routes = routesInOrder(services);
   if (routes.length === 0) return byName;
   const exact = groupBy(routes, ({ host }) => host);
-  const others = routes.filter(({ host = "*" }) => host.startsWith("*"));
-  return (asked, path) => {
-    const name = hostName(asked);
+  const wildcardRoutes = routes.filter(({ host = "*" }) => host.startsWith("*"));
+  return (requestHost, path) => {
+    const name = hostName(requestHost);
     const route = exact.get(name)?.find(({ prefix }) => hasPrefix(path, prefix));
     if (route) return route.service;
-    if (named.has(name)) return name;
-    const other = others.find(
+    if (withoutRoutes.has(name)) return name;
+    const wildcardRoute = wildcardRoutes.find(
       ({ host = "*", prefix }) => name.endsWith(host.slice(1)) && hasPrefix(path, prefix),
     );
-    return other?.service ?? byName(asked, path);
+    return wildcardRoute?.service ?? byName(requestHost, path);
   };
 }
 
 /**
- * A service without routes that would lose requests in `next`, or null if there is none. Its journeys stand
- * for its users.
+ * Returns a service without routes that would lose requests in `next`, or null. Its synthetic checks serve as
+ * sample requests.
  */
 export function serviceLosingRequests(
   before: readonly Service[],
   next: readonly Service[],
 ): ServiceName | null {
   const [findBefore, findNext] = [compileServiceFinder(before), compileServiceFinder(next)];
-  const named = new Set(before.flatMap(({ name, routes }) => (routes ? [] : [name])));
+  const withoutRoutes = new Set(before.flatMap(({ name, routes }) => (routes ? [] : [name])));
   const wildcards = routesInOrder(next).flatMap(({ host }) => (host?.startsWith("*") ? [host] : []));
-  const loser = next.find(({ name, routes, journeys }) => {
-    if (routes || !named.has(name)) return false;
+  const affected = next.find(({ name, routes, journeys }) => {
+    if (routes || !withoutRoutes.has(name)) return false;
     const steps = journeys.flatMap((journey) => journey.steps);
     const requests = [
       ...steps.map(({ path, headers }) => ({ host: headers.host ?? headers.Host ?? "", path })),
@@ -63,5 +64,5 @@ export function serviceLosingRequests(
       ({ host, path }) => findBefore(host, path) === name && findNext(host, path) !== name,
     );
   });
-  return loser?.name ?? null;
+  return affected?.name ?? null;
 }

@@ -7,7 +7,7 @@ import type { Service, Topology } from "../model/topology.ts";
 export interface SharedCapacity {
   readonly capacityRps: number;
   readonly edges: number;
-  /** Services that run there. */
+  /** The number of services that run in the region. */
   readonly tenants: number;
   readonly demandRps: number;
   /** Whether every service declares its demand. */
@@ -20,7 +20,7 @@ export function sharedCapacitiesOf({
   edges,
   services,
 }: Topology): ReadonlyMap<RegionName, SharedCapacity> {
-  const places = new Map<RegionName, SharedCapacity>(
+  const capacities = new Map<RegionName, SharedCapacity>(
     regions.map(({ name, capacityRps }) => [
       name,
       {
@@ -34,16 +34,16 @@ export function sharedCapacitiesOf({
   );
   for (const { endpoints, demandRps } of services)
     for (const { region } of endpoints) {
-      const place = places.get(region);
-      if (place)
-        places.set(region, {
-          ...place,
-          tenants: place.tenants + 1,
-          demandRps: place.demandRps + demandRps,
-          isKnown: place.isKnown && demandRps > 0,
+      const capacity = capacities.get(region);
+      if (capacity)
+        capacities.set(region, {
+          ...capacity,
+          tenants: capacity.tenants + 1,
+          demandRps: capacity.demandRps + demandRps,
+          isKnown: capacity.isKnown && demandRps > 0,
         });
     }
-  return places;
+  return capacities;
 }
 
 /**
@@ -51,36 +51,36 @@ export function sharedCapacitiesOf({
  * a demand is not declared. Edges can then detect a shortage only by their own measurements.
  */
 export function capacityOf(
-  places: ReadonlyMap<RegionName, SharedCapacity>,
+  capacities: ReadonlyMap<RegionName, SharedCapacity>,
   { endpoints, allow, demandRps }: Service,
 ): readonly RegionCapacity[] {
   const shares = endpoints
     .filter(({ region, weight }) => weight > 0 && allow.includes(region))
     .map(({ region }): RegionCapacity => {
-      const place = places.get(region);
-      if (!place) return { region, rps: 0, edges: 0 };
-      const share = place.tenants === 1 ? 1 : place.isKnown ? demandRps / place.demandRps : 0;
-      return { region, rps: Math.round(place.capacityRps * share * 1000) / 1000, edges: place.edges };
+      const capacity = capacities.get(region);
+      if (!capacity) return { region, rps: 0, edges: 0 };
+      const share = capacity.tenants === 1 ? 1 : capacity.isKnown ? demandRps / capacity.demandRps : 0;
+      return { region, rps: Math.round(capacity.capacityRps * share * 1000) / 1000, edges: capacity.edges };
     });
   return shares.every(({ rps }) => rps > 0) ? shares : [];
 }
 
 /**
- * Requests per second that one edge may send if only the regions `left` serve: their capacity, divided among
+ * Requests per second that one edge may send if only `servingRegions` serve: their capacity, divided among
  * the remaining edges. Edges of lost regions count as lost. Returns null if the capacity is not declared.
  */
 export function capacityShareRps(
   capacity: readonly RegionCapacity[] | undefined,
-  left: ReadonlySet<string>,
+  servingRegions: ReadonlySet<string>,
 ): number | null {
   if (capacity === undefined || capacity.length === 0) return null;
-  const there = capacity.filter(({ region }) => left.has(region));
-  const rps = there.reduce((sum, region) => sum + region.rps, 0);
+  const remaining = capacity.filter(({ region }) => servingRegions.has(region));
+  const rps = remaining.reduce((sum, region) => sum + region.rps, 0);
   return (
     rps /
     Math.max(
       1,
-      there.reduce((sum, region) => sum + region.edges, 0),
+      remaining.reduce((sum, region) => sum + region.edges, 0),
     )
   );
 }

@@ -15,7 +15,7 @@ export type AllowedRegions = ReadonlySet<RegionName>;
 export interface RequestAttributes {
   readonly host: string;
   readonly path: string;
-  /** Names and values in turn. */
+  /** Alternating names and values. */
   readonly headers: readonly string[];
   /** Address of the client's connection. */
   readonly client: string;
@@ -30,7 +30,7 @@ export type LimitOf = (request: RequestAttributes) => AllowedRegions | null;
 /** Number of combinations of limits whose sets are cached, so that clients cannot fill the memory. */
 const combinationsMax = 256;
 
-const nowhere: AllowedRegions = new Set();
+const noRegions: AllowedRegions = new Set();
 
 export function compileSovereignty({ limits, others }: RequestSovereignty): LimitOf {
   const compiled = limits.map(({ when, regions }) => ({
@@ -40,56 +40,57 @@ export function compileSovereignty({ limits, others }: RequestSovereignty): Limi
   const combinations = new Map<string, AllowedRegions>();
   return (request) => {
     let allowed: AllowedRegions | null = null;
-    let which = "";
-    for (let at = 0; at < compiled.length; at++) {
-      const limit = compiled[at] as (typeof compiled)[number];
+    let cacheKey = "";
+    for (let index = 0; index < compiled.length; index++) {
+      const limit = compiled[index] as (typeof compiled)[number];
       if (!limit.matches(request)) continue;
-      which += ` ${at}`;
+      cacheKey += ` ${index}`;
       if (allowed === null) {
         allowed = limit.regions;
         continue;
       }
-      allowed = combinations.get(which) ?? meet(allowed, limit.regions);
-      if (combinations.size < combinationsMax) combinations.set(which, allowed);
+      allowed = combinations.get(cacheKey) ?? intersect(allowed, limit.regions);
+      if (combinations.size < combinationsMax) combinations.set(cacheKey, allowed);
     }
-    return allowed ?? (others === "refuse" ? nowhere : null);
+    return allowed ?? (others === "refuse" ? noRegions : null);
   };
 }
 
-function meet(one: AllowedRegions, other: AllowedRegions): AllowedRegions {
+function intersect(one: AllowedRegions, other: AllowedRegions): AllowedRegions {
   return new Set([...one].filter((region) => other.has(region)));
 }
 
-function matcherOf(mark: RequestMatcher): (request: RequestAttributes) => boolean {
-  switch (mark.kind) {
+function matcherOf(matcher: RequestMatcher): (request: RequestAttributes) => boolean {
+  switch (matcher.kind) {
     case "header": {
-      const name = fieldName(mark.name);
+      const name = fieldName(matcher.name);
       return ({ headers }) => {
-        for (let at = 0; at < headers.length; at += 2)
-          if (headers[at + 1] === mark.value && fieldName(headers[at] as string) === name) return true;
+        for (let index = 0; index < headers.length; index += 2)
+          if (headers[index + 1] === matcher.value && fieldName(headers[index] as string) === name)
+            return true;
         return false;
       };
     }
     case "host": {
-      const name = mark.name.toLowerCase();
-      const below = name.startsWith("*.") ? name.slice(1) : null;
+      const name = matcher.name.toLowerCase();
+      const wildcardSuffix = name.startsWith("*.") ? name.slice(1) : null;
       return ({ host }) => {
-        const asked = hostName(host);
-        return below === null ? asked === name : asked.endsWith(below);
+        const requested = hostName(host);
+        return wildcardSuffix === null ? requested === name : requested.endsWith(wildcardSuffix);
       };
     }
     case "path": {
-      const prefix = mark.prefix.endsWith("/") ? mark.prefix : `${mark.prefix}/`;
+      const prefix = matcher.prefix.endsWith("/") ? matcher.prefix : `${matcher.prefix}/`;
       return ({ path }) =>
         `${plainPath(path, true)}/`.startsWith(prefix) || `${plainPath(path, false)}/`.startsWith(prefix);
     }
     case "network": {
-      const network = parseNetwork(mark.cidr);
+      const network = parseNetwork(matcher.cidr);
       // Networks are checked with the table. An invalid one matches all clients, which is the safe choice.
       return ({ client }) => network === null || inNetwork(network, client);
     }
     default:
-      return mark satisfies never;
+      return matcher satisfies never;
   }
 }
 
@@ -102,8 +103,8 @@ export function hostName(host: string): string {
   return host.toLowerCase().replace(/:\d*$/, "").replace(/\.$/, "");
 }
 
-/** `//a/./b;v=1/../%65u?x` -> `/a/eu`, as a lenient server may read it. With `climbs` false: `/a/b/eu`, for servers that ignore `..`. */
-export function plainPath(path: string, climbs: boolean): string {
+/** `//a/./b;v=1/../%65u?x` -> `/a/eu`, as a lenient server may read it. With `resolvesParents` false: `/a/b/eu`, for servers that ignore `..`. */
+export function plainPath(path: string, resolvesParents: boolean): string {
   const end = path.search(/[?#]/);
   const raw = end < 0 ? path : path.slice(0, end);
   const decoded = raw.replace(/%([0-9A-Fa-f]{2})/g, (_all, hex: string) =>
@@ -112,7 +113,7 @@ export function plainPath(path: string, climbs: boolean): string {
   const parts: string[] = [];
   for (const part of decoded.replaceAll("\\", "/").split("/")) {
     const name = part.replace(/;.*$/, "");
-    if (name === "..") parts.length = Math.max(0, parts.length - (climbs ? 1 : 0));
+    if (name === "..") parts.length = Math.max(0, parts.length - (resolvesParents ? 1 : 0));
     else if (name !== "" && name !== ".") parts.push(name);
   }
   return `/${parts.join("/")}`;

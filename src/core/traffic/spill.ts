@@ -30,22 +30,22 @@ export interface LevelLoad {
 }
 
 export function spread(levels: readonly LevelHealth[], rules: SpillRules): readonly LevelLoad[] {
-  const shares = levels.map(({ total, healthy }) => (total === 0 ? 0 : healthy / total));
-  const able = levels.map(
-    ({ most = 1 }, at) => Math.min(1, (shares[at] as number) * rules.overprovisioning) * most,
+  const healthyShares = levels.map(({ total, healthy }) => (total === 0 ? 0 : healthy / total));
+  const capacities = levels.map(
+    ({ most = 1 }, index) => Math.min(1, (healthyShares[index] as number) * rules.overprovisioning) * most,
   );
-  const sum = able.reduce((all, each) => all + each, 0);
+  const sum = capacities.reduce((all, capacity) => all + capacity, 0);
   if (1 <= sum) {
-    let rest = 1;
-    return able.map((each) => {
-      const load = Math.min(each, rest);
-      rest -= load;
+    let remaining = 1;
+    return capacities.map((capacity) => {
+      const load = Math.min(capacity, remaining);
+      remaining -= load;
       return { load, isPanic: false };
     });
   }
   // Without any healthy upstream there is a panic at any threshold, since the edge must try something (TABLE-5).
-  const panics = shares.map((share) => share < rules.panicBelow || share === 0);
+  const panics = healthyShares.map((share) => share < rules.panicBelow || share === 0);
   // In a panic all upstreams count as healthy, so the first level takes all.
-  if (panics.every(Boolean)) return panics.map((isPanic, at) => ({ load: at === 0 ? 1 : 0, isPanic }));
-  return able.map((each, at) => ({ load: each / sum, isPanic: panics[at] as boolean }));
+  if (panics.every(Boolean)) return panics.map((isPanic, index) => ({ load: index === 0 ? 1 : 0, isPanic }));
+  return capacities.map((capacity, index) => ({ load: capacity / sum, isPanic: panics[index] as boolean }));
 }

@@ -36,37 +36,37 @@ export interface StalePolicy {
   readonly freshForMs: SpanMs;
   /** Age on arrival, since other caches may have kept it before. */
   readonly ageMs: SpanMs;
-  /** How long after that it may be served if no upstream responds. */
+  /** How long after expiry the response may be served if no upstream responds. */
   readonly staleForMs: SpanMs;
 }
 
 /** Only responses with these statuses are the same for all clients. */
-const keptStatuses: ReadonlySet<number> = new Set([200, 203, 301, 404, 410]);
+const cacheableStatuses: ReadonlySet<number> = new Set([200, 203, 301, 404, 410]);
 
 /** Returns null if the edge must not keep it, or could never serve it. */
 export function stalePolicyOf(facts: ResponseFacts, staleMaxMs: SpanMs): StalePolicy | null {
-  const { cacheControl: said } = facts;
-  if (staleMaxMs <= 0 || !keptStatuses.has(facts.status) || facts.vary.includes("*")) return null;
+  const { cacheControl } = facts;
+  if (staleMaxMs <= 0 || !cacheableStatuses.has(facts.status) || facts.vary.includes("*")) return null;
   // STALE-1.
-  if (said.has("no-store") || said.has("private") || facts.setsCookie) return null;
-  if (facts.authorized && !said.has("public") && !said.has("s-maxage")) return null;
+  if (cacheControl.has("no-store") || cacheControl.has("private") || facts.setsCookie) return null;
+  if (facts.authorized && !cacheControl.has("public") && !cacheControl.has("s-maxage")) return null;
   // STALE-2: responses are kept for outages, so one that may never be served stale is useless.
   if (
-    said.has("must-revalidate") ||
-    said.has("proxy-revalidate") ||
-    said.has("s-maxage") ||
-    said.has("no-cache")
+    cacheControl.has("must-revalidate") ||
+    cacheControl.has("proxy-revalidate") ||
+    cacheControl.has("s-maxage") ||
+    cacheControl.has("no-cache")
   )
     return null;
-  const ageMs = seconds(said.get("max-age"));
-  const ifErrorMs = seconds(said.get("stale-if-error"));
+  const maxAgeMs = parseSecondsAsMs(cacheControl.get("max-age"));
+  const ifErrorMs = parseSecondsAsMs(cacheControl.get("stale-if-error"));
   // Without any information about its lifetime, the response may not be kept.
-  if (ageMs === null && ifErrorMs === null && !said.has("public")) return null;
-  const toldMs = facts.age === undefined || facts.age.length === 0 ? 0 : seconds(facts.age[0]);
+  if (maxAgeMs === null && ifErrorMs === null && !cacheControl.has("public")) return null;
+  const headerAgeMs = facts.age === undefined || facts.age.length === 0 ? 0 : parseSecondsAsMs(facts.age[0]);
   // With an unreadable age, the response may be of any age.
-  if (toldMs === null) return null;
+  if (headerAgeMs === null) return null;
   const staleForMs = Math.min(staleMaxMs, ifErrorMs ?? staleMaxMs);
-  return { freshForMs: ageMs ?? 0, ageMs: toldMs, staleForMs };
+  return { freshForMs: maxAgeMs ?? 0, ageMs: headerAgeMs, staleForMs };
 }
 
 export type StaleVerdict =
@@ -74,23 +74,27 @@ export type StaleVerdict =
   | { readonly kind: "refuse"; readonly because: string };
 
 export function mayServe(
-  keeping: StalePolicy,
-  keptAt: InstantMs,
+  policy: StalePolicy,
+  storedAt: InstantMs,
   now: InstantMs,
-  asked: Directives,
+  requestDirectives: Directives,
   staleMaxMs: SpanMs,
 ): StaleVerdict {
-  if (asked.has("no-cache") || asked.has("no-store") || asked.get("max-age") === "0")
+  if (
+    requestDirectives.has("no-cache") ||
+    requestDirectives.has("no-store") ||
+    requestDirectives.get("max-age") === "0"
+  )
     return { kind: "refuse", because: "the client does not accept cached responses" };
-  const ageMs = keeping.ageMs + now - keptAt;
-  const ttlMs = keeping.freshForMs - ageMs;
+  const ageMs = policy.ageMs + now - storedAt;
+  const ttlMs = policy.freshForMs - ageMs;
   const staleMs = Math.max(0, -ttlMs);
   // The rules may have become stricter since then.
-  if (Math.min(keeping.staleForMs, staleMaxMs) < staleMs)
+  if (Math.min(policy.staleForMs, staleMaxMs) < staleMs)
     return { kind: "refuse", because: `the cached response is ${Math.round(staleMs)} ms too old` };
   return { kind: "serve", ageMs, ttlMs };
 }
 
-function seconds(text: string | undefined): SpanMs | null {
+function parseSecondsAsMs(text: string | undefined): SpanMs | null {
   return text !== undefined && /^\d{1,9}$/.test(text) ? Number(text) * 1000 : null;
 }

@@ -1,10 +1,10 @@
 /**
- * Computes until when clients may read from a standby, from positions of the primary and of the standby's
- * replay.
+ * Computes until when clients may read from a standby, from the primary's positions and the standby's replay
+ * position.
  *
- * - What counts is what the standby has replayed, not what it has received: only that is visible.
- * - COPYLAG-2. A standby is as old as the newest reported position of its primary that it has replayed.
- *   Without news of the primary it ages, however little is written.
+ * - Only replayed WAL counts, because WAL that was merely received is not visible.
+ * - COPYLAG-2. A standby's data is as old as the newest reported primary position that it has replayed.
+ *   Without new reports from the primary it ages, even if nothing is written.
  */
 import type { Lsn } from "../model/database/lsn.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
@@ -22,35 +22,32 @@ export const evictWithinMs: SpanMs = 2000;
 export type ObservedPosition = readonly [at: InstantMs, position: Lsn];
 
 /** Ample for a minute of records. */
-const heardMax = 256;
+const positionsMax = 256;
 
 /** Appends a position. The list is sorted oldest first. */
 export function recordPosition(
-  heard: readonly ObservedPosition[],
+  positions: readonly ObservedPosition[],
   next: ObservedPosition,
 ): readonly ObservedPosition[] {
-  if (heard.at(-1)?.[0] === next[0]) return heard;
-  return [...heard, next].slice(-heardMax);
+  if (positions.at(-1)?.[0] === next[0]) return positions;
+  return [...positions, next].slice(-positionsMax);
 }
 
-/**
- * How new the standby's data is: all that was committed before that instant is visible. Returns null if
- * unknown.
- */
-export function freshAt(heard: readonly ObservedPosition[], replayed: Lsn): InstantMs | null {
-  return heard.findLast(([, position]) => position <= replayed)?.[0] ?? null;
+/** Returns the time before which all commits are visible on the standby, or null if it is unknown. */
+export function freshAt(positions: readonly ObservedPosition[], replayed: Lsn): InstantMs | null {
+  return positions.findLast(([, position]) => position <= replayed)?.[0] ?? null;
 }
 
 export interface ReadTerms {
   /** Clients may read until then. */
   readonly until: InstantMs;
-  /** They must go elsewhere while there is time. */
+  /** True shortly before `until`, when clients must move to another member. */
   readonly leave: boolean;
 }
 
 /** Returns null if clients may not read there. */
-export function readTerms(fresh: InstantMs | null, lagMaxMs: SpanMs, now: InstantMs): ReadTerms | null {
-  if (fresh === null || fresh + lagMaxMs <= now) return null;
-  const until = fresh + lagMaxMs;
+export function readTerms(freshAsOf: InstantMs | null, lagMaxMs: SpanMs, now: InstantMs): ReadTerms | null {
+  if (freshAsOf === null || freshAsOf + lagMaxMs <= now) return null;
+  const until = freshAsOf + lagMaxMs;
   return { until, leave: until - now < Math.min(2000, lagMaxMs / 4) };
 }

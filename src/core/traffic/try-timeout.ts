@@ -1,10 +1,10 @@
 /**
- * Decides whether an edge keeps waiting for a response: it leaves a silent region soon, but waits for a slow
- * request.
+ * Decides whether an edge keeps waiting for a response. It abandons an unresponsive target quickly, but waits
+ * for a slow request.
  *
- * The edge checks a try twice within `tryTimeoutMs`, and at the same rate afterwards. Each check probes the
- * target for a sign of life, which must arrive before the next check. So a dead target is left after
- * `tryTimeoutMs`, however long its responses may take.
+ * The edge checks a try twice within `tryTimeoutMs`, and at the same rate afterwards. Each check sends a
+ * liveness probe, which must succeed before the next check. A dead target is thus abandoned after
+ * `tryTimeoutMs`, however long the response timeout is.
  */
 
 import type { SpanMs } from "../model/time.ts";
@@ -14,11 +14,11 @@ import { responseTimeoutOf, type ServiceRules } from "../model/traffic/rules.ts"
 const checkEveryMaxMs: SpanMs = 1000;
 
 export interface WaitFacts {
-  /** Since the request was sent, or its body or response last moved. */
+  /** The time since the request was sent, or since its body or response last made progress. */
   readonly quietMs: SpanMs;
   /**
-   * What the target did since the last check. `answers`: any request; `accepts`: it took a connection, but
-   * may hang.
+   * The target's activity since the last check. `answers` means that it responded to some request, and
+   * `accepts` that it only accepted a connection, so it may be hung.
    */
   readonly target: "answers" | "accepts" | "silent";
   /**
@@ -26,11 +26,11 @@ export interface WaitFacts {
    * host is busy.
    */
   readonly silentMs: SpanMs;
-  /** Whether slow requests may be occupying all workers of a target that only `accepts` (`ServiceHabits`). */
+  /** Whether slow requests may be occupying all workers of a target that only `accepts` (`ServiceBaseline`). */
   readonly mayBeBusy?: boolean;
   /** Whether the request may be sent again. */
   readonly mayRetry: boolean;
-  /** Whether another healthy target has room for it. */
+  /** Whether another healthy target has capacity for the request. */
   readonly hasOtherTarget: boolean;
   /** The primary that the service needs does not respond. */
   readonly isPrimaryLost: boolean;
@@ -39,24 +39,24 @@ export interface WaitFacts {
    * where a frozen host still accepts connections.
    */
   readonly failover?: { readonly isInPrimaryRegion: boolean } | undefined;
-  /** The target fails others too. */
+  /** Whether the target has been ejected. */
   readonly isEjected: boolean;
 }
 
 export type WaitDecision =
   | { readonly kind: "wait"; readonly forMs: SpanMs }
-  /** The target shows no life, but the response can come from nowhere else. */
+  /** The target is unresponsive, but the request cannot be retried elsewhere, so the edge keeps waiting. */
   | { readonly kind: "doubt"; readonly forMs: SpanMs }
-  /** The try is over, and the request may go elsewhere. `isTargetFault`: the target is to blame. */
+  /** The edge abandons the try. `isTargetFault` says whether that counts as a failure of the target. */
   | { readonly kind: "leave"; readonly isTargetFault: boolean }
   | { readonly kind: "too-slow"; readonly afterMs: SpanMs };
 
 /** Timers may fire slightly early. An extra check caused by that would leave no time for a sign of life. */
-const earlyMs: SpanMs = 10;
+const timerToleranceMs: SpanMs = 10;
 
-/** Whether a try has had the time that a silent target is given. */
+/** Whether a try has waited for `tryTimeoutMs`. */
 export function isOverdue({ tryTimeoutMs }: Pick<ServiceRules, "tryTimeoutMs">, waitedMs: SpanMs): boolean {
-  return tryTimeoutMs <= waitedMs + earlyMs;
+  return tryTimeoutMs <= waitedMs + timerToleranceMs;
 }
 
 export function progressCheckEveryMs({ tryTimeoutMs }: ServiceRules): SpanMs {
@@ -73,9 +73,9 @@ export function decideWait(rules: ServiceRules, facts: WaitFacts): WaitDecision 
   const everyMs = progressCheckEveryMs(rules);
   if (!isOverdue(rules, quietMs))
     return { kind: "wait", forMs: Math.min(everyMs, rules.tryTimeoutMs - quietMs) };
-  const mostMs = responseTimeoutOf(rules);
-  if (mostMs <= quietMs) return { kind: "too-slow", afterMs: mostMs };
-  const forMs = Math.min(everyMs, mostMs - quietMs);
+  const responseTimeoutMs = responseTimeoutOf(rules);
+  if (responseTimeoutMs <= quietMs) return { kind: "too-slow", afterMs: responseTimeoutMs };
+  const forMs = Math.min(everyMs, responseTimeoutMs - quietMs);
   // An abandoned try would complete too: it occupies a worker, and may consume a one-time message.
   if (failover && (target === "answers" || (target === "accepts" && !failover.isInPrimaryRegion)))
     return { kind: "wait", forMs };
@@ -85,6 +85,8 @@ export function decideWait(rules: ServiceRules, facts: WaitFacts): WaitDecision 
     return { kind: "leave", isTargetFault: true };
   // A target that accepts no connections is awaited for as long as a request may be held, in case only the
   // network was down.
-  const isGone = (facts.isEjected ? 2 * rules.tryTimeoutMs : rules.holdMaxMs) <= facts.silentMs;
-  return target === "silent" && isGone ? { kind: "leave", isTargetFault: true } : { kind: "doubt", forMs };
+  const isUnreachable = (facts.isEjected ? 2 * rules.tryTimeoutMs : rules.holdMaxMs) <= facts.silentMs;
+  return target === "silent" && isUnreachable
+    ? { kind: "leave", isTargetFault: true }
+    : { kind: "doubt", forMs };
 }

@@ -20,8 +20,11 @@ export interface UpstreamBulkhead extends BulkheadRules {
   readonly countsStreaming: boolean;
 }
 
-/** A slow upstream uses at most 512 connections, and leaves enough for the others. Thousands may listen to events. */
-const plainBulkhead: UpstreamBulkhead = {
+/**
+ * A slow upstream uses at most 512 connections, which leaves enough for the others. Streaming connections are
+ * exempt, since thousands of clients may subscribe to events.
+ */
+const defaultBulkhead: UpstreamBulkhead = {
   connections: 512,
   pending: Number.POSITIVE_INFINITY,
   requests: Number.POSITIVE_INFINITY,
@@ -33,19 +36,22 @@ export const defaultUpstreamRules: UpstreamRules = {
   breaker: breakerLimits,
   counts: null,
   checks: null,
-  bulkhead: plainBulkhead,
+  bulkhead: defaultBulkhead,
   slowStartMs: 0,
   tracksLatency: false,
 };
 
-export function mergeRules(asked: readonly (TrafficRules | undefined)[]): UpstreamRules {
-  return asked.reduce<UpstreamRules>(
-    (rules, traffic) => (traffic ? add(rules, traffic) : rules),
+export function mergeRules(serviceRules: readonly (TrafficRules | undefined)[]): UpstreamRules {
+  return serviceRules.reduce<UpstreamRules>(
+    (rules, traffic) => (traffic ? mergeService(rules, traffic) : rules),
     defaultUpstreamRules,
   );
 }
 
-function add(rules: UpstreamRules, { outliers, checks, bulkhead, slowStartMs, balance }: TrafficRules) {
+function mergeService(
+  rules: UpstreamRules,
+  { outliers, checks, bulkhead, slowStartMs, balance }: TrafficRules,
+) {
   return {
     breaker: outliers
       ? {
@@ -57,13 +63,13 @@ function add(rules: UpstreamRules, { outliers, checks, bulkhead, slowStartMs, ba
     counts: rules.counts === "all-5xx" ? rules.counts : (outliers?.count ?? rules.counts),
     checks:
       checks && (rules.checks === null || checks.everyMs < rules.checks.everyMs) ? checks : rules.checks,
-    bulkhead: bulkhead ? narrower(rules.bulkhead, bulkhead) : rules.bulkhead,
+    bulkhead: bulkhead ? stricterBulkhead(rules.bulkhead, bulkhead) : rules.bulkhead,
     slowStartMs: Math.max(rules.slowStartMs, slowStartMs ?? 0),
     tracksLatency: rules.tracksLatency || balance?.pick === "latency",
   };
 }
 
-function narrower(one: BulkheadRules, other: BulkheadRules): UpstreamBulkhead {
+function stricterBulkhead(one: BulkheadRules, other: BulkheadRules): UpstreamBulkhead {
   return {
     countsStreaming: true,
     connections: Math.min(one.connections, other.connections),

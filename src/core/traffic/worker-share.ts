@@ -1,8 +1,9 @@
 /** Divides a limit among several processes, so that together they never exceed it. */
 
 export interface WorkerShare {
-  /** From 0 on. */
+  /** The zero-based index of this worker. */
   readonly index: number;
+  /** The number of workers. */
   readonly of: number;
 }
 

@@ -1,5 +1,5 @@
 /**
- * Limits the writes under way after a change or failure of the primary: few at first, and one more after each success, so that each round
+ * Limits the writes in flight after a change or failure of the primary: few at first, and one more after each success, so that each round
  * of writes doubles the limit.
  *
  * Otherwise all held writes would arrive at once, and overload a database that has just been promoted (SAFE-16). A limit that grows only
@@ -9,7 +9,7 @@
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
 export interface WriteRamp {
-  /** Writes that might be under way at `since`; Infinity: as many as come. */
+  /** The number of concurrent writes allowed, or Infinity for no limit. */
   readonly limit: number;
   /** When the primary changed or last failed. Earlier writes say nothing about its capacity. */
   readonly since: InstantMs;
@@ -30,15 +30,15 @@ export const unlimited: WriteRamp = {
 };
 
 /** Enough for a first estimate, and so that slow writes do not wait for each other. */
-const few = 8;
-/** As many sessions as are ready at a new primary when its gate opens. */
-const first = 4;
+const baseLimit = 8;
+/** The number of sessions that are ready at a new primary when its gate opens. */
+const newPrimaryLimit = 4;
 /** Beyond this the bulkhead of each upstream is the limit. */
-const enough = 512;
+const limitMax = 512;
 const doublesEveryMs = 100;
 
 export function afterPrimaryFailed(now: InstantMs): WriteRamp {
-  return { ...unlimited, limit: few, since: now, halvedAt: now, isNew: true };
+  return { ...unlimited, limit: baseLimit, since: now, halvedAt: now, isNew: true };
 }
 
 /**
@@ -46,7 +46,7 @@ export function afterPrimaryFailed(now: InstantMs): WriteRamp {
  * others open at the same time.
  */
 export function afterPrimaryChanged(now: InstantMs): WriteRamp {
-  return { ...unlimited, limit: first, since: now, halvedAt: now, isNew: true };
+  return { ...unlimited, limit: newPrimaryLimit, since: now, halvedAt: now, isNew: true };
 }
 
 /** A write that has just ended. */
@@ -55,34 +55,35 @@ export interface WriteSample {
   readonly tookMs: SpanMs;
   /** How long a try may take. */
   readonly timeoutMs: SpanMs;
-  /** Writes under way now. */
+  /** Writes in flight now. */
   readonly inFlight: number;
 }
 
 /**
- * Halves the limit when the primary, or a service before it, cannot handle the writes under way, as TCP does after a loss. Otherwise each
- * write would time out, be executed all the same, and be sent again. Writes that were under way together halve it only once; then the result
+ * Halves the limit when the primary, or a service before it, cannot handle the writes in flight, as TCP does after a loss. Otherwise each
+ * write would time out, be executed all the same, and be sent again. Writes that were in flight together halve it only once; then the result
  * is the same object.
  */
-export function afterPrimaryBusy(returning: WriteRamp, { now, tookMs, inFlight }: WriteSample): WriteRamp {
-  if (now - tookMs < returning.halvedAt) return returning;
-  return { ...returning, limit: Math.max(few, Math.floor(inFlight / 2)), halvedAt: now, isNew: false };
+export function afterPrimaryBusy(ramp: WriteRamp, { now, tookMs, inFlight }: WriteSample): WriteRamp {
+  if (now - tookMs < ramp.halvedAt) return ramp;
+  return { ...ramp, limit: Math.max(baseLimit, Math.floor(inFlight / 2)), halvedAt: now, isNew: false };
 }
 
 /**
- * Detects a queue before it is too long: a write takes a large part of its time limit, although others were much faster. From a quarter of
- * that limit on, the allowed number grows only by one per round. From a half on, the primary counts as busy.
+ * Raises the limit, unless the write shows queueing: it took a large part of its timeout although others were
+ * much faster. Above a quarter of the timeout, the limit grows by only one per round. Above half, the primary
+ * counts as busy.
  */
-export function afterWriteSucceeded(returning: WriteRamp, write: WriteSample): WriteRamp {
-  const { limit } = returning;
-  if (limit === Number.POSITIVE_INFINITY) return returning;
+export function afterWriteSucceeded(ramp: WriteRamp, write: WriteSample): WriteRamp {
+  const { limit } = ramp;
+  if (limit === Number.POSITIVE_INFINITY) return ramp;
   const { tookMs, timeoutMs } = write;
-  const fastestMs = Math.min(returning.fastestMs, tookMs);
-  const next = { ...returning, fastestMs };
-  const share = 2 * fastestMs < tookMs ? tookMs / timeoutMs : 0;
-  if (share > 0.5) return afterPrimaryBusy(next, write);
-  const grown = limit + (share > 0.25 ? 1 / limit : 1);
-  return enough < grown ? unlimited : { ...next, limit: grown };
+  const fastestMs = Math.min(ramp.fastestMs, tookMs);
+  const next = { ...ramp, fastestMs };
+  const timeoutShare = 2 * fastestMs < tookMs ? tookMs / timeoutMs : 0;
+  if (timeoutShare > 0.5) return afterPrimaryBusy(next, write);
+  const grown = limit + (timeoutShare > 0.25 ? 1 / limit : 1);
+  return limitMax < grown ? unlimited : { ...next, limit: grown };
 }
 
 /**
@@ -90,10 +91,10 @@ export function afterWriteSucceeded(returning: WriteRamp, write: WriteSample): W
  * six round trips, and the first writes would wait for all the sessions that these regions open at once.
  */
 export function prefersPrimaryRegion({ isNew, limit }: WriteRamp): boolean {
-  return isNew && limit < 2 * few;
+  return isNew && limit < 2 * baseLimit;
 }
 
-/** Writes that may be under way now. */
+/** Writes that may be in flight now. */
 export function limitAt({ limit, since }: WriteRamp, now: InstantMs): number {
-  return Math.max(limit, Math.min(few, limit * 2 ** Math.max(0, (now - since) / doublesEveryMs)));
+  return Math.max(limit, Math.min(baseLimit, limit * 2 ** Math.max(0, (now - since) / doublesEveryMs)));
 }

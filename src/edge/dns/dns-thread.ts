@@ -59,7 +59,7 @@ function rebuildZones(): void {
     if (table === null || !zone.rebuild(table, avoided, wallSeconds()) || zone.views === null) continue;
     for (const [at, { address }] of zone.config.secondaries.entries()) {
       const key = zone.keys[at];
-      if (key) notifier.notify(zone.views.plain, address, key);
+      if (key) notifier.notify(zone.views.baseZone, address, key);
     }
   }
   responder.setZones(new Map(zones.map(({ origin, views }) => [origin, views])));

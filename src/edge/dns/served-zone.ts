@@ -132,16 +132,16 @@ export class ServedZone {
       this.#tableError = `cannot build a DNS zone from routing table ${table.generation}: ${(error as Error).message}`;
       return false;
     }
-    for (const updater of updaters) updater.setDesired(this.views.plain, table);
+    for (const updater of updaters) updater.setDesired(this.views.baseZone, table);
     // A secondary without the addresses of an alias would respond that there are none.
-    return this.#aliases?.isReady !== false && this.history.add(this.views.plain);
+    return this.#aliases?.isReady !== false && this.history.add(this.views.baseZone);
   }
 
   get state(): ZoneState {
     return {
       domain: formatName(this.origin).slice(0, -1),
-      serial: this.views && serialOf(this.views.plain),
-      names: this.views?.plain.nodes.size ?? 0,
+      serial: this.views && serialOf(this.views.baseZone),
+      names: this.views?.baseZone.nodes.size ?? 0,
       because: this.#fileError || this.#tableError || (this.views ? "" : noTableReason),
       updates: (this.#files?.updaters ?? []).map(({ server, problem }) => ({ server, because: problem })),
     };

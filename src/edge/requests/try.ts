@@ -29,7 +29,7 @@ export class Try extends Attempt {
   readonly target: Upstream;
   readonly isWrite: boolean;
   readonly kind: string;
-  /** Whether the try counts in `slowTries` of its target. */
+  /** Whether the try counts in `pendingSlowTries` of its target. */
   #mayBeSlow: boolean;
   /** The try was kept while its primary was gone. If it outlasts the failover, it hangs on the old primary. */
   hasAwaitedFailover = false;
@@ -79,7 +79,7 @@ export class Try extends Attempt {
     this.#concurrency = upstream.activeTries;
     this.kind = requestKindOf(request.method, request.path);
     this.#mayBeSlow = backend.habits.mayBeSlow(this.kind, upstream.region);
-    if (this.#mayBeSlow) upstream.slowTries++;
+    if (this.#mayBeSlow) upstream.pendingSlowTries++;
     this.#kindTracker = upstream.trackerOf(this.kind);
     this.#trackers = [this.#kindTracker, upstream.tracker];
     for (const tracker of this.#trackers) tracker.inFlight++;
@@ -170,7 +170,7 @@ export class Try extends Attempt {
   #untrack(): void {
     for (const tracker of this.#trackers) tracker.inFlight--;
     this.#trackers = [];
-    if (this.#mayBeSlow) this.target.slowTries--;
+    if (this.#mayBeSlow) this.target.pendingSlowTries--;
     this.#mayBeSlow = false;
   }
 
@@ -237,12 +237,14 @@ export class Try extends Attempt {
 
   #mayBeBusy(now: InstantMs): boolean {
     const { habits, route } = this.#backend;
-    const { slowTries, lastBusyAt, tracker } = this.target;
+    const { pendingSlowTries, lastBusyAt, tracker } = this.target;
     // A queue that moves is no silence.
     const silentMs = now - Math.max(this.#progressAt, tracker.respondedAt);
     if (isOverdue({ tryTimeoutMs: busyMaxMs(route.rules) }, silentMs)) return false;
     const busyForMs = habits.busyForMs(route.rules.tryTimeoutMs);
-    return 0 < slowTries || !isOverdue({ tryTimeoutMs: busyForMs }, Math.min(silentMs, now - lastBusyAt));
+    return (
+      0 < pendingSlowTries || !isOverdue({ tryTimeoutMs: busyForMs }, Math.min(silentMs, now - lastBusyAt))
+    );
   }
 
   /** Releases the try's retry and write slots (SAFE-16), and counts it as a sign of overload (LIMIT-4) or of a failing target. */

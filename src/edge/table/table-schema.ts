@@ -1,4 +1,4 @@
-/** Validates the JSON of a signed table. */
+/** Validates the JSON of a signed routing table. */
 import { z } from "zod";
 import type { ServiceRoute, SignedTable } from "../../core/model/routing.ts";
 import { degradationFields } from "./degradation-schema.ts";
@@ -11,14 +11,22 @@ const address = z.object({ host: z.string().min(1), port: z.number().int().min(1
 
 const storeRoute = z.object({
   epoch: nonNegativeInt,
+  /** The primary, or null if there is none. `gate` is the address of the SQL proxy in front of it. */
   writer: z.object({ member: z.string(), region: z.string(), gate: address }).nullable(),
+  /**
+   * True during a planned change, such as a switchover. Edges then hold unsafe requests that they have not
+   * sent.
+   */
   changing: z.boolean(),
+  /** True while commits block for seconds. Edges then hold unsafe HTTP requests. */
   stalled: z.boolean().optional(),
   holdMs: spanMs.optional(),
   replayAfterLocks: z.boolean().optional(),
   history: z
     .object({
+      /** The primary has every write that was acknowledged in this epoch or a later one. */
       intactSince: nonNegativeInt,
+      /** The PostgreSQL timeline switch at the primary's promotion, if known. */
       fork: z.object({ timeline: nonNegativeInt, parent: nonNegativeInt, at: nonNegativeInt }).optional(),
     })
     .optional(),

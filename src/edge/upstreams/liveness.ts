@@ -75,7 +75,7 @@ export class Liveness {
   /** Sends a liveness probe with the timeout `timeoutMs`. Any response counts, including an error. */
   probe(timeoutMs: SpanMs): void {
     this.probingSince ??= monotonicNow();
-    // The running probe waits for a worker, and its connection stands for the one that this call would open.
+    // A probe that has connected and still waits for a worker counts as a newly accepted connection.
     if (this.#runningProbe !== null && this.#probedAt <= this.#connectedAt)
       this.#connectedAt = monotonicNow();
     if (this.#timer !== null) return;

@@ -10,7 +10,10 @@ const recoveryGraceMs: SpanMs = 2000;
 /** Slightly longer than the timeout of a gate probe. */
 const probeTimeoutMs: SpanMs = 600;
 const pollMs: SpanMs = 2;
-/** A table that cannot be replaced, or standbys that stay behind, must not stop writes for good. */
+/**
+ * Caps a stall, so that a table that cannot be replaced, or standbys that stay behind, cannot block writes
+ * forever.
+ */
 const stallMaxMs: SpanMs = 60_000;
 
 export class PrimaryOutages {
@@ -33,7 +36,7 @@ export class PrimaryOutages {
       if (!stalled) this.#stalledSince.delete(name);
       else if (!this.#stalledSince.has(name)) this.#stalledSince.set(name, monotonicNow());
     }
-    for (const review of [...this.waitingReads]) review();
+    for (const callback of [...this.waitingReads]) callback();
   }
 
   areCommitsStalled(stores: readonly string[]): boolean {
@@ -72,11 +75,11 @@ export class PrimaryOutages {
     );
     if (this.#primaries.areHealthy(withPrimary)) return null;
     this.#primaries.suspect(withPrimary);
-    const until = monotonicNow() + probeTimeoutMs;
+    const deadline = monotonicNow() + probeTimeoutMs;
     const isUndecided = () =>
       !this.#primaries.areHealthy(withPrimary) && !this.#primaries.isFailing(withPrimary);
     return (async () => {
-      while (isUndecided() && monotonicNow() < until) await sleep(pollMs);
+      while (isUndecided() && monotonicNow() < deadline) await sleep(pollMs);
     })();
   }
 

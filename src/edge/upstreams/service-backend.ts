@@ -79,7 +79,7 @@ export class ServiceBackend {
   #upstreams: readonly Upstream[] | null = null;
   /** The value is null if the routing table alone orders the regions. */
   overflow: Overflow | null = null;
-  #habits: ServiceBaseline | null = null;
+  #baseline: ServiceBaseline | null = null;
 
   constructor(name: string, route: ServiceRoute, context: PickerContext, sampling: SamplingContext) {
     this.#sampling = sampling;
@@ -104,8 +104,8 @@ export class ServiceBackend {
   }
 
   get habits(): ServiceBaseline {
-    this.#habits ??= new ServiceBaseline();
-    return this.#habits;
+    this.#baseline ??= new ServiceBaseline();
+    return this.#baseline;
   }
 
   /** Learns from the time of a response that no outage has delayed. */
@@ -116,9 +116,10 @@ export class ServiceBackend {
     const now = monotonicNow();
     this.habits.recordResponse(kind, region, tookMs, now);
     if (this.overflow === null || isLongPoll || (status !== null && 400 <= status)) return;
-    // That queue passes soonest beside the primary, where a request occupies a SQL session for the shortest time.
+    // A failover backlog drains fastest in the primary's region, where requests hold their SQL sessions most
+    // briefly.
     if (this.hasFailoverBacklog) return;
-    // A redirect to the login page says nothing about the time of the page itself.
+    // The key includes the status, because a redirect to the login page is faster than the page itself.
     const key = `${kind} ${status}`;
     if (region === this.#context.ownRegion) this.overflow.recordLocal(key, tookMs, now);
     else if (this.route.prefer?.regions.includes(region)) this.overflow.recordForwarded(key, tookMs, now);
@@ -229,8 +230,8 @@ export class ServiceBackend {
 
   pickerWithin(allowedRegions: AllowedRegions): TargetPicker {
     this.#restrictedPickers ??= new WeakMap();
-    const known = this.#restrictedPickers.get(allowedRegions);
-    if (known) return known;
+    const existing = this.#restrictedPickers.get(allowedRegions);
+    if (existing) return existing;
     const picker = new TargetPicker(this.#context, this.route, this.rules, allowedRegions);
     this.#restrictedPickers.set(allowedRegions, picker);
     return picker;
@@ -407,9 +408,9 @@ export class ServiceBackends {
         for (const target of before.targets) this.#detach(keyOf(target, before), backend, changedKeys);
       for (const target of route.targets) {
         const key = keyOf(target, route);
-        const known = this.#entries.get(key);
-        const entry = known ?? this.#open(key, target);
-        if (!known && before) this.#warmUp(entry.upstream, target, before);
+        const existing = this.#entries.get(key);
+        const entry = existing ?? this.#open(key, target);
+        if (!existing && before) this.#warmUp(entry.upstream, target, before);
         entry.backends.set(backend, target.healthPath);
         changedKeys.add(key);
       }

@@ -16,7 +16,7 @@ export interface WatchedStream {
   close(): void;
 }
 
-const everyMs: SpanMs = 1000;
+const sweepEveryMs: SpanMs = 1000;
 
 export class StreamWatch {
   readonly #liveness: Liveness;
@@ -35,7 +35,7 @@ export class StreamWatch {
     if (this.#timer !== null) return;
     this.#sweptAt = monotonicNow();
     this.#unresponsiveMs = 0;
-    this.#timer = setInterval(() => this.#sweep(), everyMs).unref();
+    this.#timer = setInterval(() => this.#sweep(), sweepEveryMs).unref();
   }
 
   delete(stream: WatchedStream): void {
@@ -56,13 +56,13 @@ export class StreamWatch {
     let isAlive = this.#liveness.hasRunSince(this.#sweptAt);
     this.#sweptAt = monotonicNow();
     for (const stream of this.#streams) if (stream.isActive()) isAlive = true;
-    this.#unresponsiveMs = isAlive ? 0 : this.#unresponsiveMs + everyMs;
+    this.#unresponsiveMs = isAlive ? 0 : this.#unresponsiveMs + sweepEveryMs;
     if (isAlive) return;
     const limits = [...this.#streams].map((stream) => ({ stream, timeoutMs: stream.timeoutMs() }));
-    const longestMs = limits.reduce((most, { timeoutMs }) => Math.max(most, timeoutMs), 0);
+    const longestMs = limits.reduce((max, { timeoutMs }) => Math.max(max, timeoutMs), 0);
     // The count begins again after a failover, which the instance needs time to recover from.
     if (longestMs === Number.POSITIVE_INFINITY) this.#unresponsiveMs = 0;
-    else if (everyMs < this.#unresponsiveMs) this.#liveness.probe(longestMs / 2);
+    else if (sweepEveryMs < this.#unresponsiveMs) this.#liveness.probe(longestMs / 2);
     for (const { stream, timeoutMs } of limits) if (timeoutMs <= this.#unresponsiveMs) stream.close();
   }
 }

@@ -117,14 +117,14 @@ export class TargetPicker {
   /** Where the balancer would send a request if `region` were drained. Returns null if no other target is available. */
   chooseOutside(region: string): Upstream | null {
     this.#currentRanking();
-    const known = this.#rankingsWithoutRegion.get(region);
+    const cached = this.#rankingsWithoutRegion.get(region);
     const ranking =
-      known ??
+      cached ??
       rankUpstreams(
         this.#candidates.filter(({ target }) => target.region !== region),
         this.#rules.balancing,
       );
-    if (!known) this.#rankingsWithoutRegion.set(region, ranking);
+    if (!cached) this.#rankingsWithoutRegion.set(region, ranking);
     return this.#pickRandom(ranking);
   }
 
@@ -134,15 +134,15 @@ export class TargetPicker {
       : pickByWeight(ranking, random);
   }
 
-  /** Slow requests may occupy all workers of `drawn`, so the instance of its endpoint with the fewest requests takes its place. */
-  avoidBusy(drawn: Upstream, tried: readonly Upstream[]): Upstream {
-    const siblings = this.#siblings.get(drawn);
-    if (siblings === undefined || !drawn.isBusy) return drawn;
+  /** If `picked` is busy with slow requests, returns the least loaded instance of its endpoint instead. */
+  avoidBusy(picked: Upstream, tried: readonly Upstream[]): Upstream {
+    const siblings = this.#siblings.get(picked);
+    if (siblings === undefined || !picked.isBusy) return picked;
     const loadOf = ({ activeTries, isBusy }: Upstream) => activeTries + Number(isBusy);
     const now = monotonicNow();
     return siblings
       .filter((each) => !tried.includes(each) && each.rampAt(now) === 1)
-      .reduce((best, each) => (loadOf(each) < loadOf(best) ? each : best), drawn);
+      .reduce((best, each) => (loadOf(each) < loadOf(best) ? each : best), picked);
   }
 
   /** A healthy upstream with free capacity in `region` that is not in `tried`, or null. */
@@ -236,7 +236,7 @@ export class TargetPicker {
       ramp,
       state: table.regions[target.region] as RegionState,
       hash: upstream.hash,
-      isAddition: upstream.isAddition,
+      isNewInstance: upstream.isNewInstance,
       isPreferred: preferred.includes(target.region),
       isEjected: upstream.isUnhealthy || (ejected[at] as boolean),
     }));

@@ -120,7 +120,7 @@ export class UpstreamConnection implements UpstreamChannel {
   #seenBytes = 0;
   #pending: Buffer | null = null;
   #head: ParsedHead | null = null;
-  /** Bytes of the body still to come; Infinity: until the connection closes. */
+  /** The number of body bytes still expected, or Infinity if the body lasts until the connection closes. */
   #remainingBytes = 0;
   #chunked: ChunkedReader | null = null;
   #isPaused = false;
@@ -156,7 +156,7 @@ export class UpstreamConnection implements UpstreamChannel {
       (socket) => {
         if (this.#isClosed) return void socket.destroy();
         this.#socket = this.#attachListeners(socket.on("data", (bytes: Buffer) => this.#read(bytes)));
-        this.#connected();
+        this.#onConnected();
       },
       () => this.destroy(),
     );
@@ -180,12 +180,12 @@ export class UpstreamConnection implements UpstreamChannel {
           secureContext: systemTrustStore(),
         }).on("data", onBytes)
       : connectWithSharedBuffer(options, onBytes);
-    return this.#attachListeners(socket.on(isTls ? "secureConnect" : "connect", () => this.#connected()));
+    return this.#attachListeners(socket.on(isTls ? "secureConnect" : "connect", () => this.#onConnected()));
   }
 
   #attachListeners(socket: Socket): Socket {
     return socket
-      .on("end", () => this.#ended())
+      .on("end", () => this.#onEnd())
       .on("error", ({ code }: NodeJS.ErrnoException) => {
         if (code === "ECONNREFUSED") this.#receiver?.portClosed?.();
         this.destroy();
@@ -193,7 +193,7 @@ export class UpstreamConnection implements UpstreamChannel {
       .on("close", () => this.destroy());
   }
 
-  #connected(): void {
+  #onConnected(): void {
     clearTimeout(this.#connectTimer);
     if (this.#receiver) this.#send(this.#receiver);
   }
@@ -244,11 +244,11 @@ export class UpstreamConnection implements UpstreamChannel {
   }
 
   /** UPSTREAM-4. Node closes a socket when a write fails, and would lose what has arrived on it. */
-  readonly #written = (error?: Error | null): void => {
+  readonly #onWritten = (error?: Error | null): void => {
     if (!error || this.#isClosed) return;
     // UPSTREAM-2.
     this.#isRequestSent = false;
-    if (this.#isDirect && readReceived(this.#socket, (bytes) => this.#read(bytes))) this.#ended();
+    if (this.#isDirect && readReceived(this.#socket, (bytes) => this.#read(bytes))) this.#onEnd();
   };
 
   #send(receiver: ResponseReceiver): void {
@@ -268,7 +268,7 @@ export class UpstreamConnection implements UpstreamChannel {
     } else if (Buffer.isBuffer(body)) {
       this.#socket.cork();
       this.#socket.write(`${text}content-length: ${body.length}\r\n\r\n`, "latin1");
-      this.#socket.write(body, this.#written);
+      this.#socket.write(body, this.#onWritten);
       this.#socket.uncork();
     } else this.#stream(text, body, request.bodyLength);
   }
@@ -287,7 +287,7 @@ export class UpstreamConnection implements UpstreamChannel {
       this.#sentBytes += bytes.length;
       this.#socket.cork();
       if (length === null) this.#socket.write(`${bytes.length.toString(16)}\r\n`, "latin1");
-      const canWriteMore = this.#socket.write(bytes, this.#written);
+      const canWriteMore = this.#socket.write(bytes, this.#onWritten);
       if (length === null) this.#socket.write("\r\n", "latin1");
       this.#socket.uncork();
       if (canWriteMore) return;
@@ -420,7 +420,7 @@ export class UpstreamConnection implements UpstreamChannel {
     receiver.end();
   }
 
-  #ended(): void {
+  #onEnd(): void {
     if (this.#head !== null && this.#remainingBytes === Number.POSITIVE_INFINITY && this.#chunked === null)
       this.#finish(0);
     this.destroy();

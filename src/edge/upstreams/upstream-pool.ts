@@ -24,7 +24,7 @@ export interface UpstreamAddress extends InstanceAddress, Pick<InstanceGroup, "p
 
 export class UpstreamPool implements ConnectionOwner {
   readonly #address: UpstreamAddress;
-  /** null if the upstream speaks HTTP/1.1. WebSockets always use HTTP/1.1. */
+  /** Null if the upstream speaks HTTP/1.1. WebSockets always use HTTP/1.1. */
   readonly #http2: Http2Pool | null;
   readonly #connections = new Set<UpstreamConnection>();
   readonly #idle: UpstreamConnection[] = [];

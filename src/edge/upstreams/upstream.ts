@@ -1,9 +1,12 @@
 /**
- * One instance of a service as the edge sees it: its connections, circuit breaker, concurrency limit, and health checks.
+ * One instance of a service as the edge sees it: its connections, circuit breaker, concurrency limit, and
+ * health checks.
  *
- * HEALTH-1. A health check that fails at every upstream of a service ejects none that takes requests. Real responses decide then.
- * HEALTH-2. Without `checks`, a check that the upstream has accepted may be waiting for a worker. Its timeout counts only after
- *     `busyTimeoutMs` without any response. Behind a slow request of any edge, it passes.
+ * HEALTH-1. Health checks fail open. If they fail at every upstream of a service, they eject no reachable
+ *     upstream, and the responses to client requests decide instead.
+ * HEALTH-2. A health check may time out only because it is queued behind busy workers. Unless the service
+ *     configures `checks`, timeouts therefore count as failures only after `busyTimeoutMs` without any
+ *     response, and count as passes while any edge has a slow request at the upstream.
  */
 
 import type { InstantMs } from "../../core/model/time.ts";
@@ -30,10 +33,10 @@ import {
 import type { InstanceTarget } from "../../core/traffic/endpoints/instances.ts";
 import {
   afterCheck,
+  awaitingFirstCheck,
   type HealthState,
   instanceChecks,
   unchecked,
-  unproven,
 } from "../../core/traffic/health-state.ts";
 import { afterLatency, costOf, type Latency, unknownLatency } from "../../core/traffic/latency.ts";
 import { rampAt } from "../../core/traffic/ramp.ts";
@@ -47,7 +50,10 @@ import { Liveness } from "./liveness.ts";
 import { StreamWatch } from "./stream-watch.ts";
 import { type UpstreamAddress, UpstreamPool } from "./upstream-pool.ts";
 
-/** HEALTH-1: the result of an upstream without periodic checks is renewed after this time, when another one fails. */
+/**
+ * HEALTH-1: how long a check result stays valid. When a peer fails its check, an upstream without periodic
+ * checks is checked again if its result is older than this.
+ */
 const resultTtlMs = 2000;
 /** Maximum number of request kinds whose response times are tracked. Most services have a few dozen. */
 const trackersMax = 500;
@@ -71,7 +77,7 @@ export class Upstream implements AttemptTarget {
   #lastCheckAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** Whether its last response to a client was a success, and came while its check was failing. */
   #servesDespiteCheck = false;
-  /** The services that have ejected it as an outlier. */
+  /** The number of services that have ejected this upstream as an outlier. */
   #outlierCount = 0;
   /** Retired upstreams of the same address that still carry streams. */
   #predecessors: readonly Upstream[] = [];
@@ -82,15 +88,15 @@ export class Upstream implements AttemptTarget {
   readonly #onEjectionChange: () => void;
   readonly #busy: BusyInstances;
   readonly #check: HealthCheck;
-  /** Tries in flight, those that stream included. */
+  /** The number of tries in flight, including streaming ones. */
   inFlight = 0;
-  /** Tries without a response, of kinds that may take any time. */
-  slowTries = 0;
-  /** Whether requests wait here while it responds to nothing. It then counts as full. */
+  /** The number of tries that await a response and whose request kind may legitimately be slow. */
+  pendingSlowTries = 0;
+  /** Whether requests are pending and the upstream has stopped responding. It is then treated as at capacity. */
   isBlocked = false;
   #firstTimeoutAt: InstantMs | null = null;
   /** Whether it was added to a running endpoint, and has not left service since. */
-  isAddition = false;
+  isNewInstance = false;
   #rules: UpstreamRules = defaultUpstreamRules;
   readonly #limits: ConcurrencyRules;
   #limit: ConcurrencyLimit;
@@ -104,7 +110,7 @@ export class Upstream implements AttemptTarget {
   #retired = false;
   #runningCheck: Promise<CheckResult> | null = null;
 
-  /** `onEjectionChange` is called when the upstream is ejected and when it is back. */
+  /** `onEjectionChange` is called when the upstream is ejected and when it returns to service. */
   constructor(
     target: InstanceTarget & UpstreamAddress,
     limits: ConcurrencyRules,
@@ -135,13 +141,13 @@ export class Upstream implements AttemptTarget {
 
   /** Applies the merged rules of the services that use the upstream. */
   setRules(requested: UpstreamRules): void {
-    const before = this.#rules;
+    const previousRules = this.#rules;
     const rules =
       this.#needsChecks && requested.checks === null ? { ...requested, checks: instanceChecks } : requested;
-    if (before === rules) return;
+    if (previousRules === rules) return;
     this.#rules = rules;
     this.pool.bounds = rules.bulkhead;
-    if (JSON.stringify(before.checks) === JSON.stringify(rules.checks)) return;
+    if (JSON.stringify(previousRules.checks) === JSON.stringify(rules.checks)) return;
     if (rules.checks === null) this.#setCheckState(unchecked);
     const onResult = (observed: CheckResult) => {
       this.#recordResult(observed);
@@ -167,7 +173,7 @@ export class Upstream implements AttemptTarget {
     return result === "timeout" && isDefault && this.isBusy ? "passed" : result;
   }
 
-  /** Whether a slow request of any edge is here. */
+  /** Whether any edge has a slow request in flight at this upstream. */
   get isBusy(): boolean {
     return this.#busy.isBusy(this.hash, monotonicNow());
   }
@@ -183,8 +189,8 @@ export class Upstream implements AttemptTarget {
 
   /** Keeps the upstream out of service until it has passed its first health check. */
   awaitCheck(): void {
-    this.#checkState = unproven;
-    this.isAddition = true;
+    this.#checkState = awaitingFirstCheck;
+    this.isNewInstance = true;
   }
 
   get isEjected(): boolean {
@@ -246,8 +252,8 @@ export class Upstream implements AttemptTarget {
   }
 
   trackerOf(kind: string): ResponseTracker {
-    const known = this.#trackers.get(kind);
-    if (known !== undefined) return known;
+    const existing = this.#trackers.get(kind);
+    if (existing !== undefined) return existing;
     const tracker = new ResponseTracker();
     if (trackersMax <= this.#trackers.size)
       this.#trackers.delete(this.#trackers.keys().next().value as string);
@@ -270,7 +276,7 @@ export class Upstream implements AttemptTarget {
     if (this.#forceCloseTimer) clearTimeout(this.#forceCloseTimer);
     this.#forceCloseTimer = null;
     this.#returnedAt = monotonicNow();
-    this.isAddition = false;
+    this.isNewInstance = false;
   }
 
   /** Gives requests in flight `forceCloseAfterMs` to finish, and then closes their connections. */
@@ -349,7 +355,7 @@ export class Upstream implements AttemptTarget {
     this.#breaker = afterSuccess(this.#breaker, monotonicNow());
   }
 
-  /** Whether its last health check got an error. An old result is renewed for later calls. */
+  /** Whether the last health check got an error response. A stale result is refreshed in the background. */
   failsCheck(): boolean {
     if (this.#lastCheckAt + resultTtlMs < monotonicNow()) void this.#runCheck();
     return this.#lastCheckResult === "failed";
@@ -396,7 +402,7 @@ export class Upstream implements AttemptTarget {
     if (wasEjected === this.isEjected) return;
     // This does not call `returnToService`, because the region may still be draining.
     if (wasEjected) this.#returnedAt = monotonicNow();
-    else this.isAddition = false;
+    else this.isNewInstance = false;
     this.#onEjectionChange();
   }
 

@@ -7,7 +7,7 @@ import { readRoute, text, writeRoute } from "../../runtime/routes.ts";
 
 const timestamp = z.number().describe("milliseconds since 1970");
 const role = z.enum(roles);
-const limits = {
+const scopeFields = {
   services: z
     .array(text.max(63))
     .max(100)
@@ -29,24 +29,27 @@ const by = text
   .describe("name of the requesting user; used only with the regions' shared token");
 
 const evidenceBodySchema = z.strictObject({
-  // The same key signs routing tables, sessions and runs. This pattern cannot match any of them.
+  // The checksum list to sign. The same key signs routing tables, sessions and runs, so the pattern must not
+  // match any of those.
   sums: z
     .string()
     .max(2000)
     .regex(/^([0-9a-f]{64} {2}[a-z0-9.]+\n)+$/)
     .describe("file digests in the format of sha256sum"),
+  /** The sequence number of the last audit entry that the evidence includes. */
   n: z.int().min(1).describe("number of the last entry of the audit log"),
   hash: z.string().describe("hash of that audit entry"),
   by,
 });
 
+/** A change to users, tokens or the identity provider. `act` selects the action. */
 export const usersBodySchema = z.discriminatedUnion("act", [
   z.strictObject({
     act: z.literal("add"),
     name: accountName,
     kind: z.enum(["person", "service"]).default("person"),
     role,
-    ...limits,
+    ...scopeFields,
     tokenForMs: z
       .union([z.literal(0), tokenLifetime])
       .default(0)
@@ -70,14 +73,14 @@ export const usersBodySchema = z.discriminatedUnion("act", [
 ]);
 
 /** Entra ID sends up to 200 groups. With paths of about 120 characters that is 33 KB, plus roles. */
-const tokenMax = 60_000;
+const tokenLengthMax = 60_000;
 
 const tokensSchema = z.strictObject({
   idToken: text
-    .max(tokenMax)
+    .max(tokenLengthMax)
     .describe("ID token from the identity provider, for the client id that `GET /v1/login` names"),
   accessToken: text
-    .max(tokenMax)
+    .max(tokenLengthMax)
     .optional()
     .describe("access token, for claims that only the provider's userinfo endpoint returns"),
 });
@@ -91,7 +94,9 @@ export const loginBodySchema = z.union([
   tokensSchema,
   z
     .strictObject({
+      /** The OAuth authorization response: the query string of the callback URL. */
       answer: callbackQuery,
+      /** The OAuth `redirect_uri`, which must be a loopback address. */
       back: z
         .url({ protocol: /^http$/, hostname: /^127\.0\.0\.1$/ })
         .describe("the redirect URI to which the provider sent the browser"),
@@ -102,6 +107,7 @@ export const loginBodySchema = z.union([
     .describe("for a provider with `hasSecret`, whose client secret only agents know"),
 ]);
 
+/** `answer` is the OAuth authorization response, as in `loginBodySchema`. */
 export const endLoginBodySchema = z.strictObject({ answer: callbackQuery });
 
 /** After this long, an incident should involve a second operator. */
@@ -121,6 +127,7 @@ export const breakGlassBodySchema = z.strictObject({
 const grant = { role: text, services: z.array(text), regions: z.array(text) };
 const proposal = z.looseObject({
   id: text,
+  /** The action that awaits confirmation. */
   act: text,
   on: z.record(text, text),
   needs: z.array(text).optional().describe("roles that may confirm it; absent: any role that may confirm"),

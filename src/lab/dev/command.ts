@@ -11,7 +11,7 @@ export interface CommandContext {
   readonly port: number;
   readonly login: Login;
   /** Databases besides that of `login`. */
-  readonly further: readonly string[];
+  readonly additionalDatabases: readonly string[];
   /** Variables from the project's files (`project-files.ts`). */
   readonly variables: Variables;
   readonly pidFile: string;
@@ -49,7 +49,7 @@ export function environmentOf({
   region,
   port,
   login,
-  further,
+  additionalDatabases,
   variables,
   pidFile,
 }: CommandContext): Variables {
@@ -71,7 +71,9 @@ export function environmentOf({
     SPRING_DATASOURCE_USERNAME: role,
     SPRING_DATASOURCE_PASSWORD: password,
     ...redirectVariables(login, { ...conventionalVariables, ...variables }),
-    ...Object.fromEntries(further.map((name) => [variableOf(name), urlOf({ ...login, database: name })])),
+    ...Object.fromEntries(
+      additionalDatabases.map((name) => [variableOf(name), urlOf({ ...login, database: name })]),
+    ),
   };
 }
 

@@ -120,7 +120,7 @@ function regionSpecs(
         region,
         port: proxy.port,
         login: { ...login, port: proxy.sql.listen },
-        further: additionalDatabases(topology),
+        additionalDatabases: additionalDatabases(topology),
         variables,
         pidFile: join(dir, "service.pid"),
       }),

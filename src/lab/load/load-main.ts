@@ -1,6 +1,6 @@
 /**
- * The load generator as a separate process: `node load-main.ts --config FILE`. It reads orders from stdin and writes statistics
- * to stdout, one JSON line each.
+ * The load generator as a separate process: `node load-main.ts --config FILE`. It reads commands from stdin
+ * and writes statistics to stdout, one JSON line each.
  */
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
@@ -8,7 +8,7 @@ import { parseArgs } from "node:util";
 import { deferred } from "../../host/deferred.ts";
 import { raiseOwnPriority } from "../../host/priority.ts";
 import { LoadGenerator } from "./generator.ts";
-import type { LoadOrder, LoadReport, LoadRunConfig } from "./load.ts";
+import type { LoadCommand, LoadReport, LoadRunConfig } from "./load.ts";
 
 const statsEveryMs = 100;
 
@@ -18,17 +18,18 @@ if (values.config === undefined) {
   process.exit(2);
 }
 const config = JSON.parse(readFileSync(values.config, "utf8")) as LoadRunConfig;
-// Users on other machines do not wait for the agents and fencers of hosts that start, which raise their own priority.
+// Remote clients would not compete for CPU with starting agents and fencers. Those raise their scheduling
+// priority, so the generator does too.
 if (values.remote) raiseOwnPriority(-15);
 
-// The reader may be gone. The record is written all the same.
+// Ignore a broken pipe, so that the record file is written even if the parent process has exited.
 process.stdout.on("error", () => {});
 const generator = new LoadGenerator(config);
-const statistics = setInterval(() => send(generator.takeStats()), statsEveryMs);
+const statsTimer = setInterval(() => send(generator.takeStats()), statsEveryMs);
 const stopped = deferred<void>();
-// The end of stdin stops the load, because the parent process is gone.
+// EOF on stdin means that the parent process has exited, so the load stops.
 createInterface(process.stdin)
-  .on("line", (line) => handleOrder(JSON.parse(line) as LoadOrder))
+  .on("line", (line) => handleCommand(JSON.parse(line) as LoadCommand))
   .on("close", () => stopped.resolve());
 // Ctrl-C reaches the whole process group. The parent decides what happens.
 process.on("SIGINT", () => {});
@@ -36,21 +37,21 @@ process.once("SIGTERM", () => stopped.resolve());
 
 await stopped.promise;
 const { requests, problems } = await generator.finish(config.recordFile);
-clearInterval(statistics);
+clearInterval(statsTimer);
 send(generator.takeStats());
 send({ kind: "finished", recordFile: config.recordFile, requests, problems });
 process.stdin.destroy();
 
-function handleOrder(order: LoadOrder): void {
-  switch (order.kind) {
+function handleCommand(command: LoadCommand): void {
+  switch (command.kind) {
     case "stop":
       stopped.resolve();
       break;
     case "rates":
-      generator.setRates(order);
+      generator.setRates(command);
       break;
     default:
-      order satisfies never;
+      command satisfies never;
   }
 }
 

@@ -18,7 +18,7 @@ export type LoadRunConfig = LoadConfig & {
 export type LoadRequest = Pick<LoadRunConfig, "run" | "places" | "recordFile"> & Partial<LoadConfig>;
 
 /** Messages from the parent to the load, one JSON line each. */
-export type LoadOrder =
+export type LoadCommand =
   | { readonly kind: "stop" }
   | { readonly kind: "rates"; readonly ordersPerSecond: number; readonly readsPerSecond: number };
 
@@ -80,14 +80,14 @@ export function startLoad(request: LoadRequest, environment: LoadEnvironment = {
   });
   // The exit of the process reports the failure of a write to it.
   child.stdin.on("error", () => {});
-  const order = (order: LoadOrder) => child.stdin.write(`${JSON.stringify(order)}\n`);
+  const sendCommand = (command: LoadCommand) => child.stdin.write(`${JSON.stringify(command)}\n`);
 
   return {
     pid: Number(child.pid),
     latest: () => latest,
-    setRates: (rates) => void order({ kind: "rates", ...rates }),
+    setRates: (rates) => void sendCommand({ kind: "rates", ...rates }),
     async stop() {
-      order({ kind: "stop" });
+      sendCommand({ kind: "stop" });
       const killTimer = setTimeout(() => child.kill("SIGKILL"), config.deadlineMs + writeMs);
       await exited.finally(() => clearTimeout(killTimer));
       if (!finished)

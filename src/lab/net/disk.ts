@@ -49,7 +49,7 @@ function underOf(mountPoint: string): string {
 }
 
 /** Makes everything written so far survive a power cut. */
-export function settle(mountPoint: string): void {
+export function syncDisk(mountPoint: string): void {
   runTool("sync", ["-f", mountPoint]);
 }
 

@@ -1,15 +1,14 @@
 /**
- * Drops packets in the network, by source, destination and time.
+ * Drops packets between lab sites for a limited time, using nftables.
  *
- * - A packet is dropped where it arrives, because the sender's kernel would notice a drop at its own end, and does not
- *   notice a real loss.
- * - The kernel ends each entry after its timeout, even if the lab, its reaper and this command are dead.
+ * - Packets are dropped at the receiver. The sender's kernel would notice a local drop, unlike a real loss.
+ * - The kernel expires each entry after its timeout, even if the lab, its reaper and this command have died.
  */
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { NetworkSite } from "./site.ts";
 import { runTool } from "./tool.ts";
 
-/** One direction between two places. */
+/** One direction of the link between two sites. */
 export interface Direction {
   readonly from: NetworkSite;
   readonly to: NetworkSite;
@@ -23,9 +22,9 @@ export type DropRule =
 
 const table = "inet holdfast";
 
-export function installFilter(place: NetworkSite): void {
+export function installFilter(site: NetworkSite): void {
   nft(
-    place,
+    site,
     `add table ${table}
 add set ${table} cut { type ipv4_addr; flags timeout; }
 add set ${table} cut_port { type ipv4_addr . inet_service; flags timeout; }
@@ -37,24 +36,24 @@ add rule ${table} arriving ip saddr . tcp sport @cut_port counter drop
   );
 }
 
-/** Takes effect before it returns, and ends after `forMs`. Replaces an existing entry for the same direction. */
-export function dropPackets(directions: readonly Direction[], what: DropRule, forMs: number): void {
+/** Takes effect before it returns, and expires after `forMs`. Replaces an existing entry for the same direction. */
+export function dropPackets(directions: readonly Direction[], rule: DropRule, forMs: number): void {
   const timeout = `timeout ${Math.max(1, Math.round(forMs))}ms`;
-  for (const [to, own] of groupBy(directions, (direction) => direction.to)) {
+  for (const [to, inbound] of groupBy(directions, (direction) => direction.to)) {
     const lines: string[] = [];
-    for (const { from } of own) {
+    for (const { from } of inbound) {
       // Added, deleted and added again, because an existing element would keep its old timeout.
-      const put = (set: string, key: string) =>
+      const upsertElement = (set: string, key: string) =>
         lines.push(
           `add element ${table} ${set} { ${key} timeout 1h }`,
           `delete element ${table} ${set} { ${key} }`,
           `add element ${table} ${set} { ${key} ${timeout} }`,
         );
-      if (what.kind === "all" && what.port === null) put("cut", from.address);
-      else if (what.kind === "all") put("cut_port", `${from.address} . ${what.port}`);
+      if (rule.kind === "all" && rule.port === null) upsertElement("cut", from.address);
+      else if (rule.kind === "all") upsertElement("cut_port", `${from.address} . ${rule.port}`);
       else {
-        // Each share has its own set and chain, so that two shares on one direction add up.
-        const permille = Math.round(what.percent * 10);
+        // Each loss rate has its own set and chain, so that two different rates on one direction both apply.
+        const permille = Math.round(rule.percent * 10);
         const [set, chain] = [`lossy_${permille}`, `${table} loss_${permille}`];
         lines.push(
           `add set ${table} ${set} { type ipv4_addr; flags timeout; }`,
@@ -62,7 +61,7 @@ export function dropPackets(directions: readonly Direction[], what: DropRule, fo
           `flush chain ${chain}`,
           `add rule ${chain} ip saddr @${set} numgen random mod 1000 < ${permille} counter drop`,
         );
-        put(set, from.address);
+        upsertElement(set, from.address);
       }
     }
     nft(to, `${lines.join("\n")}\n`);
@@ -70,19 +69,19 @@ export function dropPackets(directions: readonly Direction[], what: DropRule, fo
 }
 
 /** Removes all entries at once. */
-export function heal(places: readonly NetworkSite[]): void {
-  for (const place of places)
+export function heal(sites: readonly NetworkSite[]): void {
+  for (const site of sites)
     nft(
-      place,
-      setsOf(place)
+      site,
+      setsOf(site)
         .map(({ name }) => `flush set ${table} ${name}\n`)
         .join(""),
     );
 }
 
-/** Number of entries in effect at the place. */
-export function countDropRules(place: NetworkSite): number {
-  return setsOf(place).reduce((sum, { elem }) => sum + (elem?.length ?? 0), 0);
+/** Returns the number of entries in effect at the site. */
+export function countDropRules(site: NetworkSite): number {
+  return setsOf(site).reduce((sum, { elem }) => sum + (elem?.length ?? 0), 0);
 }
 
 interface FilterSet {
@@ -90,12 +89,12 @@ interface FilterSet {
   readonly elem?: readonly unknown[];
 }
 
-function setsOf(place: NetworkSite): readonly FilterSet[] {
-  const list = runTool("nsenter", [...place.prefix.slice(1), "nft", "-j", "list", "ruleset"]);
+function setsOf(site: NetworkSite): readonly FilterSet[] {
+  const list = runTool("nsenter", [...site.prefix.slice(1), "nft", "-j", "list", "ruleset"]);
   const { nftables } = JSON.parse(list) as { nftables: readonly { readonly set?: FilterSet }[] };
   return nftables.flatMap(({ set }) => set ?? []);
 }
 
-function nft(place: NetworkSite, script: string): void {
-  runTool("nsenter", [...place.prefix.slice(1), "nft", "-f", "-"], { input: script });
+function nft(site: NetworkSite, script: string): void {
+  runTool("nsenter", [...site.prefix.slice(1), "nft", "-f", "-"], { input: script });
 }

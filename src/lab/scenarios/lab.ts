@@ -17,7 +17,7 @@ import type { Topology } from "../../core/model/topology.ts";
 import { untilRedundant } from "../drill.ts";
 import { archiveIn, untilBackedUp } from "../dropped-table.ts";
 import { compileLayout, etcdHosts, hostNames, type LabLayout, layOut, regionNames } from "../layout.ts";
-import { type LabDisks, makeDisk, removeDisksBelow, settle } from "../net/disk.ts";
+import { type LabDisks, makeDisk, removeDisksBelow, syncDisk } from "../net/disk.ts";
 import { assignHostNames } from "../net/host-names.ts";
 import { areLinksPlain, makeDistantNetwork, seedThroughHubMegabytesPerSecond } from "../net/hub.ts";
 import {
@@ -44,11 +44,11 @@ import { clockFileOf } from "./inject-fault.ts";
 import { claim, directoryPrefix, makeLabsDirectory, stateFileOf } from "./labs.ts";
 import type { Scenario } from "./scenario.ts";
 
-const storeWithinMs = 180_000;
+const storeStartTimeoutMs = 180_000;
 const zoneRoundTripMs = 2;
 
-/** What makes a lab resemble an installation. */
-export interface Installed {
+/** Options that bring a lab closer to a production installation. */
+export interface InstallationOptions {
   /** Whether it has what `holdfast init` sets up: mutual TLS, TLS for SQL clients, and the default rules of a service. */
   readonly withDefaults?: boolean;
   /** Whether the first region has a second host, in another zone. */
@@ -58,14 +58,17 @@ export interface Installed {
 }
 
 export interface LabOptions {
-  readonly installed?: Installed | undefined;
+  readonly installed?: InstallationOptions | undefined;
   readonly topology: Scenario["topology"];
   readonly links: Scenario["links"];
-  /** For distant regions. A lab that copies no standby under load can exceed the default. */
+  /**
+   * The rate limit for cloning a standby over delayed links. It may exceed the default if no standby is
+   * cloned under load.
+   */
   readonly seedMegabytesPerSecond?: number | undefined;
-  /** The directories that get breakable disks, or null for none. */
+  /** The directories that get disks with fault injection, or null for none. */
   readonly disks: LabDisks | null;
-  /** Whether the wall clocks of regions can be set wrong. */
+  /** Whether clock skew can be injected into regions. */
   readonly withClocks: boolean;
   /** Whether the topology uses host names, whose resolution can fail. */
   readonly withNames: boolean;
@@ -86,23 +89,29 @@ export interface Lab {
   readonly topology: Topology;
   /** File that describes the running lab. */
   readonly stateFile: string;
-  /** Sets the round trip between each two hosts, in the order of the layout. It needs a lab with distance. */
+  /**
+   * Sets the round trip between each pair of hosts, in layout order. It has no effect unless links are
+   * emulated.
+   */
   setRoundTrips(roundTripsMs: readonly (readonly number[])[]): void;
-  /** Ends and removes everything. */
+  /** Stops all processes, and removes the lab's network, disks and files. */
   close(): Promise<void>;
 }
 
-/** Resolves when everything runs, with redundancy and routes. If that fails, ends and removes everything and rejects. */
+/**
+ * Resolves when all processes run and standbys and routes are ready. On failure, tears the lab down and
+ * rejects.
+ */
 export async function startLab(options: LabOptions): Promise<Lab> {
   const { reportProgress, signal, installed = {} } = options;
   makeLabsDirectory();
-  const enclosure = currentUserNamespace();
-  const slot = enclosure ? takeSlot(claim) : takeSlot();
+  const userNamespace = currentUserNamespace();
+  const slot = userNamespace ? takeSlot(claim) : takeSlot();
   const stateFile = stateFileOf(slot);
   const network = describeNetwork(slot, hostNames(installed));
   const root = mkdtempSync(join(tmpdir(), directoryPrefix));
-  const known = { network: network.record, ...(enclosure ? { enclosure: enclosure.id } : {}) };
-  writeState(stateFile, emptyState(known, root, options.topology.profile));
+  const isolation = { network: network.record, ...(userNamespace ? { enclosure: userNamespace.id } : {}) };
+  writeState(stateFile, emptyState(isolation, root, options.topology.profile));
   let world: World | null = null;
   let observer: Observer | null = null;
   let hub: ChildProcess | null = null;
@@ -121,13 +130,13 @@ export async function startLab(options: LabOptions): Promise<Lab> {
   try {
     if (areLinksPlain(options.links)) makeNetwork(network);
     else hub = await makeDistantNetwork(network, options.links, join(root, "hub.json"));
-    const named = options.withNames
+    const namedSites = options.withNames
       ? assignHostNames(network.regions, unusedAddress(slot), root)
       : network.regions;
-    const own = enclosure
-      ? named.map((place) => ({ ...place, prefix: [...place.prefix, ...asPlainUser] }))
-      : named;
-    const places = options.withClocks ? await onClocks(own, root) : own;
+    const sitesWithUser = userNamespace
+      ? namedSites.map((site) => ({ ...site, prefix: [...site.prefix, ...asPlainUser] }))
+      : namedSites;
+    const sites = options.withClocks ? await withFakeClocks(sitesWithUser, root) : sitesWithUser;
     const layout = await layOut({
       ...installed,
       root,
@@ -143,17 +152,17 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       ...(hub
         ? { seedMegabytesPerSecondMax: options.seedMegabytesPerSecond ?? seedThroughHubMegabytesPerSecond }
         : {}),
-      networks: Object.fromEntries(places.map((place) => [place.name, place])),
+      networks: Object.fromEntries(sites.map((site) => [site.name, site])),
     });
     if (installed.withZones) setRoundTrips(roundTripsOf(layout, options.links));
     prepareDirectories(layout);
     if (options.topology.delays !== undefined) await seedDelayHistory(layout, options.topology.delays);
-    const { disks: wanted } = options;
+    const { disks: diskOptions } = options;
     const disks = layout.regions.flatMap(({ member, dir }) => {
-      if (wanted?.of === "regions") return dir;
-      return wanted && member ? dirname(member.dataDir) : [];
+      if (diskOptions?.of === "regions") return dir;
+      return diskOptions && member ? dirname(member.dataDir) : [];
     });
-    for (const disk of disks) makeDisk(disk, wanted?.canBeSlow, wanted?.sizeMb);
+    for (const disk of disks) makeDisk(disk, diskOptions?.canBeSlow, diskOptions?.sizeMb);
     const topology = (options.compile ?? compileLayout)(layout.topologyText, layout.topologyFile);
     const secrets = loadOrMakeSecrets(layout.secretsDir);
     if (installed.withDefaults) await makeTrust(trustDirectoryOf(layout.secretsDir), topology.name);
@@ -166,15 +175,15 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       stateFile,
       control: "",
       removeFolder: true,
-      ...known,
+      ...isolation,
     });
     // Syncs what the lab wrote to the disks, because after a power cut nothing would write it again.
-    for (const disk of disks) settle(disk);
+    for (const disk of disks) syncDisk(disk);
     reportProgress(
       `three regions: ${network.regions.map(({ name, address }) => `${name} ${address}`).join(", ")}`,
     );
     await world.start(signal);
-    observer = await observePatiently(byAddress(topology, layout), layout.secretsDir, signal);
+    observer = await openObserverWithRetry(withEtcdAddresses(topology, layout), layout.secretsDir, signal);
     reportProgress("all processes run; creating the first primary and its standbys");
     await untilRedundant(observer, topology, 300_000, signal);
     await untilBackedUp(topology, AbortSignal.any([signal, AbortSignal.timeout(300_000)]));
@@ -193,19 +202,19 @@ function roundTripsOf({ regions: hosts }: LabLayout, { delay }: Scenario["links"
   return regions.map((from) => regions.map((to) => (from === to ? zoneRoundTripMs : 2 * delay)));
 }
 
-/** Places whose commands use a wall clock that can be set wrong. */
-async function onClocks(places: readonly NetworkSite[], root: string): Promise<readonly NetworkSite[]> {
+/** Returns the sites with libfaketime in their command prefix, so that their wall clocks can be skewed. */
+async function withFakeClocks(sites: readonly NetworkSite[], root: string): Promise<readonly NetworkSite[]> {
   const library = findFaketime();
   if (library === null)
     throw new Error("wrong wall clocks need libfaketime, which is not installed (Debian: libfaketime)");
   const { found, advice } = await discover({ account: accountOfMembers() });
   if (found === null) throw new Error(advice);
-  return places.map((place) => {
-    const file = clockFileOf({ root }, place.name);
+  return sites.map((site) => {
+    const file = clockFileOf({ root }, site.name);
     setClock(file, 0);
     const prefix = clockPrefix(library, file);
-    const programs = wrapPostgres(join(root, `${place.name}.pg`), found.binDir, prefix);
-    return { ...place, prefix: [...place.prefix, ...prefix, `HOLDFAST_PG_BIN=${programs}`] };
+    const programs = wrapPostgres(join(root, `${site.name}.pg`), found.binDir, prefix);
+    return { ...site, prefix: [...site.prefix, ...prefix, `HOLDFAST_PG_BIN=${programs}`] };
   });
 }
 
@@ -217,26 +226,26 @@ function accountOfMembers() {
 }
 
 /** Uses addresses, because the host names are known only inside the regions. */
-function byAddress(topology: Topology, layout: LabLayout): Topology {
+function withEtcdAddresses(topology: Topology, layout: LabLayout): Topology {
   const endpoints = etcdHosts(layout).map(({ host, ports }) => `http://${host}:${ports.etcdClient}`);
   return { ...topology, store: { kind: "etcd", endpoints } };
 }
 
 /** Retries, because on a busy machine etcd needs a while for its first election. */
-async function observePatiently(topology: Topology, secretsDir: string, signal: AbortSignal) {
-  const until = performance.now() + storeWithinMs;
+async function openObserverWithRetry(topology: Topology, secretsDir: string, signal: AbortSignal) {
+  const deadline = performance.now() + storeStartTimeoutMs;
   for (;;) {
     try {
       return await Observer.open(topology, secretsDir);
     } catch (error) {
-      if (signal.aborted || until < performance.now()) throw error;
+      if (signal.aborted || deadline < performance.now()) throw error;
       await sleep(500);
     }
   }
 }
 
 function emptyState(
-  known: Pick<LabState, "network" | "enclosure">,
+  isolation: Pick<LabState, "network" | "enclosure">,
   root: string,
   profile: ProfileName,
 ): LabState {
@@ -247,7 +256,7 @@ function emptyState(
     profile,
     control: "",
     tokenFile: join(root, "secrets", "token"),
-    ...known,
+    ...isolation,
     regions: [],
     members: [],
     processes: [],

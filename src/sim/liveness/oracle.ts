@@ -1,5 +1,5 @@
 /**
- * Judges a run whose faults last.
+ * Checks liveness in a run with permanent faults.
  *
  * LIVE-1. Within six leases of the healing, the clients of a majority of regions commit, and each then keeps committing at
  *   least once a lease. Any majority counts, because a broken link does not tell which of its two regions is at fault.

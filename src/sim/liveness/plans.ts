@@ -45,51 +45,65 @@ const linkFaults: readonly FaultKind[] = [
   "resend",
   "flap",
 ];
-const passingFaults: readonly FaultKind[] = [...processFaults, ...linkFaults, "kill-postgres"];
+const transientFaults: readonly FaultKind[] = [...processFaults, ...linkFaults, "kill-postgres"];
 
 /** By then all standbys are published. */
 const faultsFrom = seconds(10);
 const healAt = seconds(16);
 
 export function livenessPlan(seed: number, profile?: ProfileName): Plan {
-  const chance = new Random(seed, "liveness");
-  const drawn = {
+  const random = new Random(seed, "liveness");
+  const baseShape = {
     ...plainShape,
-    ...chance.pick(shapes),
-    profile: chance.pick(["fitted", "balanced"] as const),
+    ...random.pick(shapes),
+    profile: random.pick(["fitted", "balanced"] as const),
   };
-  const count = drawn.members + drawn.witnesses;
+  const count = baseShape.members + baseShape.witnesses;
   const regions = Array.from({ length: count }, (_, index) => index);
   // The first region has the primary, so its faults matter most.
-  const candidates = chance.chance(0.6)
-    ? [0, ...chance.shuffled(regions.slice(1))]
-    : chance.shuffled(regions);
-  const minority = candidates.slice(0, chance.between(1, Math.floor(count / 2)));
+  const candidates = random.chance(0.6)
+    ? [0, ...random.shuffled(regions.slice(1))]
+    : random.shuffled(regions);
+  const minority = candidates.slice(0, random.between(1, Math.floor(count / 2)));
   const faults: Fault[] = [];
-  for (let left = chance.below(3); left > 0; left--) {
-    const at = faultsFrom + chance.below(healAt - faultsFrom);
+  for (let remaining = random.below(3); remaining > 0; remaining--) {
+    const at = faultsFrom + random.below(healAt - faultsFrom);
     faults.push(
-      ...strike(chance, chance.pick(passingFaults), chance.pick(regions), regions, at, healAt - at),
+      ...faultsForRegion(
+        random,
+        random.pick(transientFaults),
+        random.pick(regions),
+        regions,
+        at,
+        healAt - at,
+      ),
     );
   }
   for (const region of minority)
-    for (let left = chance.between(1, 2); left > 0; left--) {
-      const kind = chance.pick(chance.chance(0.5) ? processFaults : linkFaults);
+    for (let remaining = random.between(1, 2); remaining > 0; remaining--) {
+      const kind = random.pick(random.chance(0.5) ? processFaults : linkFaults);
       faults.push(
-        ...strike(chance, kind, region, regions, faultsFrom + chance.below(healAt - faultsFrom), forever),
+        ...faultsForRegion(
+          random,
+          kind,
+          region,
+          regions,
+          faultsFrom + random.below(healAt - faultsFrom),
+          forever,
+        ),
       );
     }
   return {
     ...noTimingGuarantees,
     world: {
       seed,
-      shape: { ...drawn, ...(profile && { profile }), edges: count, probesPorts: true },
+      shape: { ...baseShape, ...(profile && { profile }), edges: count, probesPorts: true },
       store: "etcd",
       clients: count,
       thinkMs: 400,
       ablation: nothingAblated,
       tellStory: false,
-      drift: chance.chance(0.5) ? 0.0049 : 0,
+      drift: random.chance(0.5) ? 0.0049 : 0,
     },
     faults,
     healAt,
@@ -97,9 +111,9 @@ export function livenessPlan(seed: number, profile?: ProfileName): Plan {
   };
 }
 
-/** A fault of a link strikes all links of the region or some of them, in one direction. */
-function strike(
-  chance: Random,
+/** A link fault affects all or some of the region's links, in one direction. */
+function faultsForRegion(
+  random: Random,
   kind: FaultKind,
   region: number,
   regions: readonly number[],
@@ -109,14 +123,14 @@ function strike(
   if (!linkFaults.includes(kind)) return [fault(kind, at, { a: region, lasts })];
   const sizes: Partial<Record<FaultKind, number>> = {
     // A synchronous commit takes up to two round trips here, so longer delays to an only standby exceed the bound of LIVE-1.
-    delay: chance.skewed(50, 1000),
-    resend: chance.pick([0.05, 0.15, 0.3]),
-    flap: chance.skewed(300, 6000),
+    delay: random.skewed(50, 1000),
+    resend: random.pick([0.05, 0.15, 0.3]),
+    flap: random.skewed(300, 6000),
   };
-  const share = chance.pick([1, 1, 0.5]);
-  const isReversed = chance.chance(0.3);
+  const share = random.pick([1, 1, 0.5]);
+  const isReversed = random.chance(0.3);
   return regions
-    .filter((other) => other !== region && chance.chance(share))
+    .filter((other) => other !== region && random.chance(share))
     .map((other) => {
       const [a, b] = isReversed ? [other, region] : [region, other];
       return fault(kind, at, { a, b, lasts, size: sizes[kind] ?? 0 });

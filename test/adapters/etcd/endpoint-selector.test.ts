@@ -20,19 +20,19 @@ void test("each region begins with another of those that are alike, and has all 
 void test("until they are measured the first that was given is asked", () => {
   const choice = new EndpointSelector(["a", "b"]);
   assert.equal(choice.url, "a");
-  assert.deepEqual(choice.better, []);
+  assert.deepEqual(choice.preferredUrls, []);
   assert.deepEqual(choice.unmeasured, ["a", "b"]);
-  assert.equal(choice.wayMs("b"), 0);
+  assert.equal(choice.roundTripMs("b"), 0);
 });
 
 void test("the nearest is asked, of neighbours the first that was given; who is farther has longer to answer", () => {
   const choice = new EndpointSelector(["far", "near", "beside"]);
   choice.measured(roundTrips(["far", 83], ["near", 3.2], ["beside", 0.4]));
   assert.equal(choice.url, "far");
-  assert.deepEqual(choice.better, ["near", "beside"]);
-  assert.equal(choice.wayMs("far"), 80);
+  assert.deepEqual(choice.preferredUrls, ["near", "beside"]);
+  assert.equal(choice.roundTripMs("far"), 80);
   choice.use("beside");
-  assert.deepEqual(choice.better, ["near"]);
+  assert.deepEqual(choice.preferredUrls, ["near"]);
   assert.equal(choice.isBetterThan("far"), true);
   assert.equal(choice.isBetterThan("near"), false);
 });
@@ -40,25 +40,25 @@ void test("the nearest is asked, of neighbours the first that was given; who is 
 void test("of what is measured the quickest counts: a machine that is busy makes nobody far", () => {
   const choice = new EndpointSelector(["own", "other"]);
   choice.measured(roundTrips(["own", 28], ["other", 4]));
-  assert.deepEqual(choice.better, ["other"]);
+  assert.deepEqual(choice.preferredUrls, ["other"]);
   choice.use("other");
   choice.measured(roundTrips(["own", 0.3], ["other", 31]));
-  assert.deepEqual(choice.better, ["own"]);
+  assert.deepEqual(choice.preferredUrls, ["own"]);
   choice.measured(roundTrips(["own", null]));
-  assert.deepEqual(choice.better, ["own"]);
+  assert.deepEqual(choice.preferredUrls, ["own"]);
 });
 
 void test("who could not be measured is the farthest, gets no longer for it, and is measured again", () => {
   const choice = new EndpointSelector(["down", "far"]);
   choice.measured(roundTrips(["down", null], ["far", 83]));
   assert.deepEqual(choice.unmeasured, ["down"]);
-  assert.deepEqual(choice.better, ["far"]);
-  assert.equal(choice.wayMs("down"), 0);
+  assert.deepEqual(choice.preferredUrls, ["far"]);
+  assert.equal(choice.roundTripMs("down"), 0);
   choice.use("far");
   choice.measured(roundTrips(["down", 1]));
   assert.deepEqual(choice.unmeasured, []);
   assert.equal(choice.url, "far");
-  assert.deepEqual(choice.better, ["down"]);
+  assert.deepEqual(choice.preferredUrls, ["down"]);
 });
 
 void test("who falls silent is left for the nearest that is not; when all are, for the one that was left first", () => {
@@ -98,11 +98,11 @@ void test("who was left for one slow answer is forgiven, who was left again soon
     // Another call that had waited for the same silence.
     choice.leave("near", at + 1);
     choice.answered("near");
-    return choice.isForgiven("near");
+    return choice.canFailBackTo("near");
   };
   assert.equal(leave(1000), true);
   assert.equal(leave(5000), false);
   assert.equal(leave(20_000), true);
   choice.use("near");
-  assert.equal(choice.isForgiven("far"), false, "it is not better than the one in use");
+  assert.equal(choice.canFailBackTo("far"), false, "it is not better than the one in use");
 });

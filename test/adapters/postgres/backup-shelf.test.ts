@@ -11,7 +11,7 @@ import {
   backupsToPrune,
   removeBackup,
 } from "../../../src/adapters/postgres/backup/backup-directory.ts";
-import { FileSum, readManifest } from "../../../src/adapters/postgres/backup/manifest.ts";
+import { FileChecksum, readManifest } from "../../../src/adapters/postgres/backup/manifest.ts";
 import type { StoredBackup } from "../../../src/core/model/database/backup.ts";
 
 /** `passed`, `failed`, `untested`, or `unreadable`; all that is looked at. */
@@ -118,12 +118,12 @@ test("whatever is altered in a manifest, or cut off it, is found", () => {
 
 test("checksums are those of the manifest's notation, in whatever pieces a file is read", () => {
   // RFC 3720 appendix B.4 gives 0xE3069283 for "123456789"; a manifest tells its bytes as they lie in memory.
-  const sum = new FileSum("CRC32C");
+  const sum = new FileChecksum("CRC32C");
   sum.update(Buffer.from("1234"));
   sum.update(Buffer.from("56789"));
   assert.equal(sum.hex(), "839206e3");
-  const sha = new FileSum("SHA256");
+  const sha = new FileChecksum("SHA256");
   sha.update(Buffer.from("abc"));
   assert.equal(sha.hex(), createHash("sha256").update("abc").digest("hex"));
-  assert.equal(new FileSum("NONE").hex(), "");
+  assert.equal(new FileChecksum("NONE").hex(), "");
 });

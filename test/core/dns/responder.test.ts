@@ -69,7 +69,7 @@ test("a region that people do not get into is named last, and to secondaries by 
   // An isolated edge reaches no other region, and has withdrawn its own.
   const isolated = shut("central", "east", withdrawnKey("west", "orders"));
   assert.deepEqual(addresses(isolated), ["www.shop.example.com. 2 A 192.0.2.2"]);
-  const plain = shut("west").responder.zoneOf("\x04shop\x07example\x03com\0")?.plain;
+  const plain = shut("west").responder.zoneOf("\x04shop\x07example\x03com\0")?.baseZone;
   assert.equal(plain?.nodes.get("\x03www\x04shop\x07example\x03com\0")?.get(types.A)?.data.length, 2);
 });
 

@@ -26,7 +26,7 @@ function zoneAt(generation: number, ...regions: readonly string[]): Zone {
     "\x04shop\x07example\x03com\0",
   );
   assert.ok(views);
-  return views.plain;
+  return views.baseZone;
 }
 
 function query(type: number, has: Zone | null = null): Query {

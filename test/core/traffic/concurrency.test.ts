@@ -51,9 +51,9 @@ test("at three times the capacity what matters most is let in, trials or not, an
 test("an overload right from the start, or one that was learnt in a jam, is found out by trials", () => {
   const load = { fromMs: 0, forMs: 60_000, perSecond: 2400, priority: "critical" as const };
   assert.ok(serve(initialLimit, twentyMs, load).longestMs <= 80);
-  const jammed = { ...initialLimit, limit: 512, usualMs: 640, baselineWindows: 100 };
+  const jammed = { ...initialLimit, limit: 512, baselineMs: 640, baselineWindows: 100 };
   const after = serve(jammed, twentyMs, load);
-  assert.ok(after.longestMs <= 80, `${after.longestMs} ms, usual ${after.limit.usualMs}`);
+  assert.ok(after.longestMs <= 80, `${after.longestMs} ms, usual ${after.limit.baselineMs}`);
 });
 
 test("no queue outlasts the patience of those who wait: a few slow workers go on answering", () => {
@@ -86,11 +86,11 @@ test("answers that differ a hundredfold by themselves are no queue", () => {
   const before = serve(initialLimit, mixed, load);
   const grown = serve(before.limit, mixed, { ...load, fromMs: 5000, forMs: 10_000 });
   const after = serve(grown.limit, mixed, { ...load, fromMs: 15_000, forMs: 20_000 });
-  assert.equal(after.refused, 0, `limit ${after.limit.limit}, usual ${after.limit.usualMs}`);
+  assert.equal(after.refused, 0, `limit ${after.limit.limit}, usual ${after.limit.baselineMs}`);
 });
 
 test("a few milliseconds more are no queue: what is fast and asked by 64 at once is not held back", () => {
-  let limit: ConcurrencyLimit = { ...initialLimit, usualMs: 0.3, baselineWindows: 100 };
+  let limit: ConcurrencyLimit = { ...initialLimit, baselineMs: 0.3, baselineWindows: 100 };
   for (let n = 0; n < 20_000; n++)
     limit = afterResponse(limit, { now: n / 20, tookMs: 2, inFlight: 64, dropped: false }, concurrencyRules);
   assert.ok(128 <= limit.limit, `${limit.limit}`);
@@ -107,8 +107,8 @@ test("the limit never leaves its bounds, whatever is answered", () => {
 });
 
 test("when a jam is over, what was usual in it is forgotten", () => {
-  const after = serve({ ...initialLimit, usualMs: 2000, baselineWindows: 100 }, twentyMs, easy);
-  assert.ok(after.limit.usualMs < 25, `${after.limit.usualMs}`);
+  const after = serve({ ...initialLimit, baselineMs: 2000, baselineWindows: 100 }, twentyMs, easy);
+  assert.ok(after.limit.baselineMs < 25, `${after.limit.baselineMs}`);
 });
 
 test("sheddable requests leave room for standard ones, and those for critical ones", () => {

@@ -187,8 +187,8 @@ test("keys are shared by weight, and never by who is ejected or only a standby",
 
 test("instances that are still starting move no traffic out of their region, unlike failed ones", () => {
   const [running, other] = [candidate("running", "west"), candidate("other", "east")];
-  const down = (isAddition: boolean) =>
-    ["a", "b", "c"].map((name) => candidate(name, "west", { isEjected: true, isAddition }));
+  const down = (isNewInstance: boolean) =>
+    ["a", "b", "c"].map((name) => candidate(name, "west", { isEjected: true, isNewInstance }));
   assert.deepEqual(shares([running, ...down(true), other], defaultRankingRules), { running: 1 });
   assert.deepEqual(shares([running, ...down(false), other], defaultRankingRules), {
     running: 0.5,

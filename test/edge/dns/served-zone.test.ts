@@ -83,7 +83,7 @@ test("a zone file that becomes empty is ignored and reported, and an initially e
     writeFileSync(file, text);
     zone.readFiles(now);
     zone.rebuild(tableOf(1, "west"), new Set(), now);
-    assert.ok(zone.views && hasMail(zone.views.plain));
+    assert.ok(zone.views && hasMail(zone.views.baseZone));
     assert.match(zone.state.because, /shop\.zone has no records any more/);
   }
 });

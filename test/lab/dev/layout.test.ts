@@ -102,8 +102,15 @@ spec:
     [["shop", "citext"], ["audit"], ["cart-items"]],
   );
   const login = { host: "127.0.0.1", port: 6001, role: "a", password: "b", database: "shop" };
-  const further = additionalDatabases(topology);
-  const given = environmentOf({ region: "eu-west", port: 80, login, further, variables: {}, pidFile: "" });
+  const databases = additionalDatabases(topology);
+  const given = environmentOf({
+    region: "eu-west",
+    port: 80,
+    login,
+    additionalDatabases: databases,
+    variables: {},
+    pidFile: "",
+  });
   assert.deepEqual(
     [given.DATABASE_URL, given.DATABASE_URL_AUDIT, given.DATABASE_URL_CART_ITEMS],
     ["shop", "audit", "cart-items"].map((name) => `postgresql://a:b@127.0.0.1:6001/${name}`),

@@ -7,7 +7,7 @@
  * - The same change that two regions make without knowing of each other is one change.
  */
 import type { Step } from "../../../core/active-active/definition.ts";
-import { perTick } from "../../../core/active-active/version.ts";
+import { versionsPerTick } from "../../../core/active-active/version.ts";
 import { activeActiveRole } from "../../../core/model/database/postgres.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import type { Change } from "./run-steps.ts";
@@ -128,11 +128,11 @@ function preserveUnseenValues(
   const keep = (column: string) => `
     if exists (select from pg_attribute where attrelid = ${quoteText(table.sql)}::regclass and attname = ${quoteText(column)}) then
       insert into ${schema}.lost (tab, key, part, version, winner, row, instead, rule, settled)
-      select ${quoteText(table.name)}, ${keyOf(table, "r")}::text, ${quoteText(column)}, unseen.version, ${schema}.tick() * ${perTick} + ${Number(region)},
+      select ${quoteText(table.name)}, ${keyOf(table, "r")}::text, ${quoteText(column)}, unseen.version, ${schema}.tick() * ${versionsPerTick} + ${Number(region)},
         json_build_object(${quoteText(column)}, r.${quoteIdentifier(column)}::text), '{}', ${quoteText(table.rule.row)}, 'its column was dropped'
       from ${table.sql} r, lateral (select max(one::bigint) as version from jsonb_array_elements(r.${stateColumn}->'seen') one
-        where one::bigint % ${perTick} <> ${Number(region)}) unseen
-      where num_nulls(r.${quoteIdentifier(column)}) = 0 and unseen.version / ${perTick} >= ${Number(since)} on conflict do nothing;
+        where one::bigint % ${versionsPerTick} <> ${Number(region)}) unseen
+      where num_nulls(r.${quoteIdentifier(column)}) = 0 and unseen.version / ${versionsPerTick} >= ${Number(since)} on conflict do nothing;
     end if;`;
   const body = `begin lock ${table.sql}; ${columns.map(keep).join("")} end`;
   return [{ role: activeActiveRole, sql: `do ${quoteBody(body)}` }];

@@ -12,7 +12,7 @@
  *   (`textSettings`).
  */
 import { defaultPart } from "../../../core/active-active/rule.ts";
-import { perTick } from "../../../core/active-active/version.ts";
+import { versionsPerTick } from "../../../core/active-active/version.ts";
 import { activeActiveRole } from "../../../core/model/database/postgres.ts";
 import { quoteBody, quoteIdentifier, quoteText } from "../server/quote.ts";
 import { requireOwnedBySuperuser } from "../server/schema-owner.ts";
@@ -129,7 +129,7 @@ export const captureSetupSql = `
   create or replace function ${schema}.seen(seen jsonb, version bigint) returns jsonb language sql immutable as
     ${quoteBody(` select jsonb_build_array(version) || coalesce((
       select jsonb_agg(one order by place) from jsonb_array_elements(seen) with ordinality as each (one, place)
-      where one::bigint % ${perTick} <> version % ${perTick}), '[]') `)};
+      where one::bigint % ${versionsPerTick} <> version % ${versionsPerTick}), '[]') `)};
   create or replace function ${schema}.reborn(own jsonb, gone jsonb, largers text[]) returns jsonb language sql immutable as
     ${quoteBody(` select jsonb_strip_nulls(jsonb_build_object(
       'seen', ${schema}.seen(gone->'seen', version),
@@ -140,7 +140,7 @@ export const captureSetupSql = `
         select coalesce(jsonb_object_agg(element, jsonb_build_array(version)), '{}') from jsonb_object_keys(elements) element
       )) from jsonb_each(own->'members') as member (name, elements))))
       from (select (gone->'seen'->>0)::bigint as newest, (own->'seen'->>0)::bigint as first) as both_ends,
-        lateral (select greatest(first / ${perTick}, newest / ${perTick} + 1) * ${perTick} + first % ${perTick} as version) as next
+        lateral (select greatest(first / ${versionsPerTick}, newest / ${versionsPerTick} + 1) * ${versionsPerTick} + first % ${versionsPerTick} as version) as next
     `)};
   create or replace function ${schema}.await(known pg_snapshot, at_most interval) returns void language plpgsql volatile as
     ${quoteBody(` declare until timestamptz := clock_timestamp() + at_most; begin
@@ -196,7 +196,7 @@ export function captureSql(table: SharedTable, region: number, name: string): st
   ) => `insert into ${schema}.gone as g (tab, key, state, row)
           select ${quoteText(table.name)}, ${keyOf(table, "r")}::text,
             was.state || jsonb_build_object('seen', ${schema}.seen(was.state->'seen',
-              greatest(${schema}.tick(), coalesce((was.state->'seen'->>0)::bigint, 0) / ${perTick} + 1) * ${perTick} + ${region})),
+              greatest(${schema}.tick(), coalesce((was.state->'seen'->>0)::bigint, 0) / ${versionsPerTick} + 1) * ${versionsPerTick} + ${region})),
             ${values}
           from ${rows} r cross join lateral (select ${state} as state) was
           on conflict (tab, key) do update set state = excluded.state, row = excluded.row, xid = excluded.xid;`;
@@ -215,7 +215,7 @@ export function captureSql(table: SharedTable, region: number, name: string): st
   // Each expression costs a transaction some microseconds.
   const firstStamp = `
       if TG_OP = 'INSERT' then
-        NEW.${stateColumn} := jsonb_build_object('seen', jsonb_build_array(greatest(${schema}.tick(), 1) * ${perTick} + ${region}));
+        NEW.${stateColumn} := jsonb_build_object('seen', jsonb_build_array(greatest(${schema}.tick(), 1) * ${versionsPerTick} + ${region}));
         return NEW;
       end if;`;
   const hasDates = columnsOfKind(table, "set").some(({ element }) => element === "date");
@@ -242,8 +242,8 @@ export function captureSql(table: SharedTable, region: number, name: string): st
         was := ${plainState("OLD")};
         newest := coalesce((was->'seen'->>0)::bigint, 0);
       end if;${homeGuard(table, name)}
-      version := greatest(${schema}.tick(), newest / ${perTick} + 1) * ${perTick} + ${region};
-      if newest = 0 or newest % ${perTick} = ${region} and jsonb_array_length(was->'seen') = 1 then
+      version := greatest(${schema}.tick(), newest / ${versionsPerTick} + 1) * ${versionsPerTick} + ${region};
+      if newest = 0 or newest % ${versionsPerTick} = ${region} and jsonb_array_length(was->'seen') = 1 then
         NEW.${stateColumn} := jsonb_build_object('seen', jsonb_build_array(version));
       else
         NEW.${stateColumn} := jsonb_build_object('seen', ${schema}.seen(was->'seen', version));

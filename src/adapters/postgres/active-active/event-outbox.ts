@@ -4,7 +4,7 @@
  * NOTES-1. Each region enqueues a row in the transaction that changes or merges it, and keeps the entry until
  *   its event is accepted. So if a region has a row state without an entry, that state's event was sent.
  */
-import { perTick } from "../../../core/active-active/version.ts";
+import { versionsPerTick } from "../../../core/active-active/version.ts";
 import { quoteBody, quoteText } from "../server/quote.ts";
 import { hasKey, keyOf, type SharedTable, schema, stateColumn, stateOf } from "./shared-table.ts";
 
@@ -24,14 +24,14 @@ export const outboxSetupSql = `
   create or replace function ${schema}.knows(seen jsonb, other jsonb) returns boolean language sql immutable as
     ${quoteBody(` select not exists (
       select from jsonb_array_elements(other) one where not exists (
-        select from jsonb_array_elements(seen) own where own::bigint % ${perTick} = one::bigint % ${perTick} and one::bigint <= own::bigint)
+        select from jsonb_array_elements(seen) own where own::bigint % ${versionsPerTick} = one::bigint % ${versionsPerTick} and one::bigint <= own::bigint)
     ) `)};`;
 
 const hasEvents = ({ rule }: SharedTable) => rule.events !== undefined;
 
 export const beginOutbox = (table: SharedTable) =>
   hasEvents(table)
-    ? `insert into ${outboxTable} (tab, key, seen) values (${quoteText(table.name)}, '', jsonb_build_array(${schema}.tick() * ${perTick})) on conflict do nothing;`
+    ? `insert into ${outboxTable} (tab, key, seen) values (${quoteText(table.name)}, '', jsonb_build_array(${schema}.tick() * ${versionsPerTick})) on conflict do nothing;`
     : `delete from ${outboxTable} where tab = ${quoteText(table.name)};`;
 
 /** `rows` is a query that returns `key` and `seen`. Returns "" for a table without events. */

@@ -1,6 +1,6 @@
 /** Chooses the unique number that marks a region's writes. */
 import type { ClientConfig } from "pg";
-import { perTick } from "../../../core/active-active/version.ts";
+import { versionsPerTick } from "../../../core/active-active/version.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { Session } from "../server/session.ts";
 import { schema } from "./shared-table.ts";
@@ -58,6 +58,6 @@ function readUsedNumbers(connection: ClientConfig): Promise<readonly { readonly 
  * collide late.
  */
 function numbersFor(position: number, regions: number): readonly number[] {
-  const count = perTick - 1;
+  const count = versionsPerTick - 1;
   return Array.from({ length: count }, (_, at) => 1 + ((position - 1 + at * regions) % count));
 }

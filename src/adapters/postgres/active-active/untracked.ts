@@ -1,5 +1,5 @@
 /** A delete leaves no trace while its table is not replicated. If the table is replicated again, the row comes back, and that is recorded. */
-import { perTick } from "../../../core/active-active/version.ts";
+import { versionsPerTick } from "../../../core/active-active/version.ts";
 import { quoteText } from "../server/quote.ts";
 import type { ListedRow } from "./changes.ts";
 import { hasKey, type Query, type SharedTable, schema } from "./shared-table.ts";
@@ -23,7 +23,7 @@ export async function recordReturning(
   ]);
   if (!last) return;
   const old = rows
-    .filter(({ is_gone, state }) => !is_gone && (state.seen[0] ?? 0) < Number(last.tick) * perTick)
+    .filter(({ is_gone, state }) => !is_gone && (state.seen[0] ?? 0) < Number(last.tick) * versionsPerTick)
     .map(({ key, state, values }) => ({ key, version: state.seen[0] ?? 0, instead: values ?? {} }));
   await local(
     `insert into ${schema}.lost (tab, key, part, version, winner, row, instead, rule, settled)

@@ -7,7 +7,7 @@ import { describeSize } from "../../../core/model/primitives/describe.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { WritePacer } from "../server/storage/write-pacer.ts";
-import { FileSum } from "./manifest.ts";
+import { FileChecksum } from "./manifest.ts";
 
 const chunkBytes = 1024 * 1024;
 /** The most damages in a report. A lost disk could otherwise produce a list of a million files. */
@@ -123,7 +123,7 @@ async function readWhole(
   onChunk: ((chunk: Buffer) => Promise<void>) | null,
   signal: AbortSignal,
 ): Promise<{ readonly bytes: number; readonly checksum: string }> {
-  const sum = new FileSum(algorithm);
+  const sum = new FileChecksum(algorithm);
   const buffer = Buffer.allocUnsafe(chunkBytes);
   const unreadable = (error: Error): never => {
     throw isForbidden(error) ? error : new UnreadableError(error.message);

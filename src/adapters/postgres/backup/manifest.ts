@@ -11,27 +11,30 @@ export interface Manifest {
   readonly wal: readonly TimelineRange[];
 }
 
-/** Throws a RangeError with the reason if the manifest was altered or cut short. */
+/** Throws a RangeError with the reason if the manifest was altered or truncated. */
 export function readManifest(bytes: Buffer): Manifest {
   // The last line contains the SHA-256 of all lines before it.
-  const last = bytes.lastIndexOf('"Manifest-Checksum"');
-  const end = last < 0 ? -1 : bytes.lastIndexOf("\n", last) + 1;
-  if (end <= 0) throw new RangeError("it is incomplete: the checksum at its end is missing");
-  const told = /^"Manifest-Checksum": "([0-9a-f]{64})"}\s*$/.exec(bytes.toString("latin1", end))?.[1];
-  const sum = createHash("sha256").update(bytes.subarray(0, end)).digest("hex");
-  if (told !== sum) throw new RangeError("it has changed: its own checksum does not match");
-  const text = JSON.parse(bytes.toString("utf8")) as Written;
-  const version = text["PostgreSQL-Backup-Manifest-Version"];
+  const checksumOffset = bytes.lastIndexOf('"Manifest-Checksum"');
+  const bodyEnd = checksumOffset < 0 ? -1 : bytes.lastIndexOf("\n", checksumOffset) + 1;
+  if (bodyEnd <= 0) throw new RangeError("it is incomplete: the checksum at its end is missing");
+  const expectedChecksum = /^"Manifest-Checksum": "([0-9a-f]{64})"}\s*$/.exec(
+    bytes.toString("latin1", bodyEnd),
+  )?.[1];
+  const actualChecksum = createHash("sha256").update(bytes.subarray(0, bodyEnd)).digest("hex");
+  if (expectedChecksum !== actualChecksum)
+    throw new RangeError("it has changed: its own checksum does not match");
+  const json = JSON.parse(bytes.toString("utf8")) as ManifestJson;
+  const version = json["PostgreSQL-Backup-Manifest-Version"];
   if (version !== 1 && version !== 2)
     throw new RangeError(`the manifest has version ${version}; only 1 and 2 are supported`);
   return {
-    files: text.Files.map((file) => ({
+    files: json.Files.map((file) => ({
       path: file.Path ?? Buffer.from(file["Encoded-Path"] ?? "", "hex").toString("utf8"),
       bytes: file.Size,
       algorithm: algorithmOf(file["Checksum-Algorithm"]),
       checksum: file.Checksum ?? "",
     })),
-    wal: text["WAL-Ranges"].map((range) => ({
+    wal: json["WAL-Ranges"].map((range) => ({
       timeline: range.Timeline,
       begin: parseLsn(range["Start-LSN"]),
       end: parseLsn(range["End-LSN"]),
@@ -39,7 +42,7 @@ export function readManifest(bytes: Buffer): Manifest {
   };
 }
 
-interface Written {
+interface ManifestJson {
   readonly "PostgreSQL-Backup-Manifest-Version": number;
   readonly Files: readonly {
     readonly Path?: string;
@@ -58,13 +61,13 @@ interface Written {
 const algorithms: readonly ChecksumAlgorithm[] = ["NONE", "CRC32C", "SHA224", "SHA256", "SHA384", "SHA512"];
 
 function algorithmOf(name = "NONE"): ChecksumAlgorithm {
-  const known = algorithms.find((each) => each === name);
-  if (known === undefined) throw new RangeError(`it uses an unknown kind of checksum: ${name}`);
-  return known;
+  const algorithm = algorithms.find((each) => each === name);
+  if (algorithm === undefined) throw new RangeError(`it uses an unknown kind of checksum: ${name}`);
+  return algorithm;
 }
 
 /** Computes the checksum of a file while it is read, in the notation of a manifest. */
-export class FileSum {
+export class FileChecksum {
   readonly #hash: Hash | null;
   readonly #algorithm: ChecksumAlgorithm;
   #crc = 0;

@@ -178,8 +178,8 @@ interface PairSpot extends Spot {
  * The pairs of a mapping, with those of its merge keys (`<<: *defaults`) behind its own. Returns null in the
  * same case as `writtenPairs`.
  */
-function pairsOf(scope: Scope, here: Spot, fits: string, depth = 0): readonly PairSpot[] | null {
-  const written = writtenPairs(scope, here, fits);
+function pairsOf(scope: Scope, here: Spot, expected: string, depth = 0): readonly PairSpot[] | null {
+  const written = writtenPairs(scope, here, expected);
   const merges = written?.filter(({ key, keyNode }) => key === "<<" && isPlain(keyNode)) ?? [];
   if (written === null || merges.length === 0) return written;
   const pairs = new Map(written.filter((pair) => !merges.includes(pair)).map((pair) => [pair.key, pair]));
@@ -205,10 +205,10 @@ function isPlain(node: Node): boolean {
 }
 
 /** The pairs of a mapping; none if it is empty. Returns null if it is not a mapping, which is reported. */
-function writtenPairs(scope: Scope, here: Spot, fits: string): readonly PairSpot[] | null {
+function writtenPairs(scope: Scope, here: Spot, expected: string): readonly PairSpot[] | null {
   if (isEmpty(scope, here.node)) return [];
   if (!isMap(here.node)) {
-    tellFound(scope, here, `${formatPath(here.path) || "a document"} is ${fits}`);
+    tellFound(scope, here, `${formatPath(here.path) || "a document"} is ${expected}`);
     return null;
   }
   const pairs: PairSpot[] = [];
@@ -282,11 +282,11 @@ function tell(scope: Scope, here: Spot, message: string, hint: string, absent = 
   scope.mismatches.push({ at: here.at, path: here.path, message, hint, absent });
 }
 
-/** Reports that the value here is not what `fits` describes. */
-function tellFound(scope: Scope, here: Spot, fits: string): void {
+/** Reports that the value here is not what `expected` describes. */
+function tellFound(scope: Scope, here: Spot, expected: string): void {
   const hint = isAlias(here.node)
     ? "write the value itself: an anchor is valid only after its definition, and until the next ---"
-    : fits;
+    : expected;
   tell(scope, here, `found ${describe(here.node)}`, hint);
 }
 

@@ -24,7 +24,7 @@ export interface ParsedText {
   readonly documents: readonly TextDocument[];
   /** Grows while the text is read, decoded and checked. */
   readonly problems: Problem[];
-  place(range: Range): SourceSpan;
+  spanOf(range: Range): SourceSpan;
 }
 
 export interface TextDocument {
@@ -42,47 +42,53 @@ export type Path = readonly (string | number)[];
 
 export function readText(text: string, file: string): ParsedText {
   const lines = countLines(text);
-  const place = ([from, to]: Range): SourceSpan => {
+  const spanOf = ([from, to]: Range): SourceSpan => {
     return { ...lines.position(from), length: Math.max(1, to - from) };
   };
   const problems: Problem[] = [];
-  const tell = (at: Range, message: string, hint: string, related: readonly Related[] = []) =>
-    problems.push({ severity: "error", file, path: "", message, hint, related, ...place(at) });
+  const reportError = (range: Range, message: string, hint: string, related: readonly Related[] = []) =>
+    problems.push({ severity: "error", file, path: "", message, hint, related, ...spanOf(range) });
 
   if (text.length > textMax) {
-    tell([0, 1], `the file has ${text.length} characters`, `a topology has ${textMax} at most`);
-    return { file, documents: [], problems, place };
+    reportError([0, 1], `the file has ${text.length} characters`, `a topology has ${textMax} at most`);
+    return { file, documents: [], problems, spanOf };
   }
   const parsed = parse(text);
-  const deep = parsed?.flatMap(({ errors }) => errors).find(({ code }) => code === "RESOURCE_EXHAUSTION");
-  if (parsed === null || deep) {
-    const at = deep?.pos[0] ?? 0;
-    tell([at, at + 1], "the file has too many nested levels", "a topology has about ten levels");
-    return { file, documents: [], problems, place };
+  const nestingError = parsed
+    ?.flatMap(({ errors }) => errors)
+    .find(({ code }) => code === "RESOURCE_EXHAUSTION");
+  if (parsed === null || nestingError) {
+    const offset = nestingError?.pos[0] ?? 0;
+    reportError(
+      [offset, offset + 1],
+      "the file has too many nested levels",
+      "a topology has about ten levels",
+    );
+    return { file, documents: [], problems, spanOf };
   }
   const documents = parsed.map((document): TextDocument => {
     let firstInvalidLine = Number.POSITIVE_INFINITY;
     for (const error of [...document.errors, ...document.warnings]) {
       const [end, to] = error.pos;
-      const from = error.message.includes("quote") ? (openQuote(document, end) ?? end) : end;
+      const from = error.message.includes("quote") ? (openingQuoteOffset(document, end) ?? end) : end;
       const word = /^[^\s:,}]*/.exec(text.slice(from, from + 80))?.[0] ?? "";
       const line = text.slice(text.lastIndexOf("\n", from - 1) + 1).split("\n", 1)[0] ?? "";
       const [message, hint] = variable.test(line)
         ? ["this line contains a variable", variableHint]
         : explain(error.code, error.message, word);
-      tell([from, Math.max(to, from + word.length)], message, hint);
+      reportError([from, Math.max(to, from + word.length)], message, hint);
       if (error.code !== "TAG_RESOLVE_FAILED") {
-        firstInvalidLine = Math.min(firstInvalidLine, place(error.pos).line);
+        firstInvalidLine = Math.min(firstInvalidLine, spanOf(error.pos).line);
       }
     }
     return {
       content: document.contents,
-      extendsIntoNextDocument: Number.isFinite(firstInvalidLine) && swallows(document, text),
+      extendsIntoNextDocument: Number.isFinite(firstInvalidLine) && containsDocumentSeparator(document, text),
       firstInvalidLine,
       resolve: resolver(document),
     };
   });
-  return { file, documents, problems, place };
+  return { file, documents, problems, spanOf };
 }
 
 /** Resolves all aliases in one pass, each to the last node before it with the same anchor. The parser would search from the top each time. */
@@ -90,15 +96,15 @@ function resolver(document: Document.Parsed): TextDocument["resolve"] {
   let targets: Map<Node, Node> | null = null;
   return (node) => {
     if (!isAlias(node)) return node;
-    targets ??= targetsOf(document);
+    targets ??= aliasTargetsOf(document);
     return targets.get(node) ?? node;
   };
 }
 
-function targetsOf(document: Document.Parsed): Map<Node, Node> {
+function aliasTargetsOf(document: Document.Parsed): Map<Node, Node> {
   const anchors = new Map<string, Node>();
   const targets = new Map<Node, Node>();
-  unlessTooDeep(() =>
+  catchStackOverflow(() =>
     visit(document, {
       Alias(_key, alias) {
         const target = anchors.get(alias.source);
@@ -113,22 +119,22 @@ function targetsOf(document: Document.Parsed): Map<Node, Node> {
 }
 
 /** The parser reports an open quote at the end of the text. Users need to know where it begins. */
-function openQuote(document: Document.Parsed, end: number): number | null {
-  let opened: number | null = null;
+function openingQuoteOffset(document: Document.Parsed, end: number): number | null {
+  let offset: number | null = null;
   visit(document, {
     Scalar(_key, { type, range }) {
-      if (type?.startsWith("QUOTE") && range && range[0] <= end && end <= range[2]) opened = range[0];
+      if (type?.startsWith("QUOTE") && range && range[0] <= end && end <= range[2]) offset = range[0];
     },
   });
-  return opened;
+  return offset;
 }
 
-function swallows({ contents }: Document.Parsed, text: string): boolean {
+function containsDocumentSeparator({ contents }: Document.Parsed, text: string): boolean {
   return contents !== null && /\n---(\s|$)/.test(text.slice(contents.range[0], contents.range[2]));
 }
 
 function parse(text: string): readonly Document.Parsed[] | null {
-  return unlessTooDeep(() => {
+  return catchStackOverflow(() => {
     // The decoder finds duplicate keys. The parser would compare each key with all before it.
     const parsed = parseAllDocuments(text, { prettyErrors: false, logLevel: "error", uniqueKeys: false });
     return Array.isArray(parsed) ? parsed : [];
@@ -139,23 +145,23 @@ function parse(text: string): readonly Document.Parsed[] | null {
  * Returns null if the recursion ran out of stack, which a text like `[[[[...` can cause at any permitted
  * size. The parser notices most of them.
  */
-function unlessTooDeep<T>(act: () => T): T | null {
+function catchStackOverflow<T>(action: () => T): T | null {
   try {
-    return act();
+    return action();
   } catch (error) {
     if (error instanceof RangeError) return null;
     throw error;
   }
 }
 
-function explain(code: string, message: string, found: string): readonly [message: string, hint: string] {
+function explain(code: string, message: string, token: string): readonly [message: string, hint: string] {
   switch (code) {
     case "TAB_AS_INDENT":
       return ["a tab indents this line", "YAML indents with spaces"];
     case "BAD_INDENT":
       return [message, "indent all lines of a mapping equally, and close all brackets"];
     case "TAG_RESOLVE_FAILED":
-      return [`the tag ${found} is not supported`, "remove it"];
+      return [`the tag ${token} is not supported`, "remove it"];
     case "MISSING_CHAR":
       if (!message.includes("quote"))
         return [message, "close all brackets and braces before the next document"];

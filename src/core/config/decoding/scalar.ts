@@ -68,13 +68,13 @@ function read(shape: ScalarShape, value: unknown, source: string, names: Names):
       );
     case "integer":
     case "number": {
-      const fits =
+      const expected =
         typeof value === "number" &&
         Number.isFinite(value) &&
         shape.min <= value &&
         value <= shape.max &&
         (shape.kind === "number" || Number.isInteger(value));
-      return outcome(fits ? value + 0 : null);
+      return outcome(expected ? value + 0 : null);
     }
     case "share":
       return outcome(
@@ -157,7 +157,7 @@ export function describeValid(shape: ScalarShape): string {
     case "reference":
       return `expected the name of a ${shape.to}`;
     case "text":
-      return `expected ${shape.fits}, such as ${shape.example}`;
+      return `expected ${shape.expected}, such as ${shape.example}`;
     case "choice":
       return shape.values.length === 1
         ? `write ${shape.values[0]}`

@@ -9,7 +9,7 @@ export type Shape =
   /** A name of the topology: lower-case letters, digits and hyphens, 63 at most, as DNS labels are (RFC 1123). */
   | { readonly kind: "name" }
   | { readonly kind: "reference"; readonly to: Referable }
-  | { readonly kind: "text"; readonly pattern?: string; readonly fits: string; readonly example: string }
+  | { readonly kind: "text"; readonly pattern?: string; readonly expected: string; readonly example: string }
   | { readonly kind: "choice"; readonly values: readonly string[] }
   | { readonly kind: "integer"; readonly min: number; readonly max: number; readonly example: number }
   | { readonly kind: "number"; readonly min: number; readonly max: number; readonly example: number }

@@ -5,11 +5,16 @@ import { byDefault, choice, map, object, optional, type ValueOf } from "../decod
 import { url } from "./notification.ts";
 
 const column = (example: string) =>
-  ({ kind: "text", pattern: "^[^\\x00-\\x1f\\x7f]{1,63}$", fits: "the name of a column", example }) as const;
+  ({
+    kind: "text",
+    pattern: "^[^\\x00-\\x1f\\x7f]{1,63}$",
+    expected: "the name of a column",
+    example,
+  }) as const;
 const table = {
   kind: "text",
   pattern: "^[^\\x00-\\x1f\\x7f]{1,127}$",
-  fits: "the name of a table, with its schema unless that is public",
+  expected: "the name of a table, with its schema unless that is public",
   example: "carts",
 } as const;
 
@@ -36,7 +41,7 @@ export const sharedFields = {
         decide: optional(
           {
             ...table,
-            fits: "the name of a function, with its schema unless that is public",
+            expected: "the name of a function, with its schema unless that is public",
             example: "merge_notes",
           },
           "With `keep-both`: a function of the database that gets the row that won and the one that lost, and returns the row to write. Absent: an operator decides.",

@@ -17,8 +17,8 @@ import { assemblePlacement, hostField } from "./hosts.ts";
 import { url } from "./notification.ts";
 
 const path = (example: string) => ({ kind: "path", example }) as const;
-const text = (pattern: string, fits: string, example: string) =>
-  ({ kind: "text", pattern, fits, example }) as const;
+const text = (pattern: string, expected: string, example: string) =>
+  ({ kind: "text", pattern, expected, example }) as const;
 
 export const archiveKind = object({
   places: required(

@@ -19,23 +19,24 @@ const path = (example: string) => ({ kind: "path", example }) as const;
 const ip = {
   kind: "text",
   pattern: "^[0-9A-Fa-f:.]{2,45}$",
-  fits: "an IP address",
+  expected: "an IP address",
   example: "203.0.113.8",
 } as const;
 const label = "[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?";
 const domain = {
   kind: "text",
   pattern: `^(?=.{1,200}$)(${label}\\.)*${label}$`,
-  fits: "a domain name in lower-case letters, without a dot at its end, and non-ASCII labels in their xn-- form",
+  expected:
+    "a domain name in lower-case letters, without a dot at its end, and non-ASCII labels in their xn-- form",
   example: "shop.example.com",
 } as const;
 const below = {
   kind: "text",
   pattern: `^(?=.{1,200}$)(@|\\*|(\\*\\.)?(${label}\\.)*${label})$`,
-  fits: "a name below the domain, `@` for the domain itself, or `*` for all others",
+  expected: "a name below the domain, `@` for the domain itself, or `*` for all others",
   example: "www",
 } as const;
-const host = { ...domain, fits: "a name below the domain", example: "ns1" } as const;
+const host = { ...domain, expected: "a name below the domain", example: "ns1" } as const;
 
 export const dnsZoneKind = object({
   domain: required(domain, "Domain that its parent zone delegates to these servers."),
@@ -75,7 +76,7 @@ export const dnsZoneKind = object({
   aliases: optional(
     map(below, {
       ...domain,
-      fits: "a fully qualified name, without a dot at its end",
+      expected: "a fully qualified name, without a dot at its end",
       example: "shop.cdn.example.net",
     }),
     "DNS records with the addresses of an external host, which are resolved periodically. For the domain itself (`@`), which can have no CNAME.",
@@ -92,7 +93,7 @@ export const dnsZoneKind = object({
           {
             kind: "text",
             pattern: "^[0-9A-Fa-f:.]{2,45}(/[0-9]{1,3})?$",
-            fits: "an address or a network",
+            expected: "an address or a network",
             example: "198.51.100.0/24",
           },
           "Network of the clients if their resolver sends it, else of the resolver.",
@@ -108,7 +109,11 @@ export const dnsZoneKind = object({
     list(
       object({
         name: optional(
-          { ...domain, fits: "a fully qualified name, without a dot at its end", example: "ns.example.net" },
+          {
+            ...domain,
+            expected: "a fully qualified name, without a dot at its end",
+            example: "ns.example.net",
+          },
           "Name for its NS record. Absent: the server is a secondary, but the zone has no NS record for it.",
         ),
         address: required(address("198.51.100.53:53"), "Address that receives a NOTIFY after each change."),
@@ -151,7 +156,7 @@ export const dnsZoneKind = object({
             kind: "text",
             // As the AWS command line prints it, or as the consoles show it.
             pattern: "^(/hostedzone/)?[0-9A-Za-z]{1,32}$",
-            fits: "the id that the provider shows for the zone",
+            expected: "the id that the provider shows for the zone",
             example: "Z0123456789ABCDEFGHIJ",
           },
           "Id of the zone: the domain itself, or one above it.",
@@ -169,7 +174,7 @@ export const dnsZoneKind = object({
             kind: "text",
             pattern:
               "^(https://[0-9A-Za-z.-]{1,253}(:[0-9]{1,5})?|http://(127\\.0\\.0\\.1|localhost|\\[::1\\])(:[0-9]{1,5})?)$",
-            fits: "an https:// address without a path (http:// on this machine only)",
+            expected: "an https:// address without a path (http:// on this machine only)",
             example: "https://dns-api.example.net",
           },
           "URL of the provider's API. Absent: its public API.",

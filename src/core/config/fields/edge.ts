@@ -27,7 +27,7 @@ const acme = optional(
       {
         kind: "text",
         pattern: "^https://[^\\s/?#@]+(/[^\\s#]*)?$",
-        fits: "the address of an ACME directory",
+        expected: "the address of an ACME directory",
         example: "https://acme-v02.api.letsencrypt.org/directory",
       },
       "ACME directory of the CA. Setting it accepts the CA's terms of service.",
@@ -37,7 +37,7 @@ const acme = optional(
         {
           kind: "text",
           pattern: "^(?!.*\\.[0-9]+$)([0-9A-Za-z]([0-9A-Za-z-]{0,61}[0-9A-Za-z])?\\.)+[0-9A-Za-z-]{1,63}$",
-          fits: "a full host name without a wildcard, since a CA validates wildcards only by DNS",
+          expected: "a full host name without a wildcard, since a CA validates wildcards only by DNS",
           example: "shop.example.com",
         },
         1,
@@ -48,7 +48,7 @@ const acme = optional(
       {
         kind: "text",
         pattern: "^[^\\s@,?]+@[^\\s@,?]+$",
-        fits: "a mail address",
+        expected: "a mail address",
         example: "ops@example.com",
       },
       "Where the CA sends notices about its certificates.",
@@ -117,7 +117,7 @@ export const servingFields = {
       {
         kind: "text",
         pattern: "^[0-9A-Fa-f:.]{2,45}(/[0-9]{1,3})?$",
-        fits: "an address or a network",
+        expected: "an address or a network",
         example: "10.0.0.0/8",
       },
       1,

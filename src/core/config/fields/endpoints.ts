@@ -9,14 +9,14 @@ import { formatAddress } from "../decoding/units.ts";
 export const httpPath = {
   kind: "text",
   pattern: "^/[\\x21-\\x7e]*$",
-  fits: "a path that begins with /",
+  expected: "a path that begins with /",
   example: "/healthz",
 } as const;
 
 const grpcMethods = list({
   kind: "text",
   pattern: "^/[A-Za-z0-9_.*/]{1,255}$",
-  fits: "a full method name, /package.Service/Method, in which `*` stands for any characters",
+  expected: "a full method name, /package.Service/Method, in which `*` stands for any characters",
   example: "/shop.Orders/Get*",
 });
 
@@ -79,7 +79,7 @@ export const endpointFields = {
         {
           kind: "text",
           pattern: "^[\\x21-\\x7e]{1,127}$",
-          fits: "the name of a gRPC service",
+          expected: "the name of a gRPC service",
           example: "shop.Orders",
         },
         "Service that health checks name. Absent: the server as a whole.",

@@ -17,13 +17,13 @@ export const url = (example: string) =>
   ({
     kind: "text",
     pattern: "^https?://[^\\s/?#]+[^\\s]*$",
-    fits: "an address that begins with http:// or https://",
+    expected: "an address that begins with http:// or https://",
     example,
   }) as const;
 const mailbox = {
   kind: "text",
   pattern: "^([^\\r\\n<>]*<[^\\s@<>]+@[^\\s@<>]+>|[^\\s@<>]+@[^\\s@<>]+)$",
-  fits: "a mail address, with or without a name before it",
+  expected: "a mail address, with or without a name before it",
   example: "on-call@example.com",
 } as const;
 
@@ -71,7 +71,7 @@ export const notificationKind = object({
           {
             kind: "text",
             pattern: "^(smtps?://)?[^\\s/?#@]+/?$",
-            fits: "a host and its port, with smtp:// or smtps:// before them",
+            expected: "a host and its port, with smtp:// or smtps:// before them",
             example: "smtp://mail.example.com:587",
           },
           "Mail server that relays for the agents.",
@@ -79,7 +79,7 @@ export const notificationKind = object({
         from: required(mailbox, "Sender."),
         recipients: required(list(mailbox, 1), "Recipients of the mail."),
         user: optional(
-          { kind: "text", fits: "a name", example: "holdfast" },
+          { kind: "text", expected: "a name", example: "holdfast" },
           "Login at the mail server. Absent: none.",
         ),
         passwordFile: optional(

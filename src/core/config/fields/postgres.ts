@@ -14,13 +14,13 @@ import {
 
 const settingName = {
   kind: "text",
-  fits: "the name of a setting of PostgreSQL",
+  expected: "the name of a setting of PostgreSQL",
   example: "shared_buffers",
 } as const;
 const library = {
   kind: "text",
   pattern: "^[A-Za-z0-9_$/.-]{1,200}$",
-  fits: "the name of a library",
+  expected: "the name of a library",
   example: "pg_stat_statements",
 } as const;
 
@@ -29,7 +29,7 @@ const identifier = (example: string) =>
   ({
     kind: "text",
     pattern: '^[^\\x00-\\x20\\x7f"/+][^\\x00-\\x1f\\x7f"]{0,62}$',
-    fits: "a PostgreSQL identifier, 63 characters at most, without quotes",
+    expected: "a PostgreSQL identifier, 63 characters at most, without quotes",
     example,
   }) as const;
 
@@ -45,7 +45,7 @@ export const postgresFields = {
   hba: optional(
     list({
       kind: "text",
-      fits: "a line of pg_hba.conf",
+      expected: "a line of pg_hba.conf",
       example: "host all reporting samehost scram-sha-256",
     }),
     "Further lines of `pg_hba.conf`. PostgreSQL reads them after those of Holdfast, which admit clients of the gate.",
@@ -101,7 +101,7 @@ export const postgresFields = {
         {
           kind: "text",
           pattern: "^[A-Za-z0-9_.@=-]{1,60}$",
-          fits: "the name of a locale",
+          expected: "the name of a locale",
           example: "C.UTF-8",
         },
         "For `builtin`: `C.UTF-8` or, from PostgreSQL 18 on, `PG_UNICODE_FAST`. For `icu`: such as `de-AT`. For `libc`: such as `de_AT.UTF-8`.",

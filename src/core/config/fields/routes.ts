@@ -7,7 +7,7 @@ import { host } from "./traffic.ts";
 const prefix = {
   kind: "text",
   pattern: "^/[A-Za-z0-9._~%@:+=/-]{0,255}$",
-  fits: "the beginning of a path, without a query or wildcards",
+  expected: "the beginning of a path, without a query or wildcards",
   example: "/api",
 } as const;
 

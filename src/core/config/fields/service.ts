@@ -15,42 +15,42 @@ const amount = (max: number, example: number) => ({ kind: "number", min: 0, max,
 const headerName = {
   kind: "text",
   pattern: "^[A-Za-z0-9!#$%&'*+.^_`|~-]+$",
-  fits: "a header name (RFC 9110 section 5.1)",
+  expected: "a header name (RFC 9110 section 5.1)",
   example: "Accept",
 } as const;
 const headerValue = {
   kind: "text",
   pattern: "^[\\x20-\\x7e\\t]*$",
-  fits: "printable characters",
+  expected: "printable characters",
   example: "application/json",
 } as const;
 const method = {
   kind: "text",
   pattern: "^[A-Z]{3,16}$",
-  fits: "an HTTP method in capitals",
+  expected: "an HTTP method in capitals",
   example: "GET",
 } as const;
 const pathPattern = {
   kind: "text",
   pattern: "^/[\\x21\\x22\\x24-\\x3e\\x40-\\x7e]{0,255}$",
-  fits: "a path without its query, of which `*` stands for any characters",
+  expected: "a path without its query, of which `*` stands for any characters",
   example: "/orders/*",
 } as const;
 // As keys of a structured field (RFC 9651): edges send flags to services in one.
 const flagName = {
   kind: "text",
   pattern: "^[a-z][a-z0-9_.-]{0,62}$",
-  fits: "lower-case letters, digits, _, - and .",
+  expected: "lower-case letters, digits, _, - and .",
   example: "recommendations",
 } as const;
 const mediaType = {
   kind: "text",
   pattern: "^[A-Za-z0-9!#$%&'*+.^_`|~-]+/[\\x20-\\x7e]{1,100}$",
-  fits: "a media type",
+  expected: "a media type",
   example: "application/json",
 } as const;
-const body = { kind: "text", fits: "text", example: "{}" } as const;
-const expectedText = { kind: "text", fits: "text", example: "Welcome" } as const;
+const body = { kind: "text", expected: "text", example: "{}" } as const;
+const expectedText = { kind: "text", expected: "text", example: "Welcome" } as const;
 
 const trafficClass = object({
   name: required(name, "Unique within the service. `other` is reserved for requests that match no class."),

@@ -21,27 +21,27 @@ const token = (example: string) =>
   ({
     kind: "text",
     pattern: "^[A-Za-z0-9!#$%&'*+.^_`|~-]+$",
-    fits: "a name of letters, digits and hyphens (RFC 9110 section 5.6.2)",
+    expected: "a name of letters, digits and hyphens (RFC 9110 section 5.6.2)",
     example,
   }) as const;
 const printable = {
   kind: "text",
   pattern: "^[\\x20-\\x7e]*$",
-  fits: "printable characters",
+  expected: "printable characters",
   example: "acme",
 } as const;
 const path = (example: string) =>
-  ({ kind: "text", pattern: "^/[\\x21-\\x7e]*$", fits: "a path that begins with /", example }) as const;
+  ({ kind: "text", pattern: "^/[\\x21-\\x7e]*$", expected: "a path that begins with /", example }) as const;
 export const host = {
   kind: "text",
   pattern: "^(\\*\\.)?[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?$",
-  fits: "a lower-case host name, optionally with a leading *.",
+  expected: "a lower-case host name, optionally with a leading *.",
   example: "eu.example.com",
 } as const;
 const cidr = {
   kind: "text",
   pattern: "^[0-9A-Fa-f:.]{2,45}(/[0-9]{1,3})?$",
-  fits: "a network",
+  expected: "a network",
   example: "10.2.0.0/16",
 } as const;
 

@@ -1,20 +1,20 @@
-/** Rules for planned changes: the fields, and what they compile to. */
+/** Defines the fields of a Guardrail, which restricts planned changes, and compiles them. */
 import { type Guardrail, guardedActions } from "../../model/access/guardrail.ts";
 import { byDefault, choice, list, object, required, type ValueOf, variant } from "../decoding/shape.ts";
 
 const region = { kind: "reference", to: "Region" } as const;
 const jurisdiction = { kind: "reference", to: "Jurisdiction" } as const;
-const moment = (example: string) =>
+const utcTimeField = (example: string) =>
   ({
     kind: "text",
     pattern: "^\\d{4}-(0[1-9]|1[0-2])-(0[1-9]|[12]\\d|3[01])(T([01]\\d|2[0-3]):[0-5]\\dZ)?$",
-    fits: "a date, or a UTC time to the minute that ends in Z",
+    expected: "a date, or a UTC time to the minute that ends in Z",
     example,
   }) as const;
 
 export const guardrailKind = object({
   about: required(
-    { kind: "text", fits: "text", example: "the shops are full" },
+    { kind: "text", expected: "text", example: "the shops are full" },
     "Reason for the guardrail, shown in each refusal.",
   ),
   acts: byDefault(
@@ -37,8 +37,11 @@ export const guardrailKind = object({
     variant({
       always: object({}),
       between: object({
-        from: required(moment("2026-12-20"), "Start of the change freeze: a day or minute in UTC."),
-        until: required(moment("2027-01-02T06:00Z"), "First day or minute after the change freeze, in UTC."),
+        from: required(utcTimeField("2026-12-20"), "Start of the change freeze: a day or minute in UTC."),
+        until: required(
+          utcTimeField("2027-01-02T06:00Z"),
+          "First day or minute after the change freeze, in UTC.",
+        ),
       }),
       fewerRegions: object({
         than: required(

@@ -20,7 +20,7 @@ const region = { kind: "reference", to: "Region" } as const;
 const dataStore = { kind: "reference", to: "DataStore" } as const;
 const service = { kind: "reference", to: "Service" } as const;
 const flag = { kind: "boolean" } as const;
-const text = (example: string) => ({ kind: "text", fits: "text", example }) as const;
+const text = (example: string) => ({ kind: "text", expected: "text", example }) as const;
 const integer = (min: number, max: number, example: number) =>
   ({ kind: "integer", min, max, example }) as const;
 const figure = { kind: "number", min: -1e15, max: 1e15, example: 0.01 } as const;
@@ -48,8 +48,18 @@ const outside = {
     method: byDefault(choice("POST", "PUT", "PATCH", "DELETE", "GET", "HEAD"), "POST", "HTTP method."),
     headers: byDefault(
       map(
-        { kind: "text", pattern: "^[A-Za-z0-9!#$%&'*+.^_`|~-]+$", fits: "a header name", example: "Accept" },
-        { kind: "text", pattern: "^[\\x20-\\x7e\\t]*$", fits: "printable characters", example: "text/plain" },
+        {
+          kind: "text",
+          pattern: "^[A-Za-z0-9!#$%&'*+.^_`|~-]+$",
+          expected: "a header name",
+          example: "Accept",
+        },
+        {
+          kind: "text",
+          pattern: "^[\\x20-\\x7e\\t]*$",
+          expected: "printable characters",
+          example: "text/plain",
+        },
       ),
       "{}",
       "Headers. `Idempotency-Key` is added, the same in each retry.",

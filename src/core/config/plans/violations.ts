@@ -24,7 +24,7 @@ export interface PlanContext {
     { readonly journeys: readonly string[]; readonly versions: readonly string[]; readonly levels: number }
   >;
   /** Data store -> regions with a member that may be primary. */
-  readonly leading: ReadonlyMap<string, readonly string[]>;
+  readonly promotableRegions: ReadonlyMap<string, readonly string[]>;
   readonly witnesses: ReadonlySet<string>;
   /** Third-party data planes. */
   readonly routers: readonly string[];
@@ -91,7 +91,7 @@ export function planViolations(plans: readonly DraftPlan[], around: PlanContext)
           );
       }
       if (act?.kind === "switchover" || act?.kind === "failback") {
-        const regions = around.leading.get(act.dataStore ?? "");
+        const regions = around.promotableRegions.get(act.dataStore ?? "");
         if (regions && act.to != null && !regions.includes(act.to))
           tell(
             [...path, "do", act.kind, "to"],

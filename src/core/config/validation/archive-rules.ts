@@ -1,6 +1,4 @@
-/**
- * Checks archive destinations for mistakes between fields, and for jurisdictions that the rows may not be in.
- */
+/** Validates the names, regions and jurisdictions of archive destinations. */
 
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";
@@ -9,42 +7,49 @@ import { isDefined } from "./may-serve.ts";
 
 export function archiveViolations(drafts: Drafts): readonly Violation[] {
   return drafts.DataStore.flatMap((draft) => {
-    const limits = (draft.spec.sovereignty?.jurisdictions ?? []).filter(isDefined);
-    const members = (draft.spec.members ?? []).map((member) => member?.region);
-    const places = draft.spec.archive?.places ?? [];
-    return places.flatMap((place, index): readonly Violation[] => {
-      const at: Path = ["spec", "archive", "places", index];
-      const found: Violation[] = [];
-      if (place?.name !== undefined && places.findIndex((one) => one?.name === place.name) < index)
-        found.push({
+    const allowedJurisdictions = (draft.spec.sovereignty?.jurisdictions ?? []).filter(isDefined);
+    const memberRegions = (draft.spec.members ?? []).map((member) => member?.region);
+    const destinations = draft.spec.archive?.places ?? [];
+    return destinations.flatMap((destination, index): readonly Violation[] => {
+      const basePath: Path = ["spec", "archive", "places", index];
+      const violations: Violation[] = [];
+      if (
+        destination?.name !== undefined &&
+        destinations.findIndex((one) => one?.name === destination.name) < index
+      )
+        violations.push({
           draft,
-          path: [...at, "name"],
-          message: `there are two archive destinations named ${quote(place.name)}`,
+          path: [...basePath, "name"],
+          message: `there are two archive destinations named ${quote(destination.name)}`,
           hint: "give each destination a name of its own",
         });
-      const to = place?.to;
-      if (to === undefined) return found;
+      const to = destination?.to;
+      if (to === undefined) return violations;
       const region = to.kind === "folder" ? to.region : undefined;
       const jurisdiction =
         to.kind === "s3"
           ? to.jurisdiction
           : drafts.Region.find(({ name }) => name !== undefined && name === region)?.spec.jurisdiction;
-      if (region !== undefined && !members.includes(region) && !members.includes(undefined))
-        found.push({
+      if (region !== undefined && !memberRegions.includes(region) && !memberRegions.includes(undefined))
+        violations.push({
           draft,
-          path: [...at, "to", "folder", "region"],
+          path: [...basePath, "to", "folder", "region"],
           message: `the directory is in ${quote(region)}, but the data store has no member there`,
-          hint: `an agent archives from the member on its own host: choose one of ${[...new Set(members)].join(", ")}`,
+          hint: `an agent archives from the member on its own host: choose one of ${[...new Set(memberRegions)].join(", ")}`,
         });
-      if (jurisdiction !== undefined && limits.length > 0 && !limits.includes(jurisdiction))
-        found.push({
+      if (
+        jurisdiction !== undefined &&
+        allowedJurisdictions.length > 0 &&
+        !allowedJurisdictions.includes(jurisdiction)
+      )
+        violations.push({
           draft,
-          path: [...at, "to", ...(to.kind === "s3" ? ["s3", "jurisdiction"] : ["folder", "region"])],
-          message: `the archive destination ${quote(place?.name ?? String(index))} is in jurisdiction ${quote(jurisdiction)}`,
-          hint: `its rows may be in ${limits.join(", ")} only`,
-          first: { draft, path: ["spec", "sovereignty", "jurisdictions"], label: "the limit" },
+          path: [...basePath, "to", ...(to.kind === "s3" ? ["s3", "jurisdiction"] : ["folder", "region"])],
+          message: `the archive destination ${quote(destination?.name ?? String(index))} is in jurisdiction ${quote(jurisdiction)}`,
+          hint: `its rows may be in ${allowedJurisdictions.join(", ")} only`,
+          related: { draft, path: ["spec", "sovereignty", "jurisdictions"], label: "the limit" },
         });
-      return found;
+      return violations;
     });
   });
 }

@@ -10,42 +10,44 @@ export function findDuplicates(drafts: Drafts): readonly Violation[] {
   return [
     ...(
       ["Topology", "Region", "DataStore", "Service", "DnsZone", "Notification", "Plan", "Guardrail"] as const
-    ).flatMap((kind) => repeated(namesOf(drafts, kind))),
-    // Edges and routers share one list of names, since a response names the data plane that it came through.
-    ...repeated([...namesOf(drafts, "Edge"), ...namesOf(drafts, "Router")]),
-    ...repeated(domainsOf(drafts)),
-    ...drafts.Topology.slice(1).map((draft) => second(drafts, draft)),
-    ...repeated(membersOf(drafts)),
-    ...drafts.Service.flatMap((service) => [urlsOf(service), ...namedListsOf(service)].flatMap(repeated)),
+    ).flatMap((kind) => duplicateViolations(namesOf(drafts, kind))),
+    // Edges and routers share a namespace, since a response names the data plane that it came through.
+    ...duplicateViolations([...namesOf(drafts, "Edge"), ...namesOf(drafts, "Router")]),
+    ...duplicateViolations(domainsOf(drafts)),
+    ...drafts.Topology.slice(1).map((draft) => extraTopologyViolation(drafts, draft)),
+    ...duplicateViolations(membersOf(drafts)),
+    ...drafts.Service.flatMap((service) =>
+      [urlsOf(service), ...namedListsOf(service)].flatMap(duplicateViolations),
+    ),
   ];
 }
 
 /** Something that must be unique. */
-interface Unique {
+interface UniqueValue {
   readonly draft: Draft<KindName>;
   readonly path: Path;
   readonly key: string;
-  /** As in `port 127.0.0.1:5401`. */
+  /** Describes the value in messages, such as `port 127.0.0.1:5401`. */
   readonly what: string;
   readonly hint: string;
 }
 
-function repeated(uniques: readonly Unique[]): readonly Violation[] {
-  const seen = new Map<string, Unique>();
-  const found: Violation[] = [];
-  for (const unique of uniques) {
-    const first = seen.get(unique.key);
-    if (first === undefined) seen.set(unique.key, unique);
+function duplicateViolations(values: readonly UniqueValue[]): readonly Violation[] {
+  const seen = new Map<string, UniqueValue>();
+  const violations: Violation[] = [];
+  for (const value of values) {
+    const first = seen.get(value.key);
+    if (first === undefined) seen.set(value.key, value);
     else {
-      const { draft, path, what, hint } = unique;
+      const { draft, path, what, hint } = value;
       const label = `${what} is first used here`;
-      found.push({ draft, path, message: `${what} is used twice`, hint, first: { ...first, label } });
+      violations.push({ draft, path, message: `${what} is used twice`, hint, related: { ...first, label } });
     }
   }
-  return found;
+  return violations;
 }
 
-function namesOf(drafts: Drafts, kind: KindName): readonly Unique[] {
+function namesOf(drafts: Drafts, kind: KindName): readonly UniqueValue[] {
   return drafts[kind].flatMap((draft) =>
     draft.name === undefined
       ? []
@@ -61,7 +63,7 @@ function namesOf(drafts: Drafts, kind: KindName): readonly Unique[] {
   );
 }
 
-function domainsOf(drafts: Drafts): readonly Unique[] {
+function domainsOf(drafts: Drafts): readonly UniqueValue[] {
   return drafts.DnsZone.flatMap((draft) => {
     const { domain } = draft.spec;
     if (domain === undefined) return [];
@@ -70,18 +72,18 @@ function domainsOf(drafts: Drafts): readonly Unique[] {
   });
 }
 
-function second(drafts: Drafts, draft: Draft<"Topology">): Violation {
-  const first = { draft: drafts.Topology[0]!, path: ["kind"], label: "the first Topology" };
+function extraTopologyViolation(drafts: Drafts, draft: Draft<"Topology">): Violation {
+  const related = { draft: drafts.Topology[0]!, path: ["kind"], label: "the first Topology" };
   return {
     draft,
     path: ["kind"],
     message: "found a second Topology",
     hint: "a file describes exactly one topology",
-    first,
+    related,
   };
 }
 
-function urlsOf(draft: Draft<"Service">): readonly Unique[] {
+function urlsOf(draft: Draft<"Service">): readonly UniqueValue[] {
   return (draft.spec.endpoints ?? []).flatMap((endpoint, index) =>
     endpoint?.url === undefined
       ? []
@@ -89,7 +91,8 @@ function urlsOf(draft: Draft<"Service">): readonly Unique[] {
           {
             draft,
             path: ["spec", "endpoints", index, "url"],
-            // Each region has its own private addresses, and the same name may mean its own instances.
+            // Private endpoints are unique per region, since the same URL may resolve to different instances in
+            // each.
             key: `${endpoint.private ? endpoint.region : ""} ${endpoint.url.toLowerCase()}`,
             what: `the endpoint ${endpoint.url}`,
             hint: isLocal(parseOrigin(endpoint.url)?.host ?? "")
@@ -100,14 +103,14 @@ function urlsOf(draft: Draft<"Service">): readonly Unique[] {
   );
 }
 
-function membersOf(drafts: Drafts): readonly Unique[] {
+function membersOf(drafts: Drafts): readonly UniqueValue[] {
   const hint = "members are unique within the topology, also across data stores";
   return drafts.DataStore.flatMap((draft) =>
     namesIn(draft, ["members"], draft.spec.members, "member name", hint),
   );
 }
 
-function namedListsOf(draft: Draft<"Service">): readonly (readonly Unique[])[] {
+function namedListsOf(draft: Draft<"Service">): readonly (readonly UniqueValue[])[] {
   const { journeys, dependsOn, classes, levels } = draft.spec;
   const hint = "are unique within their service";
   return [
@@ -120,10 +123,16 @@ function namedListsOf(draft: Draft<"Service">): readonly (readonly Unique[])[] {
 
 type NamedList = readonly ({ readonly name?: string | undefined } | undefined)[] | null | undefined;
 
-function namesIn(draft: Draft<KindName>, at: Path, list: NamedList, noun: string, hint: string): Unique[] {
+function namesIn(
+  draft: Draft<KindName>,
+  listPath: Path,
+  list: NamedList,
+  noun: string,
+  hint: string,
+): UniqueValue[] {
   return (list ?? []).flatMap((item, index) => {
     if (item?.name === undefined) return [];
-    const path = ["spec", ...at, index, "name"];
+    const path = ["spec", ...listPath, index, "name"];
     return { draft, path, key: item.name, what: `the ${noun} ${quote(item.name)}`, hint };
   });
 }

@@ -6,17 +6,17 @@ import type { Draft, Drafts, Violation } from "../draft.ts";
 
 export function endpointViolations(drafts: Drafts): readonly Violation[] {
   return drafts.Service.flatMap((draft) => [
-    ...discoveryBreaches(draft),
-    ...privateBreaches(draft, drafts),
-    ...protocolBreaches(draft, drafts),
+    ...discoveryViolations(draft),
+    ...privateEndpointViolations(draft, drafts),
+    ...protocolViolations(draft, drafts),
   ]);
 }
 
-function discoveryBreaches(draft: Draft<"Service">): readonly Violation[] {
-  const found: Violation[] = [];
+function discoveryViolations(draft: Draft<"Service">): readonly Violation[] {
+  const violations: Violation[] = [];
   for (const [index, endpoint] of (draft.spec.endpoints ?? []).entries()) {
     const report = (field: string, message: string, hint: string) =>
-      found.push({ draft, path: ["spec", "endpoints", index, field], message, hint });
+      violations.push({ draft, path: ["spec", "endpoints", index, field], message, hint });
     const { url = "", discover, nameservers } = endpoint ?? {};
     const host = parseOrigin(url)?.host ?? "";
     if (discover && parseIp(host) !== null)
@@ -29,39 +29,43 @@ function discoveryBreaches(draft: Draft<"Service">): readonly Violation[] {
       if (server?.host !== undefined && parseIp(server.host) === null)
         report("nameservers", `the DNS server ${server.host} is not an IP address`, "write its IP address");
   }
-  return found;
+  return violations;
 }
 
-function privateBreaches(draft: Draft<"Service">, { Edge, Router }: Drafts): readonly Violation[] {
+function privateEndpointViolations(draft: Draft<"Service">, { Edge, Router }: Drafts): readonly Violation[] {
   const endpoints = draft.spec.endpoints ?? [];
   return endpoints.flatMap((endpoint, index): readonly Violation[] => {
     const region = endpoint?.region;
     if (!endpoint?.private || region === undefined) return [];
-    const at = { draft, path: ["spec", "endpoints", index, "private"] };
+    const location = { draft, path: ["spec", "endpoints", index, "private"] };
     if (endpoints.some((one) => one?.region === region && one.version === endpoint.version && !one.private)) {
       const message = `only some instances in ${quote(region)} are private`;
-      return [{ ...at, message, hint: "set private on all entries of a region and version, or on none" }];
+      return [
+        { ...location, message, hint: "set private on all entries of a region and version, or on none" },
+      ];
     }
     const edges = Edge.filter(({ spec }) => spec.region === region);
     if (edges.length === 0) {
       const message = `region ${quote(region)} has no edge through which other regions could reach its instances`;
-      return [{ ...at, message, hint: "add an Edge to the region, or remove private" }];
+      return [{ ...location, message, hint: "add an Edge to the region, or remove private" }];
     }
-    const unnamed = edges.find(({ spec }) => isAnyAddress(spec.admin?.host ?? ""));
-    if (unnamed) {
-      const message = `other regions cannot connect to ${unnamed.spec.admin?.host}, the admin address of ${unnamed.name}`;
-      const first = { draft: unnamed, path: ["spec", "admin"], label: "the edge" };
-      return [{ ...at, message, hint: "write an admin address that all regions can reach", first }];
+    const wildcardEdge = edges.find(({ spec }) => isAnyAddress(spec.admin?.host ?? ""));
+    if (wildcardEdge) {
+      const message = `other regions cannot connect to ${wildcardEdge.spec.admin?.host}, the admin address of ${wildcardEdge.name}`;
+      const related = { draft: wildcardEdge, path: ["spec", "admin"], label: "the edge" };
+      return [{ ...location, message, hint: "write an admin address that all regions can reach", related }];
     }
     const router = Router.find(({ spec }) => spec.region !== region);
     if (!router) return [];
     const message = `HAProxy cannot reach the private instances of ${quote(region)} from another region`;
     const hint = "replace the Router with an Edge, or write an address that all regions can reach";
-    return [{ ...at, message, hint, first: { draft: router, path: ["kind"], label: "the data plane" } }];
+    return [
+      { ...location, message, hint, related: { draft: router, path: ["kind"], label: "the data plane" } },
+    ];
   });
 }
 
-function protocolBreaches(draft: Draft<"Service">, { Router: [router] }: Drafts): readonly Violation[] {
+function protocolViolations(draft: Draft<"Service">, { Router: [router] }: Drafts): readonly Violation[] {
   const { protocol, grpc } = draft.spec;
   if (grpc && protocol !== undefined && protocol !== "grpc") {
     const message = "grpc has no effect without protocol: grpc";
@@ -69,6 +73,6 @@ function protocolBreaches(draft: Draft<"Service">, { Router: [router] }: Drafts)
   }
   if (!router || !protocol || protocol === "http1") return [];
   const message = `Holdfast configures HAProxy for HTTP/1.1 services only, not for ${protocol}`;
-  const first = { draft: router, path: ["kind"], label: "the data plane" };
-  return [{ draft, path: ["spec", "protocol"], message, hint: "replace the Router with an Edge", first }];
+  const related = { draft: router, path: ["kind"], label: "the data plane" };
+  return [{ draft, path: ["spec", "protocol"], message, hint: "replace the Router with an Edge", related }];
 }

@@ -8,42 +8,44 @@ import { type Draft, type Drafts, draftHosts, lacksAgent, type Violation } from 
 import { writtenHost } from "../fields/hosts.ts";
 
 export function hostViolations(drafts: Drafts): readonly Violation[] {
-  const misplaced = [
-    ...hostNames(drafts),
-    ...placesOf(drafts).flatMap((place) => unknownHost(drafts, place)),
+  const namingViolations = [
+    ...hostListViolations(drafts),
+    ...placementsOf(drafts).flatMap((placement) => unknownHostViolations(drafts, placement)),
   ];
-  return misplaced.length > 0 ? misplaced : [...memberHosts(drafts), ...etcdPlacement(drafts)];
+  return namingViolations.length > 0
+    ? namingViolations
+    : [...memberHostViolations(drafts), ...etcdPlacementViolations(drafts)];
 }
 
-function hostNames({ Region }: Drafts): readonly Violation[] {
-  const both = Region.filter(({ spec }) => spec.agent && spec.hosts).map((draft) => ({
+function hostListViolations({ Region }: Drafts): readonly Violation[] {
+  const agentAndHosts = Region.filter(({ spec }) => spec.agent && spec.hosts).map((draft) => ({
     draft,
     path: ["spec", "agent"],
     message: "a region has either one agent or a list of hosts",
     hint: `move this address into hosts, with the name ${quote(draft.name ?? "")} if that agent already runs`,
   }));
   const hosts = draftHosts(Region).filter(({ draft, name }) => draft.spec.hosts && name !== undefined);
-  const taken = hosts.flatMap(({ draft, path, name = "" }, index): readonly Violation[] => {
+  const duplicateNames = hosts.flatMap(({ draft, path, name = "" }, index): readonly Violation[] => {
     const earlier = hosts.slice(0, index).find((host) => host.name === name);
     const region = Region.find((other) => other !== draft && other.name === name);
-    const first = earlier
+    const related = earlier
       ? { draft: earlier.draft, path: [...earlier.path, "name"], label: "the first host" }
       : region && { draft: region, path: ["metadata", "name"], label: "the region" };
-    if (!first) return [];
+    if (!related) return [];
     const hint = "a host needs a name that no other host and no other region has";
     return [
-      { draft, path: [...path, "name"], message: `the name ${quote(name)} is used twice`, hint, first },
+      { draft, path: [...path, "name"], message: `the name ${quote(name)} is used twice`, hint, related },
     ];
   });
-  return [...both, ...taken];
+  return [...agentAndHosts, ...duplicateNames];
 }
 
 /** An object with the fields `region` and `host`. */
-interface Place extends Pick<Violation, "draft" | "path"> {
+interface Placement extends Pick<Violation, "draft" | "path"> {
   readonly spec: Parameters<typeof writtenHost>[0];
 }
 
-function placesOf({ DataStore, Edge, Router }: Drafts): readonly Place[] {
+function placementsOf({ DataStore, Edge, Router }: Drafts): readonly Placement[] {
   return [
     ...DataStore.flatMap((draft) => [
       ...membersOf(draft),
@@ -54,26 +56,26 @@ function placesOf({ DataStore, Edge, Router }: Drafts): readonly Place[] {
   ];
 }
 
-function membersOf(draft: Draft<"DataStore">): readonly Place[] {
+function membersOf(draft: Draft<"DataStore">): readonly Placement[] {
   return (draft.spec.members ?? []).map((spec, index) => ({ draft, path: ["spec", "members", index], spec }));
 }
 
 /** Backups and archives, which the agent of a member writes. */
-function directoriesOf(draft: Draft<"DataStore">): readonly Place[] {
-  const archives = (draft.spec.archive?.places ?? []).flatMap((place, index) =>
-    place?.to?.kind === "folder"
-      ? [{ draft, path: ["spec", "archive", "places", index, "to", "folder"], spec: place.to }]
+function directoriesOf(draft: Draft<"DataStore">): readonly Placement[] {
+  const archives = (draft.spec.archive?.places ?? []).flatMap((destination, index) =>
+    destination?.to?.kind === "folder"
+      ? [{ draft, path: ["spec", "archive", "places", index, "to", "folder"], spec: destination.to }]
       : [],
   );
   return [{ draft, path: ["spec", "backups"], spec: draft.spec.backups }, ...archives];
 }
 
-function fieldOf({ path, spec }: Place): Path {
+function fieldOf({ path, spec }: Placement): Path {
   return [...path, spec?.host ? "host" : "region"];
 }
 
-function unknownHost({ Region }: Drafts, place: Place): readonly Violation[] {
-  const { draft, spec } = place;
+function unknownHostViolations({ Region }: Drafts, placement: Placement): readonly Violation[] {
+  const { draft, spec } = placement;
   const region = Region.find(({ name }) => name === spec?.region);
   if (region?.name === undefined || region.spec.hosts === undefined || spec?.host === undefined) return [];
   const names = region.spec.hosts?.map((host) => host?.name) ?? [region.name];
@@ -85,19 +87,19 @@ function unknownHost({ Region }: Drafts, place: Place): readonly Violation[] {
   const hint = region.spec.hosts
     ? `set host to one of ${names.join(", ")}`
     : 'list the hosts of the region, or remove "host"';
-  return [{ draft, path: fieldOf(place), message, hint }];
+  return [{ draft, path: fieldOf(placement), message, hint }];
 }
 
-/** Only in regions that list hosts: files of earlier releases stay valid. */
-function memberHosts({ DataStore, Region, Edge }: Drafts): readonly Violation[] {
-  const isListed = ({ spec }: Place) =>
+/** Applies only to regions that list hosts, so that files of earlier releases stay valid. */
+function memberHostViolations({ DataStore, Region, Edge }: Drafts): readonly Violation[] {
+  const isListed = ({ spec }: Placement) =>
     spec?.host !== undefined && Region.some((region) => region.name === spec.region && region.spec.hosts);
-  const found: Violation[] = [];
-  const refuse = (place: Place, what: string, hint: string) =>
-    found.push({
-      draft: place.draft,
-      path: fieldOf(place),
-      message: `host ${quote(writtenHost(place.spec) ?? "")} ${what}`,
+  const violations: Violation[] = [];
+  const report = (placement: Placement, problem: string, hint: string) =>
+    violations.push({
+      draft: placement.draft,
+      path: fieldOf(placement),
+      message: `host ${quote(writtenHost(placement.spec) ?? "")} ${problem}`,
       hint,
     });
   for (const draft of DataStore) {
@@ -105,13 +107,13 @@ function memberHosts({ DataStore, Region, Edge }: Drafts): readonly Violation[] 
     const hosts = members.map(({ spec }) => writtenHost(spec));
     for (const [index, member] of members.entries()) {
       if (hosts.indexOf(hosts[index]) < index)
-        refuse(
+        report(
           member,
           "already has a member of this data store",
           "they would fail together: give each member its own host",
         );
       else if (Edge.length > 0 && !Edge.some(({ spec }) => writtenHost(spec) === hosts[index]))
-        refuse(
+        report(
           member,
           "has no edge to run the gate of this member",
           "add an Edge with region, host, admin and stateDir; it needs no listener",
@@ -119,21 +121,21 @@ function memberHosts({ DataStore, Region, Edge }: Drafts): readonly Violation[] 
     }
     for (const directory of directoriesOf(draft).filter(isListed))
       if (hosts.length > 0 && !hosts.includes(writtenHost(directory.spec)))
-        refuse(directory, "has no member of this data store to back up", `choose one of ${hosts.join(", ")}`);
+        report(directory, "has no member of this data store to back up", `choose one of ${hosts.join(", ")}`);
   }
-  return found;
+  return violations;
 }
 
 /** Recognizes the members of etcd by the addresses of agents. With fewer than three regions, no placement survives the loss of each. */
-function etcdPlacement({ Topology: [draft], Region }: Drafts): readonly Violation[] {
+function etcdPlacementViolations({ Topology: [draft], Region }: Drafts): readonly Violation[] {
   const store = draft?.spec.store;
   if (!draft || store?.kind !== "etcd" || Region.filter(({ spec }) => !lacksAgent(spec)).length < 3)
     return [];
   const hosts = draftHosts(Region);
   const regions = [...new Set(store.endpoints)].map((url) => {
     const address = hostKey(parseOrigin(url ?? "")?.host ?? "");
-    const there = hosts.filter(({ agent }) => hostKey(agent?.host ?? "") === address);
-    return there.length === 1 ? there[0]?.draft : undefined;
+    const matchingHosts = hosts.filter(({ agent }) => hostKey(agent?.host ?? "") === address);
+    return matchingHosts.length === 1 ? matchingHosts[0]?.draft : undefined;
   });
   return Region.flatMap((region) => {
     const count = regions.filter((one) => one === region).length;

@@ -29,39 +29,39 @@ export interface Collisions {
 
 export function findAddressCollisions(drafts: Drafts): Collisions {
   const machines = machinesOf(drafts);
-  /** By port. */
+  /** The listeners checked so far, by port. */
   const seen = new Map<number, Listener[]>();
-  const found = { certain: [] as Violation[], likely: [] as Violation[] };
-  const collide = (later: Listener): boolean => {
+  const collisions = { certain: [] as Violation[], likely: [] as Violation[] };
+  const checkCollision = (later: Listener): boolean => {
     const earlier = seen.get(later.address.port) ?? [];
-    const same = earlier.find((each) => isSame(each, later, machines));
-    const first = same ?? earlier.find((each) => includes(each, later, machines));
-    if (first) (same ? found.certain : found.likely).push(breach(later, first));
+    const same = earlier.find((each) => isSameAddress(each, later, machines));
+    const first = same ?? earlier.find((each) => overlapsByWildcard(each, later, machines));
+    if (first) (same ? collisions.certain : collisions.likely).push(collisionViolation(later, first));
     return first !== undefined;
   };
   for (const listener of listenersOf(drafts, machines)) {
     const { port } = listener.address;
-    if (!collide(listener) && seen.get(port)?.push(listener) === undefined) seen.set(port, [listener]);
+    if (!checkCollision(listener) && seen.get(port)?.push(listener) === undefined) seen.set(port, [listener]);
   }
   // Two services may share an ingress, but none may use a listener of Holdfast.
   for (const endpoint of [...endpointsOf(drafts, machines), ...routeTargetsOf(drafts, machines)])
-    collide(endpoint);
-  return found;
+    checkCollision(endpoint);
+  return collisions;
 }
 
-function breach({ draft, path, address }: Listener, first: Listener): Violation {
+function collisionViolation({ draft, path, address }: Listener, first: Listener): Violation {
   const label = `the address ${formatAddress(first.address)} is first used here`;
   const message = `the address ${formatAddress(address)} is used twice`;
-  return { draft, path, message, hint: "each listener needs its own port", first: { ...first, label } };
+  return { draft, path, message, hint: "each listener needs its own port", related: { ...first, label } };
 }
 
 /** Whether two listeners with the same port use the same address. */
-function isSame(a: Listener, b: Listener, machines: Machines): boolean {
+function isSameAddress(a: Listener, b: Listener, machines: Machines): boolean {
   const host = hostKey(a.address.host);
   return host === hostKey(b.address.host) && (!isLocal(host) || machines.isSame(a.machine, b.machine));
 }
 
-function includes(a: Listener, b: Listener, machines: Machines): boolean {
+function overlapsByWildcard(a: Listener, b: Listener, machines: Machines): boolean {
   return (
     (isAnyAddress(a.address.host) || isAnyAddress(b.address.host)) && machines.isSame(a.machine, b.machine)
   );
@@ -79,7 +79,7 @@ function listenersOf(drafts: Drafts, machines: Machines): readonly Listener[] {
   const add = (
     draft: Draft<KindName>,
     hostName: string | undefined,
-    listeners: readonly Written[],
+    listeners: readonly AddressField[],
     otherHosts: readonly (string | undefined)[] = [],
   ) => {
     const machine = machines.of(hostName, [...listeners.map(([, address]) => address?.host), ...otherHosts]);
@@ -93,10 +93,10 @@ function listenersOf(drafts: Drafts, machines: Machines): readonly Listener[] {
     add(draft, name, [[[...path, "agent"], agent]]);
   for (const draft of drafts.DataStore) {
     for (const [index, member] of (draft.spec.members ?? []).entries()) {
-      const at = ["spec", "members", index];
+      const memberPath = ["spec", "members", index];
       add(draft, writtenHost(member), [
-        [[...at, "address"], member?.address],
-        [[...at, "gate"], member?.gate],
+        [[...memberPath, "address"], member?.address],
+        [[...memberPath, "gate"], member?.gate],
       ]);
     }
   }
@@ -105,13 +105,13 @@ function listenersOf(drafts: Drafts, machines: Machines): readonly Listener[] {
     add(draft, writtenHost(draft.spec), [
       [["spec", "http"], http],
       [["spec", "admin"], admin],
-      ...Object.entries(tcp ?? {}).map(([store, address]): Written => [["spec", "tcp", store], address]),
+      ...Object.entries(tcp ?? {}).map(([store, address]): AddressField => [["spec", "tcp", store], address]),
       ...Object.entries(tcpReads ?? {}).map(
-        ([store, address]): Written => [["spec", "tcpReads", store], address],
+        ([store, address]): AddressField => [["spec", "tcpReads", store], address],
       ),
       [["spec", "tls", "listen"], tls?.listen],
       [["spec", "dns", "listen"], dns?.listen],
-      ...(dns?.also ?? []).map((address, at): Written => [["spec", "dns", "also", at], address]),
+      ...(dns?.also ?? []).map((address, index): AddressField => [["spec", "dns", "also", index], address]),
     ]);
   }
   for (const draft of drafts.DataStore)
@@ -130,7 +130,7 @@ function listenersOf(drafts: Drafts, machines: Machines): readonly Listener[] {
   return all;
 }
 
-type Written = readonly [path: Path, address: PartiallyDecoded<Address> | null | undefined];
+type AddressField = readonly [path: Path, address: PartiallyDecoded<Address> | null | undefined];
 
 function endpointsOf(drafts: Drafts, machines: Machines): readonly Listener[] {
   return drafts.Service.flatMap((draft) =>
@@ -147,7 +147,7 @@ function endpointsOf(drafts: Drafts, machines: Machines): readonly Listener[] {
 function routeTargetsOf(drafts: Drafts, machines: Machines): readonly Listener[] {
   return drafts.DataStore.flatMap((draft) =>
     (draft.spec.tcpRoutes ?? []).flatMap((route, index) => {
-      const found: Listener[] = [];
+      const collisions: Listener[] = [];
       for (const field of ["targets", "memberTargets"] as const)
         for (const [key, target] of Object.entries(route?.[field] ?? {})) {
           const { host, port } = target ?? {};
@@ -156,12 +156,12 @@ function routeTargetsOf(drafts: Drafts, machines: Machines): readonly Listener[]
           // A member's target may repeat that of its region.
           const isRepeated =
             field === "memberTargets" &&
-            found.some(({ address }) => address.host === host && address.port === port);
+            collisions.some(({ address }) => address.host === host && address.port === port);
           if (host === undefined || port === undefined || owner === undefined || isRepeated) continue;
           const path = ["spec", "tcpRoutes", index, field, key];
-          found.push({ draft, path, address: { host, port }, machine: machines.of(owner, [host]) });
+          collisions.push({ draft, path, address: { host, port }, machine: machines.of(owner, [host]) });
         }
-      return found;
+      return collisions;
     }),
   );
 }

@@ -1,4 +1,4 @@
-/** Finds out which machine something is on, as far as the file shows: `127.0.0.1` and `0.0.0.0` mean a different one on each host. */
+/** Infers a component's machine from the topology file. `127.0.0.1` and `0.0.0.0` do not identify a machine. */
 
 import { hostKey, isLocal } from "../decoding/units.ts";
 import type { Drafts } from "../draft.ts";
@@ -7,7 +7,10 @@ import { draftHosts } from "../draft.ts";
 export interface Machine {
   /** The host name under which others reach the machine, or an empty string if the file has none. */
   readonly host: string;
-  /** Whether only the region identifies the host. */
+  /**
+   * True if none of the component's own addresses identifies the machine, so that it is inferred from the
+   * agent.
+   */
   readonly isTold: boolean;
 }
 
@@ -23,14 +26,17 @@ export interface Machines {
 export function machinesOf(drafts: Drafts): Machines {
   const agents = new Map(draftHosts(drafts.Region).map(({ name, agent }) => [name, agent?.host]));
   // The embedded store is a file, so all its users are on one machine.
-  const isOne = drafts.Topology.every(({ spec }) => spec.store?.kind !== "etcd");
-  const known = (host: string | undefined) => host !== undefined && !isLocal(host);
+  const isSingleMachine = drafts.Topology.every(({ spec }) => spec.store?.kind !== "etcd");
+  const isRoutable = (host: string | undefined) => host !== undefined && !isLocal(host);
   return {
     of(name, hosts) {
-      const own = hosts.find(known);
-      const host = own ?? agents.get(name);
-      return { host: host !== undefined && known(host) ? hostKey(host) : "", isTold: own === undefined };
+      const explicitHost = hosts.find(isRoutable);
+      const host = explicitHost ?? agents.get(name);
+      return {
+        host: host !== undefined && isRoutable(host) ? hostKey(host) : "",
+        isTold: explicitHost === undefined,
+      };
     },
-    isSame: (a, b) => a.host === b.host || (isOne && a.isTold && b.isTold),
+    isSame: (a, b) => a.host === b.host || (isSingleMachine && a.isTold && b.isTold),
   };
 }

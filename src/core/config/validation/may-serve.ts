@@ -1,17 +1,18 @@
-/** Whether a region may serve something, as far as both could be read. */
+/** Checks a partly decoded region against sovereignty restrictions. */
 import type { Draft } from "../draft.ts";
 
-/** Empty lists allow all. */
+/** An empty list imposes no restriction. */
 export function mayServe(
   region: Draft<"Region">,
   regions: readonly string[],
   jurisdictions: readonly string[],
 ): boolean {
   const { role, jurisdiction } = region.spec;
-  const named = regions.length === 0 || (region.name !== undefined && regions.includes(region.name));
-  const lawful =
+  const isRegionAllowed =
+    regions.length === 0 || (region.name !== undefined && regions.includes(region.name));
+  const isJurisdictionAllowed =
     jurisdictions.length === 0 || jurisdiction === undefined || jurisdictions.includes(jurisdiction);
-  return role !== "witness" && named && lawful;
+  return role !== "witness" && isRegionAllowed && isJurisdictionAllowed;
 }
 
 export function isDefined<T>(value: T | undefined): value is T {

@@ -10,13 +10,13 @@ export function routeViolations({ Service }: Drafts): readonly Violation[] {
       if (route?.path === undefined || route.host === undefined) return [];
       const { host = "", prefix } = assembleRoute({ host: route.host, path: route.path });
       const key = `${host}${prefix || "/"}`;
-      const here = { draft, path: ["spec", "routes", index] };
-      const first = claimed.get(key) ?? here;
+      const location = { draft, path: ["spec", "routes", index] };
+      const first = claimed.get(key) ?? location;
       claimed.set(key, first);
       if (first.draft === draft) return [];
       const message = `the route ${quote(key)} already belongs to ${quote(first.draft.name ?? "another service")}`;
       const hint = "give one of the services another host, or a longer path";
-      return [{ ...here, message, hint, first: { ...first, label: "the other route" } }];
+      return [{ ...location, message, hint, related: { ...first, label: "the other route" } }];
     }),
   );
 }

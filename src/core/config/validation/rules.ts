@@ -1,4 +1,4 @@
-/** Checks the file for mistakes between fields: duplicates, and regions that are not allowed. */
+/** Runs the cross-field validation of a topology file, such as the checks for duplicates and disallowed regions. */
 
 import { formatDuration } from "../../model/primitives/describe.ts";
 import { latencyBoundsMs } from "../../model/review/outcomes.ts";
@@ -30,7 +30,7 @@ export function findViolations(drafts: Drafts, baseDir: string): readonly Violat
     ...findDuplicates(drafts),
     ...findAddressCollisions(drafts).certain,
     ...directoryConflicts(drafts, baseDir),
-    ...placements(drafts),
+    ...memberPlacementViolations(drafts),
     ...hostViolations(drafts),
     ...survivalViolations(drafts),
     ...archiveViolations(drafts),
@@ -39,21 +39,21 @@ export function findViolations(drafts: Drafts, baseDir: string): readonly Violat
     ...standbyViolations(drafts),
     ...postgresViolations(drafts),
     ...activeActiveViolations(drafts),
-    ...withoutAgent(drafts),
-    ...services(drafts),
+    ...missingAgentViolations(drafts),
+    ...serviceViolations(drafts),
     ...endpointViolations(drafts),
     ...routeViolations(drafts),
     ...degradationViolations(drafts),
     ...edgeViolations(drafts),
     ...dnsViolations(drafts),
-    ...unverifiable(drafts),
-    ...halfLogins(drafts),
-    ...plans(drafts),
-    ...emptyTimes(drafts),
+    ...tlsToIpAddressViolations(drafts),
+    ...mailCredentialViolations(drafts),
+    ...planDocumentViolations(drafts),
+    ...freezeWindowViolations(drafts),
   ];
 }
 
-function emptyTimes({ Guardrail }: Drafts): readonly Violation[] {
+function freezeWindowViolations({ Guardrail }: Drafts): readonly Violation[] {
   return Guardrail.flatMap((draft) => {
     const { refuse } = draft.spec;
     if (refuse?.kind !== "between" || !refuse.from || !refuse.until || refuse.from < refuse.until) return [];
@@ -63,8 +63,8 @@ function emptyTimes({ Guardrail }: Drafts): readonly Violation[] {
   });
 }
 
-function plans({ Plan, Service, DataStore, Region, Router }: Drafts): readonly Violation[] {
-  const found = planViolations(Plan, {
+function planDocumentViolations({ Plan, Service, DataStore, Region, Router }: Drafts): readonly Violation[] {
+  const violations = planViolations(Plan, {
     services: new Map(
       Service.map(({ name = "", spec }) => [
         name,
@@ -75,7 +75,7 @@ function plans({ Plan, Service, DataStore, Region, Router }: Drafts): readonly V
         },
       ]),
     ),
-    leading: new Map(
+    promotableRegions: new Map(
       DataStore.map(({ name = "", spec }) => [
         name,
         (spec.members ?? []).flatMap((member) =>
@@ -86,13 +86,13 @@ function plans({ Plan, Service, DataStore, Region, Router }: Drafts): readonly V
     routers: Router.flatMap(({ name }) => name ?? []),
     witnesses: new Set(Region.flatMap(({ name, spec }) => (spec.role === "witness" && name ? [name] : []))),
   });
-  return found.flatMap(({ index, ...breach }) => {
+  return violations.flatMap(({ index, ...violation }) => {
     const draft = Plan[index];
-    return draft ? [{ ...breach, draft }] : [];
+    return draft ? [{ ...violation, draft }] : [];
   });
 }
 
-function halfLogins(drafts: Drafts): readonly Violation[] {
+function mailCredentialViolations(drafts: Drafts): readonly Violation[] {
   return drafts.Notification.flatMap((draft) => {
     const { to } = draft.spec;
     if (to?.kind !== "mail" || (to.user == null) === (to.passwordFile == null)) return [];
@@ -103,69 +103,75 @@ function halfLogins(drafts: Drafts): readonly Violation[] {
 }
 
 /** HAProxy can compare a certificate with a host name but not with an address. TLS to an address would not protect against interception. */
-function unverifiable(drafts: Drafts): readonly Violation[] {
+function tlsToIpAddressViolations(drafts: Drafts): readonly Violation[] {
   const [router] = drafts.Router;
   if (!router) return [];
-  const first = { draft: router, path: ["kind"], label: "the data plane" };
+  const related = { draft: router, path: ["kind"], label: "the data plane" };
   return drafts.Service.flatMap((draft) =>
     (draft.spec.endpoints ?? []).flatMap((endpoint, index) => {
       if (!/^https:\/\/(\[|[0-9.]+(:|$))/.test(endpoint?.url ?? "")) return [];
       const path = ["spec", "endpoints", index, "url"];
       const message = `${router.spec.plane?.kind ?? "another data plane"} cannot verify the certificate of an IP address`;
       const hint = "use the name in its certificate, such as https://orders.example.org:8443";
-      return [{ draft, path, message, hint, first }];
+      return [{ draft, path, message, hint, related }];
     }),
   );
 }
 
-/** Members may only be in regions that may hold their rows, and not in a witness region. */
-function placements(drafts: Drafts): readonly Violation[] {
-  const found: Violation[] = [];
+/** A member's region must have an agent, be in an allowed jurisdiction, and not be a witness. */
+function memberPlacementViolations(drafts: Drafts): readonly Violation[] {
+  const violations: Violation[] = [];
   for (const draft of drafts.DataStore) {
     const jurisdictions = (draft.spec.sovereignty?.jurisdictions ?? []).filter(isDefined);
     for (const [index, member] of (draft.spec.members ?? []).entries()) {
       const region = drafts.Region.find(({ name }) => name !== undefined && name === member?.region);
       if (region === undefined || member === undefined) continue;
       const path = ["spec", "members", index, "region"];
-      const there = region.spec.jurisdiction;
-      const member_ = `member ${quote(member.name ?? String(index))}`;
+      const jurisdiction = region.spec.jurisdiction;
+      const memberLabel = `member ${quote(member.name ?? String(index))}`;
       if (region.spec.role === "witness") {
         const hint =
           "a witness only monitors and votes: give the region another role, or put the member into another region";
-        const first = { draft: region, path: ["spec", "role"], label: "a witness" };
-        found.push({ draft, path, message: `${member_} is in witness ${quote(region.name!)}`, hint, first });
-      }
-      if (lacksAgent(region.spec) && region.spec.role !== "witness")
-        found.push({
+        const related = { draft: region, path: ["spec", "role"], label: "a witness" };
+        violations.push({
           draft,
           path,
-          message: `${member_} is in ${quote(region.name!)}, which has no agent`,
-          hint: "each PostgreSQL needs an agent: give the region one (spec.agent), or put the member into another region",
-          first: { draft: region, path: ["metadata", "name"], label: "no spec.agent" },
+          message: `${memberLabel} is in witness ${quote(region.name!)}`,
+          hint,
+          related,
         });
-      if (there !== undefined && jurisdictions.length > 0 && !jurisdictions.includes(there)) {
-        const message = `${member_} is in jurisdiction ${quote(there)}`;
+      }
+      if (lacksAgent(region.spec) && region.spec.role !== "witness")
+        violations.push({
+          draft,
+          path,
+          message: `${memberLabel} is in ${quote(region.name!)}, which has no agent`,
+          hint: "each PostgreSQL needs an agent: give the region one (spec.agent), or put the member into another region",
+          related: { draft: region, path: ["metadata", "name"], label: "no spec.agent" },
+        });
+      if (jurisdiction !== undefined && jurisdictions.length > 0 && !jurisdictions.includes(jurisdiction)) {
+        const message = `${memberLabel} is in jurisdiction ${quote(jurisdiction)}`;
         const hint = `its rows may be in ${jurisdictions.join(", ")} only`;
-        const first = { draft, path: ["spec", "sovereignty", "jurisdictions"], label: "the limit" };
-        found.push({ draft, path, message, hint, first });
+        const related = { draft, path: ["spec", "sovereignty", "jurisdictions"], label: "the limit" };
+        violations.push({ draft, path, message, hint, related });
       }
     }
-    found.push(...backupPlace(draft));
+    violations.push(...backupRegionViolations(draft));
   }
-  return found;
+  return violations;
 }
 
-/** Checks regions without an agent for things that need one. */
-function withoutAgent(drafts: Drafts): readonly Violation[] {
-  const bare = drafts.Region.filter(({ spec }) => lacksAgent(spec));
-  const [first] = bare;
-  if (first && bare.length === drafts.Region.length) {
+/** Reports a topology without any agent, and witnesses or routers in a region without one. */
+function missingAgentViolations(drafts: Drafts): readonly Violation[] {
+  const agentless = drafts.Region.filter(({ spec }) => lacksAgent(spec));
+  const [firstAgentless] = agentless;
+  if (firstAgentless && agentless.length === drafts.Region.length) {
     const hint = "agents decide by majority: add spec.agent to three regions, such as 10.1.0.5:7400";
-    return [{ draft: first, path: ["spec"], message: "no region has an agent", hint }];
+    return [{ draft: firstAgentless, path: ["spec"], message: "no region has an agent", hint }];
   }
-  const witnesses = bare.filter(({ spec }) => spec.role === "witness");
+  const witnesses = agentless.filter(({ spec }) => spec.role === "witness");
   const routers = drafts.Router.flatMap((draft) => {
-    const region = bare.find(({ name }) => name !== undefined && name === draft.spec.region);
+    const region = agentless.find(({ name }) => name !== undefined && name === draft.spec.region);
     return region ? [{ draft, region }] : [];
   });
   return [
@@ -180,13 +186,16 @@ function withoutAgent(drafts: Drafts): readonly Violation[] {
       path: ["spec", "region"],
       message: `${quote(draft.name ?? "this router")} is in ${quote(region.name ?? "")}, which has no agent`,
       hint: "a Router gets its routing tables from an agent on the same machine: give the region one (spec.agent), or use an Edge",
-      first: { draft: region, path: ["metadata", "name"], label: "no spec.agent" },
+      related: { draft: region, path: ["metadata", "name"], label: "no spec.agent" },
     })),
   ];
 }
 
-/** Backups need a region with a member: only hosts of members may copy the data, and such a region may hold the rows. */
-function backupPlace(draft: Draft<"DataStore">): readonly Violation[] {
+/**
+ * Backups need a region with a member: only a member's host can take them, and its jurisdiction is already
+ * checked.
+ */
+function backupRegionViolations(draft: Draft<"DataStore">): readonly Violation[] {
   const region = draft.spec.backups?.region;
   const regions = (draft.spec.members ?? []).map((member) => member?.region);
   if (region === undefined || regions.includes(region) || regions.includes(undefined)) return [];
@@ -196,45 +205,47 @@ function backupPlace(draft: Draft<"DataStore">): readonly Violation[] {
   return [{ draft, path, message, hint }];
 }
 
-function services(drafts: Drafts): readonly Violation[] {
-  const found: Violation[] = [];
-  const serving = drafts.Region.filter(({ spec }) => spec.role !== "witness");
+function serviceViolations(drafts: Drafts): readonly Violation[] {
+  const violations: Violation[] = [];
+  const nonWitnessRegions = drafts.Region.filter(({ spec }) => spec.role !== "witness");
   for (const draft of drafts.Service) {
     const regions = (draft.spec.sovereignty?.regions ?? []).filter(isDefined);
     const jurisdictions = (draft.spec.sovereignty?.jurisdictions ?? []).filter(isDefined);
-    const allowed = serving
+    const allowed = nonWitnessRegions
       .filter((region) => mayServe(region, regions, jurisdictions))
       .map(({ name }) => name);
     for (const [index, endpoint] of (draft.spec.endpoints ?? []).entries()) {
       const region = drafts.Region.find(({ name }) => name !== undefined && name === endpoint?.region);
       if (region === undefined || allowed.includes(region.name)) continue;
       const path = ["spec", "endpoints", index, "region"];
-      const witness = region.spec.role === "witness";
+      const isWitness = region.spec.role === "witness";
       const message = `region ${quote(region.name!)} may not serve ${quote(draft.name ?? "this service")}`;
-      const hint = witness
+      const hint = isWitness
         ? "a witness only monitors and votes"
         : `its sovereignty allows ${allowed.filter(isDefined).join(", ") || "no region"}`;
-      const first = witness
+      const related = isWitness
         ? { draft: region, path: ["spec", "role"], label: "a witness" }
         : { draft, path: ["spec", "sovereignty"], label: "the limit" };
-      found.push({ draft, path, message, hint, first });
+      violations.push({ draft, path, message, hint, related });
     }
-    if (allowed.length === 0 && serving.length > 0 && regions.length + jurisdictions.length > 0) {
+    if (allowed.length === 0 && nonWitnessRegions.length > 0 && regions.length + jurisdictions.length > 0) {
       const message = `no region may serve ${quote(draft.name ?? "this service")}`;
       const hint =
         "a region must match both sovereignty.regions and sovereignty.jurisdictions, and a witness cannot serve: extend one of the lists";
-      found.push({ draft, path: ["spec", "sovereignty"], message, hint });
+      violations.push({ draft, path: ["spec", "sovereignty"], message, hint });
     }
-    found.push(
-      ...requestLimitViolations(drafts, draft, (some, lawful) =>
-        serving
-          .filter((region) => allowed.includes(region.name) && mayServe(region, some, lawful))
+    violations.push(
+      ...requestLimitViolations(drafts, draft, (limitRegions, limitJurisdictions) =>
+        nonWitnessRegions
+          .filter(
+            (region) => allowed.includes(region.name) && mayServe(region, limitRegions, limitJurisdictions),
+          )
           .map(({ name }) => name),
       ),
     );
     const within = draft.spec.objectives?.latency?.within;
     if (within !== undefined && !latencyBoundsMs.includes(within))
-      found.push({
+      violations.push({
         draft,
         path: ["spec", "objectives", "latency", "within"],
         message: `edges cannot measure a latency objective of ${formatDuration(within)}`,
@@ -248,8 +259,8 @@ function services(drafts: Drafts): readonly Violation[] {
         continue;
       const path = ["spec", "journeys", index, "timeout"];
       const message = `timeout ${formatDuration(journey.timeout)} is longer than every ${formatDuration(journey.every)}`;
-      found.push({ draft, path, message, hint: "a synthetic check must end before its next run" });
+      violations.push({ draft, path, message, hint: "a synthetic check must end before its next run" });
     }
   }
-  return found;
+  return violations;
 }

@@ -8,9 +8,9 @@ export function standbyViolations({ Region, DataStore, Service, Plan }: Drafts):
     const { standby, role } = draft.spec;
     if (standby?.mode === undefined) return [];
     const { mode, plan } = standby;
-    const isHere = (one?: { readonly region?: string | undefined }) => one?.region === draft.name;
-    const hasMember = DataStore.some(({ spec }) => spec.members?.some(isHere));
-    const hasEndpoint = Service.some(({ spec }) => spec.endpoints?.some(isHere));
+    const isInRegion = (one?: { readonly region?: string | undefined }) => one?.region === draft.name;
+    const hasMember = DataStore.some(({ spec }) => spec.members?.some(isInRegion));
+    const hasEndpoint = Service.some(({ spec }) => spec.endpoints?.some(isInRegion));
     const rules = [
       [role !== undefined && role !== "standby", `has the role ${role}`, 'add "role: standby"'],
       [
@@ -32,7 +32,7 @@ export function standbyViolations({ Region, DataStore, Service, Plan }: Drafts):
       [mode !== "hot" && plan === null, "names no plan", 'add "plan": the one that starts its services'],
       [mode === "hot" && typeof plan === "string", "names a plan", 'remove "plan", or choose "warm"'],
     ] as const;
-    const breach = (field: string, message: string, hint: string): Violation => ({
+    const violation = (field: string, message: string, hint: string): Violation => ({
       draft,
       path: ["spec", "standby", field],
       message,
@@ -40,11 +40,13 @@ export function standbyViolations({ Region, DataStore, Service, Plan }: Drafts):
     });
     const plans = Plan.map(({ name }) => name);
     return [
-      ...rules.flatMap(([isBroken, what, hint]) =>
-        isBroken ? [breach("mode", `${quote(draft.name ?? "")} is declared ${mode}, but ${what}`, hint)] : [],
+      ...rules.flatMap(([isViolated, problem, hint]) =>
+        isViolated
+          ? [violation("mode", `${quote(draft.name ?? "")} is declared ${mode}, but ${problem}`, hint)]
+          : [],
       ),
       ...(typeof plan === "string" && !plans.includes(plan) && !plans.includes(undefined)
-        ? [breach("plan", `no Plan has the name ${quote(plan)}`, 'add a "kind: Plan" with this name')]
+        ? [violation("plan", `no Plan has the name ${quote(plan)}`, 'add a "kind: Plan" with this name')]
         : []),
     ];
   });

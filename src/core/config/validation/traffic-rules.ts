@@ -1,9 +1,9 @@
-/** Checks the limits on a service's requests for mistakes between fields. */
+/** Validates the per-request sovereignty limits of a service. */
 import { parseNetwork } from "../../model/traffic/network.ts";
 import { quote } from "../decoding/scalar.ts";
 import type { Draft, Drafts, Violation } from "../draft.ts";
 
-/** `allowed`: regions that may serve the service under its own limits. */
+/** Returns the regions that both the given lists and the service's own sovereignty rules allow. */
 export type CheckAllowedRegions = (
   regions: readonly string[],
   jurisdictions: readonly string[],
@@ -12,20 +12,20 @@ export type CheckAllowedRegions = (
 export function requestLimitViolations(
   drafts: Drafts,
   draft: Draft<"Service">,
-  allowing: CheckAllowedRegions,
+  allowedRegionsFor: CheckAllowedRegions,
 ): readonly Violation[] {
   const requests = draft.spec.sovereignty?.requests;
   if (!requests) return [];
-  const above = ["spec", "sovereignty", "requests"] as const;
-  const found: Violation[] = [];
+  const basePath = ["spec", "sovereignty", "requests"] as const;
+  const violations: Violation[] = [];
   for (const [index, limit] of (requests.limits ?? []).entries()) {
     if (limit === undefined) continue;
-    const path = [...above, "limits", index];
+    const path = [...basePath, "limits", index];
     const regions = (limit.regions ?? []).filter((name) => name !== undefined);
     const jurisdictions = (limit.jurisdictions ?? []).filter((name) => name !== undefined);
     if (limit.when?.kind === "network" && limit.when.cidr !== undefined && !parseNetwork(limit.when.cidr)) {
       const message = `${quote(limit.when.cidr)} is not a network`;
-      found.push({
+      violations.push({
         draft,
         path: [...path, "when", "network", "cidr"],
         message,
@@ -34,10 +34,10 @@ export function requestLimitViolations(
     }
     if (regions.length + jurisdictions.length === 0) {
       const hint = "add the regions or jurisdictions that may serve these requests";
-      found.push({ draft, path, message: "this limit has no effect", hint });
-    } else if (allowing(regions, jurisdictions).length === 0) {
+      violations.push({ draft, path, message: "this limit has no effect", hint });
+    } else if (allowedRegionsFor(regions, jurisdictions).length === 0) {
       const message = `this limit allows none of the regions that may serve ${quote(draft.name ?? "this service")}`;
-      found.push({
+      violations.push({
         draft,
         path,
         message,
@@ -50,8 +50,8 @@ export function requestLimitViolations(
     const message = `${router.spec.plane?.kind ?? "another data plane"} cannot apply limits to single requests`;
     const hint =
       "it would send every request to any region of the service: limit the whole service, or remove the router";
-    const first = { draft: router, path: ["kind"], label: "the data plane" };
-    found.push({ draft, path: above, message, hint, first });
+    const related = { draft: router, path: ["kind"], label: "the data plane" };
+    violations.push({ draft, path: basePath, message, hint, related });
   }
-  return found;
+  return violations;
 }

@@ -1,7 +1,9 @@
 /**
- * Judges the links of an edge from its probes to other edges, and chooses a second path where one is bad.
+ * Assesses an edge's links by probing the other edges, and routes around a bad link through a relay edge (a
+ * detour). A link is bad if it loses packets or is disconnected.
  *
- * Silence is counted in probes instead of time, so a stall of this process does not count against a link.
+ * Outages are measured in unanswered probes instead of time, so a stall of this process does not count
+ * against a link.
  */
 import type { RegionName } from "../../model/id.ts";
 import { groupBy } from "../../model/primitives/group-by.ts";
@@ -9,46 +11,63 @@ import type { SpanMs } from "../../model/time.ts";
 import type { Address } from "../../model/topology.ts";
 
 export const probeEveryMs: SpanMs = 100;
-/** Shorter: connections are closed for an interruption that TCP would have bridged. */
+/**
+ * Unanswered probes after which a link counts as disconnected. A lower value would close connections during
+ * interruptions that TCP can recover from.
+ */
 export const disconnectAfterProbes = 30;
-/** Ten seconds of responses are judged, and a bad link must be good for as long before it is used again. */
+/** The sample window (10 s). A bad link must also stay healthy for this long before it is used again. */
 const windowProbes = 100;
-/** A third region must notice a dead region well before this edge counts its own link as cut. */
+/**
+ * Unanswered probes after which a link cannot be part of a detour. It is well below `disconnectAfterProbes`,
+ * so that relays stop advertising a dead region before this edge looks for a detour to it.
+ */
 const unreliableAfterProbes = 10;
 
-/** Longer than a round trip between continents. Higher: a stall during the first probe delays the detection of silence more. */
-const longestRouteMs: SpanMs = 500;
-/** More than any two round trips, so a path with a bad link comes after all others. */
-const badLinkMs: SpanMs = 10_000;
+/**
+ * Caps the assumed minimum round trip, and exceeds any round trip between continents. With a higher value, a
+ * process stall during the first probe would delay outage detection for longer.
+ */
+const baseRoundTripMaxMs: SpanMs = 500;
+/** Exceeds the sum of any two round trips, so that a path with a bad link ranks last. */
+const badLinkPenaltyMs: SpanMs = 10_000;
 
 export interface LinkHealth {
   /**
-   * Sorted oldest first. Empty if the edge has never responded, or refuses connections, which says nothing
-   * about the link.
+   * Recent round trips, oldest first. Empty if the peer has never responded or refuses connections, since
+   * neither shows the quality of the link.
    */
   readonly roundTripsMs: readonly SpanMs[];
-  /** Probes since the last response, and those that were still in flight then. */
+  /** The number of probes sent since the last response, plus those that were in flight when it arrived. */
   readonly unanswered: number;
-  /** For how many more probes the link counts as bad. */
-  readonly penalty: number;
-  /** Set from an interruption of a second until the link has been good for `windowProbes`. */
+  /** The number of further probes during which the link still counts as bad. */
+  readonly holdDownProbes: number;
+  /** Set once the link has been unresponsive for a second. Cleared after `windowProbes` without an interruption. */
   readonly interruption?: Interruption | undefined;
 }
 
 interface Interruption {
   readonly probesAgo: number;
-  /** It was a cut, or not the first. A single short interruption moves no traffic once it is over. */
+  /**
+   * True if the link was disconnected, or interrupted repeatedly. A single short interruption does not affect
+   * routing once it is over.
+   */
   readonly isSerious: boolean;
 }
 
-export const unknownLink: LinkHealth = { roundTripsMs: [], unanswered: 0, penalty: 0 };
+export const unknownLink: LinkHealth = { roundTripsMs: [], unanswered: 0, holdDownProbes: 0 };
 
 export function afterProbe(link: LinkHealth): LinkHealth {
   if (link.roundTripsMs.length === 0) return link;
   const unanswered = link.unanswered + 1;
   const isBad = disconnectAfterProbes <= unanswered || isLossy(link);
-  const penalty = isBad ? windowProbes : Math.max(0, link.penalty - 1);
-  return { ...link, unanswered, penalty, interruption: nextInterruption(link.interruption, unanswered) };
+  const holdDownProbes = isBad ? windowProbes : Math.max(0, link.holdDownProbes - 1);
+  return {
+    ...link,
+    unanswered,
+    holdDownProbes,
+    interruption: nextInterruption(link.interruption, unanswered),
+  };
 }
 
 function nextInterruption(last: Interruption | undefined, unanswered: number): Interruption | undefined {
@@ -58,15 +77,18 @@ function nextInterruption(last: Interruption | undefined, unanswered: number): I
   return { probesAgo: 0, isSerious: wasSerious || disconnectAfterProbes <= unanswered };
 }
 
-/** A returning host refuses connections until its edge runs. Its services may be up sooner, but cannot reach their database. */
+/**
+ * Resets the link after a refused connection, but keeps its interruption. A restarting host refuses
+ * connections until its edge runs. Its services may be up sooner, but cannot reach their database.
+ */
 export function afterRefusal({ interruption }: LinkHealth): LinkHealth {
   return { ...unknownLink, interruption };
 }
 
 export function afterResponse(link: LinkHealth, roundTripMs: SpanMs, inFlight: number): LinkHealth {
-  // Time in which this process sent no probes was its own stall. Subtracting it must not yield a new shortest round trip,
-  // because all later responses would be overdue by that measure.
-  const shortestMs = Math.min(...link.roundTripsMs, longestRouteMs);
+  // If fewer probes were sent than the elapsed time implies, this process was stalled, so that time is excluded.
+  // The result must not become a new minimum round trip, or all later responses would look late.
+  const shortestMs = Math.min(...link.roundTripsMs, baseRoundTripMaxMs);
   const ms = Math.min(roundTripMs, Math.max((inFlight + 1) * probeEveryMs, shortestMs));
   return {
     ...link,
@@ -80,22 +102,26 @@ function lateAfterMs({ roundTripsMs }: LinkHealth): SpanMs {
   return 1.5 * Math.min(...roundTripsMs) + probeEveryMs;
 }
 
-/** Loss delays responses again and again. A stalled process delays many, but in one run. */
+/** Packet loss causes many separate runs of late responses, whereas a process stall causes a single run. */
 function isLossy(link: LinkHealth): boolean {
   const limitMs = lateAfterMs(link);
   const late = link.roundTripsMs.map((ms) => limitMs < ms);
-  const runs = late.filter((isLate, at) => isLate && !late[at - 1]).length;
+  const runs = late.filter((isLate, index) => isLate && !late[index - 1]).length;
   return 6 <= runs && windowProbes / 5 <= late.filter(Boolean).length;
 }
 
-/** The round trip, plus `badLinkMs` if the link is bad. Returns null if it can carry no second path. */
+/**
+ * Returns the minimum round trip, plus `badLinkPenaltyMs` if the link is degraded. Returns null if the link
+ * cannot be part of a detour.
+ */
 export function linkCostMs(link: LinkHealth): SpanMs | null {
-  const { roundTripsMs, unanswered, penalty } = link;
+  const { roundTripsMs, unanswered, holdDownProbes } = link;
   if (roundTripsMs.length === 0 || unreliableAfterProbes <= unanswered) return null;
   // Far stricter than `isLossy`: all links of an overloaded edge look nearly lossy, and a detour would only add load.
   const limitMs = lateAfterMs(link);
-  const isClean = penalty === 0 && roundTripsMs.filter((ms) => limitMs < ms).length <= windowProbes / 20;
-  return Math.round(Math.min(...roundTripsMs)) + (isClean ? 0 : badLinkMs);
+  const isClean =
+    holdDownProbes === 0 && roundTripsMs.filter((ms) => limitMs < ms).length <= windowProbes / 20;
+  return Math.round(Math.min(...roundTripsMs)) + (isClean ? 0 : badLinkPenaltyMs);
 }
 
 export interface PeerEdge {
@@ -105,7 +131,7 @@ export interface PeerEdge {
 
 export interface PeerLink extends PeerEdge {
   readonly health: LinkHealth;
-  /** What that edge last reported: the regions that it reaches, each with its `linkCostMs`. */
+  /** The peer's last reported `linkCostMs` for each region that it can reach. */
   readonly reaches: Readonly<Record<RegionName, SpanMs>>;
 }
 
@@ -120,33 +146,33 @@ export function costsByRegion(links: readonly Pick<PeerLink, "region" | "health"
 }
 
 export interface PathsView {
-  /** Regions whose edges are all overdue. */
+  /** Regions in which every edge is late in responding to probes. */
   readonly silent: readonly RegionName[];
-  /** Those that have been silent for seconds. */
+  /** Disconnected regions: every edge there has at least `disconnectAfterProbes` unanswered probes. */
   readonly cut: readonly RegionName[];
-  /** Regions without a second path whose links flap, are cut, or have only just returned. The field is absent if there are none. */
+  /** Regions without a detour whose links are flapping, disconnected or only just recovered. Omitted if empty. */
   readonly unstable?: readonly RegionName[];
-  /** Region with a bad link -> the edges that reach it better, the shortest path first. */
+  /** The relay edges for each region whose direct links are bad, shortest path first. */
   readonly detours: Readonly<Record<RegionName, readonly PeerEdge[]>>;
 }
 
 export const directPaths: PathsView = { silent: [], cut: [], detours: {} };
 
 export function choosePaths(links: readonly PeerLink[]): PathsView {
-  const known = links.filter(({ health }) => health.roundTripsMs.length > 0);
-  const byRegion = [...groupBy(known, ({ region }) => region)];
-  const regionsWhere = (holds: (health: LinkHealth) => boolean) =>
-    byRegion.filter(([, all]) => all.every(({ health }) => holds(health))).map(([region]) => region);
+  const measuredLinks = links.filter(({ health }) => health.roundTripsMs.length > 0);
+  const byRegion = [...groupBy(measuredLinks, ({ region }) => region)];
+  const regionsWhere = (predicate: (health: LinkHealth) => boolean) =>
+    byRegion.filter(([, all]) => all.every(({ health }) => predicate(health))).map(([region]) => region);
   const cut = regionsWhere(({ unanswered }) => disconnectAfterProbes <= unanswered);
-  const detours = regionsWhere(({ penalty }) => 0 < penalty)
-    .map((region) => [region, relaysTo(region, known, cut.includes(region))] as const)
+  const detours = regionsWhere(({ holdDownProbes }) => 0 < holdDownProbes)
+    .map((region) => [region, relaysTo(region, measuredLinks, cut.includes(region))] as const)
     .filter(([, relays]) => relays.length > 0);
   const unstable = [...groupBy(links, ({ region }) => region)]
     .filter(([, all]) => all.every(({ health }) => health.interruption?.isSerious))
     .map(([region]) => region)
     .filter((region) => !detours.some(([relayed]) => relayed === region));
   return {
-    // The latest probe has only just left.
+    // The latest probe was only just sent, so it does not count.
     silent: regionsWhere((health) => lateAfterMs(health) < (health.unanswered - 1) * probeEveryMs),
     cut,
     ...(0 < unstable.length && { unstable }),
@@ -157,11 +183,11 @@ export function choosePaths(links: readonly PeerLink[]): PathsView {
 function relaysTo(destination: RegionName, links: readonly PeerLink[], isCut: boolean): readonly PeerEdge[] {
   return links
     .flatMap(({ region, admin, health, reaches }) => {
-      const [firstMs, secondMs] = [linkCostMs(health), reaches[destination]];
-      if (firstMs === null || secondMs === undefined) return [];
-      if (!isCut && badLinkMs <= firstMs + secondMs) return [];
+      const [firstHopMs, secondHopMs] = [linkCostMs(health), reaches[destination]];
+      if (firstHopMs === null || secondHopMs === undefined) return [];
+      if (!isCut && badLinkPenaltyMs <= firstHopMs + secondHopMs) return [];
       // Coarse steps keep jitter from reordering equal paths.
-      return [{ edge: { region, admin }, rank: Math.round((firstMs + secondMs) / 50) }];
+      return [{ edge: { region, admin }, rank: Math.round((firstHopMs + secondHopMs) / 50) }];
     })
     .sort((a, b) => a.rank - b.rank)
     .map(({ edge }) => edge);

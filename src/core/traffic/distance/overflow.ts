@@ -11,30 +11,36 @@
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 
 /** OVERFLOW-1: all responses of this time, and at least this many, must be late. */
-const late = { forMs: 1000, responses: 4 };
+const queueWindow = { forMs: 1000, responses: 4 };
 /** The least delay that local serving is assumed to have: about two queries across a continent. */
 const localMinMs: SpanMs = 150;
-/** OVERFLOW-2: at this excess all new users stay local. Lower: the split swings; higher: the queue is longer. */
+/**
+ * OVERFLOW-2: at this excess all new users stay local. A lower value oscillates, and a higher one allows a
+ * longer queue.
+ */
 const fullExcessMs: SpanMs = 300;
 /** OVERFLOW-3: a third of the sessions move after 30 s with an excess of 1 s, and proportionally sooner with a larger one. */
 const overload = { excessMs: 1000, forMs: 30_000, atLeastMs: 10_000, waiting: 8, step: 1 / 3 };
-/** The time in which a share falls from all to none, and the same once local responses are the slower ones. */
-const returnMs: SpanMs = 300_000;
-const quickReturnMs: SpanMs = 10_000;
+/** The time in which a share decays from 1 to 0. The fast rate applies once local responses are the slower ones. */
+const shareDecayMs: SpanMs = 300_000;
+const fastShareDecayMs: SpanMs = 10_000;
 /** A measurement of the queue fades over this time, because an edge that forwards nothing gets no new one. */
-const fadesMs: SpanMs = 3000;
+const queueDecayMs: SpanMs = 3000;
 const localKeptMs: SpanMs = 30_000;
 /**
  * The weight of each response in a mean delay. The limit keeps one slow export from outweighing the pages.
  */
-const mean = { weight: 1 / 16, stepMaxMs: 2000 };
+const movingAverage = { weight: 1 / 16, stepMaxMs: 2000 };
 /** After this time a slower response replaces the fastest, since a release may have changed the route. */
 const fastestKeptMs: SpanMs = 600_000;
 const kindsMax = 500;
 
 /** The shortest delay of the recent responses. */
 class StandingDelay {
-  /** The responses that were faster than all later ones. `until`: when the next response came. */
+  /**
+   * A sliding-window minimum: the responses that were faster than all later ones. `until` is when the next
+   * one arrived.
+   */
   readonly #minima: { readonly ms: SpanMs; readonly number: number; until: InstantMs }[] = [
     { ms: 0, number: 0, until: 0 },
   ];
@@ -50,8 +56,8 @@ class StandingDelay {
     minima.push({ ms, number: ++this.#count, until: now });
     while (
       minima[0] &&
-      minima[0].until + late.forMs <= now &&
-      minima[0].number + late.responses <= this.#count
+      minima[0].until + queueWindow.forMs <= now &&
+      minima[0].number + queueWindow.responses <= this.#count
     )
       minima.shift();
     this.ms = minima[0]?.ms ?? ms;
@@ -59,18 +65,18 @@ class StandingDelay {
   }
 }
 
-interface FallingShare {
+interface DecayingShare {
   readonly share: number;
   readonly at: InstantMs;
   readonly overMs?: SpanMs;
 }
 
-function shareAt({ share, at, overMs = returnMs }: FallingShare, now: InstantMs): number {
+function shareAt({ share, at, overMs = shareDecayMs }: DecayingShare, now: InstantMs): number {
   return Math.max(0, share - (now - at) / overMs);
 }
 
 function nextMean(meanMs: SpanMs, ms: SpanMs): SpanMs {
-  return meanMs + mean.weight * Math.min(mean.stepMaxMs, ms - meanMs);
+  return meanMs + movingAverage.weight * Math.min(movingAverage.stepMaxMs, ms - meanMs);
 }
 
 export class Overflow {
@@ -85,8 +91,8 @@ export class Overflow {
     responses: number;
     localResponses: number;
   } | null = null;
-  #newUsers: FallingShare = { share: 0, at: 0 };
-  #sessions: FallingShare = { share: 0, at: 0 };
+  #newUsers: DecayingShare = { share: 0, at: 0 };
+  #sessions: DecayingShare = { share: 0, at: 0 };
 
   /** The share of new users and of requests without a session that stay local, 0 to 1. */
   newUserShare(now: InstantMs): number {
@@ -117,14 +123,14 @@ export class Overflow {
   recordLocal(kind: string, tookMs: SpanMs, now: InstantMs): void {
     if (this.#longQueue !== null) this.#longQueue.localResponses++;
     const fastestMs = this.#fastest.get(kind)?.ms ?? Math.min(tookMs, this.#fastestOfAllMs);
-    const sinceMs = Math.max(0, now - Math.max(this.#queue.at + fadesMs, this.#local.at));
+    const sinceMs = Math.max(0, now - Math.max(this.#queue.at + queueDecayMs, this.#local.at));
     this.#local = { delayMs: nextMean(this.#localDelayMs(now), tookMs - fastestMs), at: now };
-    // The mean fades, or an edge that forwards nothing would remember the queue for ever.
-    this.#forwardedDelayMs *= Math.exp(-sinceMs / fadesMs);
+    // The mean must decay, because an edge that forwards nothing gets no new samples.
+    this.#forwardedDelayMs *= Math.exp(-sinceMs / queueDecayMs);
     this.#newUsers =
       this.#local.delayMs < this.#forwardedDelayMs
         ? { share: this.newUserShare(now), at: now }
-        : { share: shareAt(this.#newUsers, now), at: now, overMs: quickReturnMs };
+        : { share: shareAt(this.#newUsers, now), at: now, overMs: fastShareDecayMs };
   }
 
   #localDelayMs(now: InstantMs): SpanMs {
@@ -134,26 +140,26 @@ export class Overflow {
   #excessMs(now: InstantMs): SpanMs {
     const { ms, at } = this.#queue;
     if (ms <= localMinMs) return 0;
-    return ms * Math.exp((at - now) / fadesMs) - Math.max(localMinMs, this.#localDelayMs(now));
+    return ms * Math.exp((at - now) / queueDecayMs) - Math.max(localMinMs, this.#localDelayMs(now));
   }
 
   /** OVERFLOW-3 */
   #reviewSessions(now: InstantMs): void {
-    const before = this.#longQueue;
+    const longQueue = this.#longQueue;
     const { ms } = this.#queue;
-    if (before !== null) before.responses++;
+    if (longQueue !== null) longQueue.responses++;
     const severity = this.#excessMs(now) / overload.excessMs;
     // If new users make most of the requests already, the old sessions will soon have finished.
     const isDraining =
-      before !== null && before.responses < before.localResponses && this.sessionShare(now) === 0;
+      longQueue !== null && longQueue.responses < longQueue.localResponses && this.sessionShare(now) === 0;
     const waitMs = isDraining ? overload.forMs : Math.max(overload.atLeastMs, overload.forMs / severity);
     if (severity < 1) this.#longQueue = null;
-    else if (before === null) this.#longQueue = { ms, at: now, responses: 0, localResponses: 0 };
-    else if (before.at + waitMs <= now) {
+    else if (longQueue === null) this.#longQueue = { ms, at: now, responses: 0, localResponses: 0 };
+    else if (longQueue.at + waitMs <= now) {
       this.#longQueue = { ms, at: now, responses: 0, localResponses: 0 };
       // Little's law.
-      const waiting = (ms * before.responses) / (now - before.at);
-      if (before.ms <= ms && overload.waiting <= waiting)
+      const waiting = (ms * longQueue.responses) / (now - longQueue.at);
+      if (longQueue.ms <= ms && overload.waiting <= waiting)
         this.#sessions = { share: Math.min(1, this.sessionShare(now) + overload.step), at: now };
     }
   }

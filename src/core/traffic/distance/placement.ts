@@ -64,16 +64,21 @@ export function placeService(service: Service, targets: readonly Target[], facts
   if ((active.length > 0 ? active : serving).every(isNear)) return { kind: "anywhere" };
   const reason = reasonToStayLocal(service, facts.topology);
   if (reason !== null) return local(reason);
-  const beside = active.some(isNear) ? active.filter(isNear) : serving.filter((region) => region === primary);
-  const near = beside.length > 0 ? beside : muchNearer(active, primary, facts);
+  const colocated = active.some(isNear)
+    ? active.filter(isNear)
+    : serving.filter((region) => region === primary);
+  const near = colocated.length > 0 ? colocated : nearestRegions(active, primary, facts);
   if (near.length === 0) return local("no-target");
   const regions = [...new Set(near.includes(primary) ? [primary, ...near] : near)];
   if (!hasCapacity(regions, facts)) return local("capacity");
   return { kind: "follow", primary, reason: "faster", prefer: withOverflow(regions) };
 }
 
-/** The regions that are less than twice as far from the primary as the nearest; none if all are. */
-function muchNearer(
+/**
+ * Returns the regions that are less than twice as far from the primary as the nearest, or none if all of them
+ * are.
+ */
+function nearestRegions(
   regions: readonly RegionName[],
   primary: RegionName,
   { roundTripOf }: PlacementFacts,
@@ -101,7 +106,7 @@ function reasonToStayLocal({ traffic }: Service, { mode }: Topology): LocalReaso
 function hasCapacity(regions: readonly RegionName[], { places }: PlacementFacts): boolean {
   const declared = regions.flatMap((region) => places.get(region) ?? []);
   if (declared.some(({ capacityRps }) => capacityRps === 0)) return true;
-  const capacityRps = declared.reduce((sum, place) => sum + place.capacityRps, 0);
+  const capacityRps = declared.reduce((sum, capacity) => sum + capacity.capacityRps, 0);
   return declared.every(({ demandRps }) => demandRps <= capacityRps);
 }
 

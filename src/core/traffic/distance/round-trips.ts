@@ -5,7 +5,7 @@ import type { AgentRecord } from "../../model/record.ts";
 import type { SpanMs } from "../../model/time.ts";
 import type { Topology } from "../../model/topology.ts";
 
-/** The round trip between two regions, or 0 if they are neighbours, or no agent has measured it. */
+/** The round trip between two regions, or 0 if it is negligible (`toleranceMs`) or has not been measured. */
 export type RoundTripOf = (from: RegionName, to: RegionName) => SpanMs;
 
 const stepMs: SpanMs = 10;
@@ -13,22 +13,22 @@ const stepMs: SpanMs = 10;
 export const toleranceMs: SpanMs = 7.5;
 
 /**
- * What an agent publishes next. `measured` is its shortest recent round trip to each host. Returns undefined
- * if every region is a neighbour.
+ * Returns the round trips that an agent publishes next, or undefined if all are negligible. `measured` is its
+ * shortest recent round trip to each host.
  */
 export function publishedRoundTrips(
   topology: Topology,
   measured: ReadonlyMap<HostName, SpanMs>,
-  before: AgentRecord["roundTripMs"],
+  published: AgentRecord["roundTripMs"],
 ): AgentRecord["roundTripMs"] {
   const shortest = new Map<RegionName, SpanMs>();
   for (const [host, ms] of measured) {
     const region = regionOfHost(topology, host);
     shortest.set(region, Math.min(ms, shortest.get(region) ?? ms));
   }
-  let next = before;
+  let next = published;
   for (const [region, ms] of shortest)
-    if (toleranceMs < Math.abs(ms - (before?.[region] ?? 0)))
+    if (toleranceMs < Math.abs(ms - (published?.[region] ?? 0)))
       next = { ...next, [region]: Math.round(ms / stepMs) * stepMs };
   return next;
 }
@@ -38,12 +38,12 @@ export function roundTripsIn(
   topology: Topology,
   agents: Readonly<Record<HostName, { readonly record: Pick<AgentRecord, "roundTripMs"> }>>,
 ): RoundTripOf {
-  const known = new Map<string, SpanMs>();
+  const roundTripByPair = new Map<string, SpanMs>();
   const keyOf = (a: RegionName, b: RegionName) => (a < b ? `${a} ${b}` : `${b} ${a}`);
   for (const { name, region } of hostsOf(topology))
     for (const [other, ms] of Object.entries(agents[name]?.record.roundTripMs ?? {})) {
       const key = keyOf(region, other);
-      if (other !== region) known.set(key, Math.max(ms, known.get(key) ?? 0));
+      if (other !== region) roundTripByPair.set(key, Math.max(ms, roundTripByPair.get(key) ?? 0));
     }
-  return (from, to) => (known.size === 0 ? 0 : (known.get(keyOf(from, to)) ?? 0));
+  return (from, to) => (roundTripByPair.size === 0 ? 0 : (roundTripByPair.get(keyOf(from, to)) ?? 0));
 }

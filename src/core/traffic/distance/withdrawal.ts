@@ -1,10 +1,12 @@
 /**
- * Decides for which services an edge sends its users to other regions, once a second while one of its links is cut.
+ * Decides for which services an edge sends its users to other regions. It runs once a second while a link is
+ * down.
  *
- * It withdraws a service only if the service fails here and another region can be expected to do better: an edge there says so, or this
- * region has lost all others at once. The edge cannot tell that isolation from the failure of all other regions, so without a
- * confirmation it refuses connections only for a limited time, and not during its turn to listen. A service that it
- * serves read-only is withdrawn only with a confirmation, because this may be the last region.
+ * The edge withdraws a service only if it fails here and another region is likely to do better: either an
+ * edge there confirms that it can serve, or this region has lost its links to all others at once. Such
+ * isolation looks the same as the failure of all other regions. Without a confirmation, the edge therefore
+ * refuses connections only for a limited time, and not during its turn to listen. A read-only service is
+ * withdrawn only with a confirmation, because this may be the last region.
  */
 
 import type { RegionName, ServiceName } from "../../model/id.ts";
@@ -16,15 +18,15 @@ import { disconnectAfterProbes, type PeerLink, probeEveryMs } from "./link-healt
 const failingForMs: SpanMs = 5000;
 /** Well below half, because the static files of a failing page still load. */
 const failingShare = 0.25;
-/** Tunnels and BGP sessions time out one after the other. */
-const togetherWithinMs: SpanMs = 60_000;
+/** Links that fail within this time belong to one outage, since tunnels and BGP sessions time out one by one. */
+const sameOutageWithinMs: SpanMs = 60_000;
 /** Another edge may get the table of a failover a moment earlier than this one. */
-const betterForMs: SpanMs = 2000;
+const confirmationDelayMs: SpanMs = 2000;
 /** Long enough for the DNS caches of resolvers and browsers to expire. */
 const unconfirmedRefusalMs: SpanMs = 300_000;
-/** Longer: the users of an isolated edge may have to wait longer until it sends them away. */
+/** How long each region listens (`isTurnToListen`). Longer turns keep users on an isolated edge for longer. */
 const turnMs: SpanMs = 3000;
-/** For differences between the regions' clocks, and the time to open a listener. */
+/** Allows for clock skew between regions, and for the time to open a listener. */
 const turnOverlapMs: SpanMs = 300;
 
 export interface ServiceCheck {
@@ -107,25 +109,30 @@ export function isTurnToListen(own: RegionName, others: readonly RegionName[], w
   return (wallMs - position * turnMs) % ((others.length + 1) * turnMs) < turnMs + turnOverlapMs;
 }
 
-/** Whether all links are cut, and the regions that were lost last can elect a primary. Those lost long before have probably failed. */
+/**
+ * Whether all links are down, and the regions that were lost last can elect a primary. Regions that were lost
+ * much earlier have probably failed.
+ */
 export function hasLostMajority(
   others: readonly { readonly region: RegionName }[],
   links: readonly Pick<PeerLink, "region" | "health">[],
 ): boolean {
   // Nothing is known about a witness, or a region whose edge is stopped.
-  const known = links.filter(({ health }) => health.roundTripsMs.length > 0);
-  const silences = [...groupBy(known, ({ region }) => region).values()].map((all) =>
+  const measuredLinks = links.filter(({ health }) => health.roundTripsMs.length > 0);
+  const unansweredByRegion = [...groupBy(measuredLinks, ({ region }) => region).values()].map((all) =>
     Math.min(...all.map(({ health }) => health.unanswered)),
   );
-  const latest = Math.min(...silences);
-  if (silences.length === 0 || latest < disconnectAfterProbes) return false;
-  const failed = silences.filter((probes) => togetherWithinMs < (probes - latest) * probeEveryMs);
-  return others.length + 1 < 2 * (others.length - failed.length);
+  const fewestUnanswered = Math.min(...unansweredByRegion);
+  if (unansweredByRegion.length === 0 || fewestUnanswered < disconnectAfterProbes) return false;
+  const lostEarlier = unansweredByRegion.filter(
+    (probes) => sameOutageWithinMs < (probes - fewestUnanswered) * probeEveryMs,
+  );
+  return others.length + 1 < 2 * (others.length - lostEarlier.length);
 }
 
 function nextOutage(before: Outage | undefined, check: ServiceCheck, facts: WithdrawalFacts): Outage {
   const { now } = facts;
-  const known: Outage = before ?? {
+  const current: Outage = before ?? {
     since: now,
     baseline: check,
     baselineAt: now,
@@ -134,11 +141,14 @@ function nextOutage(before: Outage | undefined, check: ServiceCheck, facts: With
     betterSince: null,
     withdrawnAt: null,
   };
-  const outage = { ...withEvidence(known, check, now), previous: check };
+  const outage = { ...withEvidence(current, check, now), previous: check };
   if ((!facts.isIsolated || check.isReadOnly) && !facts.servedElsewhere.has(check.service))
     return { ...outage, betterSince: null, withdrawnAt: null };
   const betterSince = outage.betterSince ?? now;
-  const dueAt = Math.max(betterSince + betterForMs, outage.since + Math.max(failingForMs, check.staleMaxMs));
+  const dueAt = Math.max(
+    betterSince + confirmationDelayMs,
+    outage.since + Math.max(failingForMs, check.staleMaxMs),
+  );
   const isWithdrawn = dueAt <= now && outage.evidence !== "works";
   return { ...outage, betterSince, withdrawnAt: isWithdrawn ? (outage.withdrawnAt ?? now) : null };
 }

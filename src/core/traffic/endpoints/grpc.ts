@@ -9,9 +9,9 @@ const builtIn = /^\/grpc\.(health|reflection)\.v1(alpha)?\./;
 export type MethodKind = "read-only" | "idempotent" | "write";
 
 export function methodKindOf(methods: GrpcMethods | undefined, path: string): MethodKind {
-  const fits = (pattern: string) => fitsPath(pattern, path);
-  if (builtIn.test(path) || methods?.readOnly.some(fits)) return "read-only";
-  return methods?.idempotent.some(fits) ? "idempotent" : "write";
+  const matches = (pattern: string) => fitsPath(pattern, path);
+  if (builtIn.test(path) || methods?.readOnly.some(matches)) return "read-only";
+  return methods?.idempotent.some(matches) ? "idempotent" : "write";
 }
 
 /** `application/grpc-web` is ordinary HTTP: its trailers are in the body. */
@@ -57,8 +57,15 @@ export function outcomeOf(grpcStatus: string | undefined): GrpcOutcome {
 
 /** The `grpc-status` for a refusal by the edge. */
 export function grpcStatusFor(httpStatus: number): number {
-  const known: Readonly<Record<number, number>> = { 403: 7, 404: 12, 408: 4, 502: 14, 503: 14, 504: 4 };
-  return known[httpStatus] ?? 13;
+  const byHttpStatus: Readonly<Record<number, number>> = {
+    403: 7,
+    404: 12,
+    408: 4,
+    502: 14,
+    503: 14,
+    504: 4,
+  };
+  return byHttpStatus[httpStatus] ?? 13;
 }
 
 const unitsMs: Readonly<Record<string, SpanMs>> = {

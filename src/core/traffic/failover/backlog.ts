@@ -15,7 +15,7 @@ const samplesMin = 3;
 /** A lock often stops only the writes. */
 const quantile = 0.9;
 
-/** `slowdown`: latencies within this factor count as equal. */
+/** Latencies within a factor of `slowdown` count as equal. */
 export function mayHaveBacklog(
   samples: readonly RequestSample[],
   region: RegionName,
@@ -24,17 +24,17 @@ export function mayHaveBacklog(
   const randomized = samples.filter(({ isRandomized, ageMs }) => isRandomized && ageMs <= samplesKeptMs);
   const periods = [...groupBy(randomized, ({ ageMs }) => Math.floor(ageMs / periodMs))]
     .sort(([a], [b]) => a - b)
-    .map(([, some]) => ({
-      hereMs: latencyOf(some.filter((sample) => sample.region === region)),
-      elsewhereMs: latencyOf(some.filter((sample) => sample.region !== region)),
+    .map(([, periodSamples]) => ({
+      hereMs: latencyOf(periodSamples.filter((sample) => sample.region === region)),
+      elsewhereMs: latencyOf(periodSamples.filter((sample) => sample.region !== region)),
     }))
     .filter(({ elsewhereMs }) => 0 < elsewhereMs);
-  // Requests that always take long, such as long polls, are no event.
+  // Requests that are always slow, such as long polls, do not count as hanging.
   const limitMs = Math.max(hangsAfterMs, slowdown * (periods[0]?.elsewhereMs ?? 0));
-  const shared = periods.filter(
+  const hungEverywhere = periods.filter(
     ({ hereMs, elsewhereMs }) => limitMs < Math.min(hereMs, elsewhereMs) && hereMs < slowdown * elsewhereMs,
   );
-  return periodsMin <= shared.length;
+  return periodsMin <= hungEverywhere.length;
 }
 
 /** Returns 0 if there are too few samples. */

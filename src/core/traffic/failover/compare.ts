@@ -1,11 +1,13 @@
 /**
- * Compares a region with the others, from requests for which chance chose the region. Both sides then had the same clients and routes at
- * the same time, so a difference is due to the region.
+ * Compares a region with the others, using requests that were assigned to a region at random. Both sides then
+ * had the same clients and routes at the same time, so a difference is due to the region.
  *
- * - COMPARE-1. A region is worse only by more than chance, and by more than the service's threshold. Equally bad regions do not differ.
- * - COMPARE-2. The difference must have lasted for `lastsMs`, and must still be there.
+ * - COMPARE-1. A region is worse only if the difference is statistically significant and exceeds the
+ *   service's threshold. Equally bad regions do not differ.
+ * - COMPARE-2. The difference must have lasted for `lastsMs`, and must still be present.
  * - COMPARE-3. A region that rejects or fails the requests instead, or lets them hang, is not better.
- * - COMPARE-4. If many other clients, or the other routes, are served well, the result names one client or one route as the source.
+ * - COMPARE-4. If many other clients, or the other routes, are served well, the result names one client or
+ *   one route as the source.
  * - COMPARE-5. Requests that fail in every region do not hide a difference among the others.
  */
 
@@ -19,7 +21,7 @@ import type { RequestSample, TrafficFailoverRules } from "../../model/traffic/tr
 export type RegionComparison =
   /** `compared` is the number of the region's requests that were compared. With 0, nothing is known. */
   | { readonly kind: "same"; readonly compared: number }
-  /** The region looks worse, but that may be chance. */
+  /** The region looks worse, but the evidence is insufficient. */
   | { readonly kind: "unclear" }
   | {
       readonly kind: "worse";
@@ -35,18 +37,21 @@ export interface Strictness {
   readonly lastsMs: SpanMs;
 }
 
-/** To leave a region. Agents test once a second, so chance has many tries. A snapshot freezes a host for up to 3 s. */
+/** Strict, because testing once a second multiplies false positives, and a snapshot can freeze a host for 3 s. */
 export const evacuationStrictness: Strictness = { evidence: 10, lastsMs: 4000 };
-/** To roll back a return. A mistake costs only another hold-down. */
+/** Less strict, because rolling back a return by mistake costs only another hold-down. */
 export const rollbackStrictness: Strictness = { evidence: 7, lastsMs: 0 };
 
-/** To end a comparison that fails requests. A mistake costs only a pause. */
+/** The evidence needed to stop a comparison that causes failures. A false positive only pauses the comparison. */
 const harmEvidence = 3;
 
 /** Edges keep samples for this time, and those of a quiet service for longer. */
 export const samplesKeptMs: SpanMs = 60_000;
-/** The newest samples find a new fault, and all samples a small one. The newest are those of this time, and at least this many. */
-const newest = { ms: 10_000 as SpanMs, count: 40 };
+/**
+ * Recent samples reveal a new fault, and the full set reveals a small one. The recent window covers `ms`, and
+ * at least `count` samples.
+ */
+const recentWindow = { ms: 10_000 as SpanMs, count: 40 };
 /** The share of slow requests must exceed that of the other regions by this much. */
 const slowExcess = 0.25;
 /**
@@ -56,10 +61,13 @@ const slowExcess = 0.25;
 const quantiles = [0.75, 0.5];
 /** A request hangs if it takes this long, and `slowdown` times as long as nearly all requests elsewhere. */
 export const hangsAfterMs: SpanMs = 1000;
-const nearlyAll = 0.99;
+const hangQuantile = 0.99;
 /** COMPARE-2: one of this many newest requests must be bad. */
-const newestCount = 30;
-/** COMPARE-4: fewer other requests do not show that the region serves them well, and fewer other clients may all be monitors. */
+const stillBadWindow = 30;
+/**
+ * COMPARE-4: the minimum number of other requests and clients. Fewer requests are inconclusive, and fewer
+ * clients may all be monitors.
+ */
 const othersMin = 10;
 
 /** The `isBad` predicates return null while the sample is inconclusive. */
@@ -76,14 +84,17 @@ export interface ComparisonArguments {
   readonly region: RegionName;
   readonly rules: TrafficFailoverRules;
   readonly strictness: Strictness;
-  /** Only for a region that has become slower, since distance from the edge or the primary would look like a fault. */
+  /**
+   * Set only if the region has become slower. Otherwise its distance from the edge or primary would look like
+   * a fault.
+   */
   readonly comparesLatency: boolean;
 }
 
 export function compareRegion(request: ComparisonArguments): RegionComparison {
   const { samples, region, rules, comparesLatency } = request;
   const results = windowsOf(samples).flatMap((recent) => {
-    const randomized = withoutHopeless(recent.filter(({ isRandomized }) => isRandomized));
+    const randomized = withoutRoutesFailingEverywhere(recent.filter(({ isRandomized }) => isRandomized));
     const here = randomized.filter((sample) => sample.region === region);
     const elsewhere = randomized.filter((sample) => sample.region !== region);
     const all = recent.filter((sample) => sample.region === region);
@@ -101,11 +112,11 @@ export function compareRegion(request: ComparisonArguments): RegionComparison {
 }
 
 function windowsOf(samples: readonly RequestSample[]): readonly (readonly RequestSample[])[] {
-  if (samples.length <= newest.count) return [samples];
-  const recent = samples.filter(({ ageMs }) => ageMs <= newest.ms);
+  if (samples.length <= recentWindow.count) return [samples];
+  const recent = samples.filter(({ ageMs }) => ageMs <= recentWindow.ms);
   if (recent.length === samples.length) return [samples];
-  if (newest.count <= recent.length) return [recent, samples];
-  return [[...samples].sort((a, b) => b.ageMs - a.ageMs).slice(-newest.count), samples];
+  if (recentWindow.count <= recent.length) return [recent, samples];
+  return [[...samples].sort((a, b) => b.ageMs - a.ageMs).slice(-recentWindow.count), samples];
 }
 
 function errorsOf({ errorRate }: TrafficFailoverRules): Measure {
@@ -113,7 +124,7 @@ function errorsOf({ errorRate }: TrafficFailoverRules): Measure {
   return { cause: "errors", excess: errorRate, what: "failed", isBadHere: isBad, isBadElsewhere: isBad };
 }
 
-/** Elsewhere a request counts as slow `slowdown` times sooner, so that a small difference near the limit does not count. */
+/** The threshold for other regions is `slowdown` times lower, so that a small difference near it does not count. */
 function latencyOf(
   elsewhere: readonly RequestSample[],
   quantile: number,
@@ -122,7 +133,7 @@ function latencyOf(
   const times = elsewhere.map(({ tookMs }) => tookMs).sort((a, b) => a - b);
   const usualMs = times[Math.floor(times.length * quantile)] ?? 0;
   const limitMs = Math.max(rules.slowAboveMs, rules.slowdown * usualMs);
-  // Of the requests that began less than the limit ago, only the fast ones have ended.
+  // Requests younger than the threshold are inconclusive, because only the fast ones have finished.
   const isAbove =
     (boundMs: SpanMs) =>
     ({ ageMs, tookMs, outcome }: RequestSample) =>
@@ -139,7 +150,7 @@ function latencyOf(
 /** A request that hangs is as bad for its client as one that fails, so the threshold for errors applies. */
 function hangsOf(elsewhere: readonly RequestSample[], rules: TrafficFailoverRules): Measure {
   const slowAboveMs = Math.max(rules.slowAboveMs, hangsAfterMs);
-  return { ...latencyOf(elsewhere, nearlyAll, { ...rules, slowAboveMs }), excess: rules.errorRate };
+  return { ...latencyOf(elsewhere, hangQuantile, { ...rules, slowAboveMs }), excess: rules.errorRate };
 }
 
 type Sides = Readonly<Record<"here" | "elsewhere" | "all", readonly RequestSample[]>>;
@@ -149,25 +160,28 @@ function compareBy(
   { here, elsewhere, all }: Sides,
   { region, strictness }: ComparisonArguments,
 ): RegionComparison {
-  const [ours, theirs] = [count(here, measure.isBadHere), count(elsewhere, measure.isBadElsewhere)];
+  const [badHere, badElsewhere] = [count(here, measure.isBadHere), count(elsewhere, measure.isBadElsewhere)];
   // COMPARE-1
-  if (shareOf(ours) < shareOf(theirs) + measure.excess) return { kind: "same", compared: ours.total };
-  if (logLikelihoodRatio(ours, theirs) < strictness.evidence) return { kind: "unclear" };
+  if (shareOf(badHere) < shareOf(badElsewhere) + measure.excess)
+    return { kind: "same", compared: badHere.total };
+  if (logLikelihoodRatio(badHere, badElsewhere) < strictness.evidence) return { kind: "unclear" };
   // COMPARE-2
-  const known = here.filter((sample) => measure.isBadHere(sample) !== null).sort((a, b) => a.ageMs - b.ageMs);
-  const ages = known.filter(measure.isBadHere).map(({ ageMs }) => ageMs);
+  const conclusive = here
+    .filter((sample) => measure.isBadHere(sample) !== null)
+    .sort((a, b) => a.ageMs - b.ageMs);
+  const ages = conclusive.filter(measure.isBadHere).map(({ ageMs }) => ageMs);
   if (ages.length < 2 || (ages.at(-1) ?? 0) - (ages[0] ?? 0) < strictness.lastsMs) return { kind: "unclear" };
-  if (!known.slice(0, newestCount).some(measure.isBadHere)) return { kind: "unclear" };
+  if (!conclusive.slice(0, stillBadWindow).some(measure.isBadHere)) return { kind: "unclear" };
   // COMPARE-3
   const isUnserved = ({ outcome }: RequestSample) => (outcome === "open" ? null : outcome !== "ok");
   const gain = shareOf(count(here, isUnserved)) - shareOf(count(elsewhere, isUnserved));
   if (gain < (measure.cause === "errors" ? measure.excess / 2 : -slowExcess / 2))
-    return { kind: "same", compared: ours.total };
+    return { kind: "same", compared: badHere.total };
   const [lostHere, lostElsewhere] = [count(here, isLost), count(elsewhere, isLost)];
   if (measure.cause === "errors" && logLikelihoodRatio(lostHere, lostElsewhere) < strictness.evidence)
     return { kind: "unclear" };
   const others = [...new Set(elsewhere.map((sample) => sample.region))].sort().join(" and ");
-  const evidence = `${ours.bad} of ${ours.total} compared requests ${measure.what} in ${region}, ${count(elsewhere, measure.isBadHere).bad} of ${theirs.total} in ${others}`;
+  const evidence = `${badHere.bad} of ${badHere.total} compared requests ${measure.what} in ${region}, ${count(elsewhere, measure.isBadHere).bad} of ${badElsewhere.total} in ${others}`;
   return { kind: "worse", cause: measure.cause, evidence, source: sourceOf(all, measure) };
 }
 
@@ -221,20 +235,22 @@ function count(samples: readonly RequestSample[], isBad: Measure["isBadHere"]): 
 /** COMPARE-4 */
 function isOnlySource(all: readonly RequestSample[], key: "client" | "route", measure: Measure): boolean {
   const groups = [...groupBy(all.filter(measure.isBadHere), (sample) => sample[key]).values()];
-  const top = groups.sort((a, b) => b.length - a.length)[0]?.[0]?.[key];
-  const rest = all.filter((sample) => sample[key] !== top);
+  const topSource = groups.sort((a, b) => b.length - a.length)[0]?.[0]?.[key];
+  const rest = all.filter((sample) => sample[key] !== topSource);
   if (key === "client" && new Set(rest.map(({ client }) => client)).size < othersMin) return false;
   const others = count(rest, measure.isBadHere);
   return othersMin <= others.total && shareOf(others) < measure.excess / 2;
 }
 
-/** COMPARE-5. Both sides count together, so that leaving a route out favours neither. */
-function withoutHopeless(samples: readonly RequestSample[]): readonly RequestSample[] {
+/** COMPARE-5. Such routes are identified from both sides together, so that omitting them favours neither. */
+function withoutRoutesFailingEverywhere(samples: readonly RequestSample[]): readonly RequestSample[] {
   const served = new Set<number>();
   for (const { route, outcome } of samples) if (outcome === "ok" || outcome === "rejected") served.add(route);
   const failed = samples.filter(({ route, outcome }) => outcome === "failed" && !served.has(route));
-  const hopeless = new Set<number>();
-  for (const [route, some] of groupBy(failed, (sample) => sample.route))
-    if (some.some(({ region }) => region !== some[0]?.region)) hopeless.add(route);
-  return hopeless.size === 0 ? samples : samples.filter(({ route }) => !hopeless.has(route));
+  const failingEverywhere = new Set<number>();
+  for (const [route, failures] of groupBy(failed, (sample) => sample.route))
+    if (failures.some(({ region }) => region !== failures[0]?.region)) failingEverywhere.add(route);
+  return failingEverywhere.size === 0
+    ? samples
+    : samples.filter(({ route }) => !failingEverywhere.has(route));
 }

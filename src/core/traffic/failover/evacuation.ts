@@ -1,7 +1,7 @@
 /**
  * Decides whether the traffic of a service leaves a region that is worse than another. `shift.ts` decides what follows.
  *
- * - EVACUATE-1. Traffic leaves only on a comparison that found the region worse, and only if no brake holds.
+ * - EVACUATE-1. Traffic leaves only on a comparison that found the region worse, and only if no safeguard blocks it.
  * - EVACUATE-2. A service leaves one region in each hold-down, and never the last that has all its traffic.
  * - EVACUATE-3. An operator's order is never replaced, and an evacuation that an operator ended is not repeated during the hold-down.
  * - EVACUATE-4. Latency that the distance to the primary can explain is no fault.
@@ -42,7 +42,7 @@ export interface RegionFacts {
   readonly mode: PolicyMode;
   /** Null if the edges had no requests for the service. */
   readonly traffic: ServiceTraffic | null;
-  /** What synthetic checks and dependencies show against the region, or null if they show nothing. */
+  /** A problem that synthetic checks or dependency checks found in the region, or null. */
   readonly probes: Finding | null;
   /** For how long each data store of the service has had a primary that takes writes. */
   readonly databaseStableMs: SpanMs;
@@ -61,12 +61,15 @@ export interface EvacuationLimitFacts {
   readonly shortage: string;
   /** The share of the traffic for which the other regions have declared capacity. */
   readonly percentMax: number;
-  /** Above 0: traffic has only just returned to the region. */
+  /** Positive if traffic has only recently returned to the region. */
   readonly relapses: number;
   /** EVACUATE-2 */
   readonly otherRegion: { readonly name: RegionName; readonly isEvacuated: boolean } | null;
   readonly movesToday: number;
-  /** `stands`: an operator or a plan has drained the service there, or tries a version. `ended`: one has just ended a drain. */
+  /**
+   * `stands` means that an operator's or plan's drain or canary is active there, and `ended` that an operator
+   * has just ended a drain.
+   */
   readonly operatorOrder: "none" | "stands" | "ended";
   readonly doAgentsReadDrains: boolean;
 }
@@ -93,44 +96,47 @@ export const settleMs: SpanMs = 5000;
 const queriesMax = 200;
 const distantFromMs: SpanMs = 5;
 
-/** EVACUATE-5: shares of failed requests. */
+/** EVACUATE-5: the failure rates that make a fault severe or mild. */
 const severeFrom = 0.9;
 const mildBelow = 0.12;
 
-/** `brakes` is called only for a region that is worse. */
-export function decideEvacuation(facts: RegionFacts, brakes: () => EvacuationLimitFacts): EvacuationDecision {
+/** `readLimitFacts` is called only for a region that is worse. */
+export function decideEvacuation(
+  facts: RegionFacts,
+  readLimitFacts: () => EvacuationLimitFacts,
+): EvacuationDecision {
   if (!facts.rules.enabled || facts.mode === "observe") return { kind: "stay" };
   const measured = findingOf(facts);
   const finding = measured?.source === "region" ? measured : (facts.probes ?? measured);
   // EVACUATE-1
   if (finding === null) return { kind: "stay" };
-  const known = brakes();
-  const [brake, because] = brakeOn(finding, facts, known) ?? [];
+  const limitFacts = readLimitFacts();
+  const [brake, because] = findBlocker(finding, facts, limitFacts) ?? [];
   if (brake && because) return { kind: "hold", finding, brake, because };
-  const percent = Math.min(known.percentMax, finding.cause === "errors" ? firstPercent(facts) : 100);
-  return { kind: "evacuate", finding, percent, relapses: known.relapses };
+  const percent = Math.min(limitFacts.percentMax, finding.cause === "errors" ? initialPercent(facts) : 100);
+  return { kind: "evacuate", finding, percent, relapses: limitFacts.relapses };
 }
 
 /** EVACUATE-5 */
-function firstPercent(facts: RegionFacts): number {
+function initialPercent(facts: RegionFacts): number {
   // Any other region gets only a part anyway, which a small drain would not reduce.
   if (facts.firstRegion !== facts.region) return 100;
-  const ended = calmSamplesOf(facts).filter(({ outcome }) => outcome !== "open");
-  const compared = ended.filter(({ isRandomized }) => isRandomized);
+  const finished = samplesWithStablePrimary(facts).filter(({ outcome }) => outcome !== "open");
+  const compared = finished.filter(({ isRandomized }) => isRandomized);
   const elsewhere = compared.filter(({ region }) => region !== facts.region);
-  const tested = Math.ceil((100 * elsewhere.length) / compared.length);
-  // With the routes that are not compared, because the move takes them too.
-  const here = ended.filter(({ region }) => region === facts.region);
+  const testedPercent = Math.ceil((100 * elsewhere.length) / compared.length);
+  // Includes the routes that are not compared, because the evacuation moves them too.
+  const here = finished.filter(({ region }) => region === facts.region);
   const failedShare = here.filter(({ outcome }) => outcome === "failed").length / here.length;
   const { responses, failed } = totalsIn(facts.traffic, facts.region);
   const isMild = failedShare < mildBelow && (responses < 100 || failed < mildBelow * responses);
   // Edges send so few only after the other region has failed in an earlier comparison (SUSPECT-3).
-  const isStrained = tested < 25 && failedShare < severeFrom;
-  return isMild || isStrained ? Math.min(tested, 35) : 100;
+  const isStrained = testedPercent < 25 && failedShare < severeFrom;
+  return isMild || isStrained ? Math.min(testedPercent, 35) : 100;
 }
 
-/** What happened without a primary says nothing about a region. */
-function calmSamplesOf(
+/** Drops samples from before the primary was stable, since they say nothing about a region. */
+function samplesWithStablePrimary(
   { traffic, databaseStableMs }: RegionFacts,
   withinMs = Number.POSITIVE_INFINITY,
 ): readonly RequestSample[] {
@@ -142,7 +148,7 @@ function calmSamplesOf(
 /** Compares the region with the others by the samples of the last `withinMs`. */
 export function compareSince(facts: RegionFacts, withinMs: SpanMs, strictness: Strictness): RegionComparison {
   const { traffic, region, primaryDistanceMs } = facts;
-  const samples = calmSamplesOf(facts, withinMs);
+  const samples = samplesWithStablePrimary(facts, withinMs);
   const comparesLatency = traffic?.slowed.includes(region) ?? false;
   const travelMs = primaryDistanceMs < distantFromMs ? 0 : queriesMax * primaryDistanceMs;
   const rules = { ...facts.rules, slowAboveMs: facts.rules.slowAboveMs + travelMs };
@@ -152,15 +158,17 @@ export function compareSince(facts: RegionFacts, withinMs: SpanMs, strictness: S
 function findingOf(facts: RegionFacts): Finding | null {
   const { traffic, region, rules } = facts;
   const { responses, failed } = totalsIn(traffic, region);
-  // The samples are kept for longer than a fault may last.
+  // Samples can outlive the fault, so the current totals must still show it.
   if (failed === 0 && !traffic?.slowed.includes(region)) return null;
-  const found = compareSince(facts, Number.POSITIVE_INFINITY, evacuationStrictness);
-  if (found.kind !== "worse") return null;
+  const comparison = compareSince(facts, Number.POSITIVE_INFINITY, evacuationStrictness);
+  if (comparison.kind !== "worse") return null;
   // The samples favour the routes that fail, so the totals decide whether enough requests are affected.
-  if (found.cause === "errors" && failed < Math.max(1, rules.errorRate * responses))
-    return found.source === "region" ? null : found;
+  if (comparison.cause === "errors" && failed < Math.max(1, rules.errorRate * responses))
+    return comparison.source === "region" ? null : comparison;
   // An address that sends most of the requests is a proxy with many users behind it.
-  return found.source === "one-client" && failed < responses / 2 ? found : { ...found, source: "region" };
+  return comparison.source === "one-client" && failed < responses / 2
+    ? comparison
+    : { ...comparison, source: "region" };
 }
 
 /** What an evacuation records of the region. The samples include requests that have no response yet. */
@@ -173,10 +181,10 @@ export function conditionIn(
   const sampledMs = times.reduce((sum, ms) => sum + ms, 0) / Math.max(1, times.length);
   const count = Math.max(1, responses);
   // The totals of a quiet service are a request or two, and those of a busy one include the time before the fault.
-  const ended = (traffic?.samples ?? []).filter((one) => one.region === region && one.outcome !== "open");
-  const sampled = ended.filter(({ outcome }) => outcome === "failed").length / ended.length;
+  const finished = (traffic?.samples ?? []).filter((one) => one.region === region && one.outcome !== "open");
+  const sampled = finished.filter(({ outcome }) => outcome === "failed").length / finished.length;
   return {
-    failedShare: ended.length === 0 ? failed / count : sampled,
+    failedShare: finished.length === 0 ? failed / count : sampled,
     meanMs: Math.round(Math.max(sumMs / count, sampledMs)),
   };
 }
@@ -185,13 +193,13 @@ function totalsIn(traffic: ServiceTraffic | null, region: RegionName): ResponseT
   return traffic?.regions.find((one) => one.region === region) ?? { responses: 0, failed: 0, sumMs: 0 };
 }
 
-function brakeOn(
+function findBlocker(
   { source, cause }: Finding,
   regionFacts: RegionFacts,
   facts: EvacuationLimitFacts,
 ): readonly [EvacuationBlocker, string] | null {
   const { region, rules, mode, databaseStableMs } = regionFacts;
-  const samples = calmSamplesOf(regionFacts);
+  const samples = samplesWithStablePrimary(regionFacts);
   const { otherRegion, operatorOrder } = facts;
   const holdDown = describeSpan(rules.holdDownMs);
   if (source === "one-client")

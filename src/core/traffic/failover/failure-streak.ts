@@ -16,7 +16,7 @@ export const failedMin = 5;
 const windowsMin = 3;
 const idleMaxMs: SpanMs = 300_000;
 
-/** Takes the current totals, as often as they are read. Returns null if there is no streak. */
+/** Updates the streak from the current totals. It may be called at any rate. Returns null if there is no streak. */
 export function extendStreak(
   streak: FailureStreak | null,
   totals: ResponseTotals,

@@ -1,11 +1,17 @@
-/** Reads from the drains and moves of one service which brakes apply to its next evacuation. Other services never count. */
+/**
+ * Derives the limits on a service's next evacuation from its earlier drains and moves. Other services do not
+ * count.
+ */
 import type { RegionName, ServiceName } from "../../model/id.ts";
 import type { SpanMs, WallMs } from "../../model/time.ts";
 import { type DrainRecord, isActiveDrain } from "../../model/traffic/drain.ts";
 import type { EvacuationLimitFacts } from "./evacuation.ts";
 
 export const dayMs: SpanMs = 86_400_000;
-/** An evacuation this soon after a return counts as a relapse, as of a fault that shows only under the full load. */
+/**
+ * An evacuation this soon after a return counts as a relapse, such as from a fault that shows only under full
+ * load.
+ */
 const relapseWithinMs: SpanMs = 3_600_000;
 
 export interface History {
@@ -15,7 +21,7 @@ export interface History {
   readonly serving: readonly RegionName[];
   readonly holdDownMs: SpanMs;
   readonly drains: readonly DrainRecord[];
-  /** The newest last. */
+  /** Earlier evacuations, oldest first. */
   readonly moves: readonly {
     readonly service: ServiceName;
     readonly region: RegionName;
@@ -39,16 +45,18 @@ export function limitFactsFromHistory(
   const recent = moves.findLast(
     (move) => move.region !== region && (move === newest || wall - move.at < holdDownMs),
   );
-  const isLastWhole = history.serving.every((name) => name === region || shifted.includes(name));
-  const other = recent?.region ?? (isLastWhole ? shifted.find((name) => name !== region) : undefined);
-  const here = drains.filter((record) => record.region === region);
-  const returned = here.find(({ order }) => order.automatic && wall - order.at < relapseWithinMs)?.order
-    .automatic;
+  const isLastUnshiftedRegion = history.serving.every((name) => name === region || shifted.includes(name));
+  const other =
+    recent?.region ?? (isLastUnshiftedRegion ? shifted.find((name) => name !== region) : undefined);
+  const regionDrains = drains.filter((record) => record.region === region);
+  const recentAutomaticDrain = regionDrains.find(
+    ({ order }) => order.automatic && wall - order.at < relapseWithinMs,
+  )?.order.automatic;
   return {
     otherRegion: other === undefined ? null : { name: other, isEvacuated: shifted.includes(other) },
     movesToday: moves.filter(({ at }) => wall - at < dayMs).length,
-    operatorOrder: operatorOrderOf(here, history),
-    relapses: returned ? returned.relapses + 1 : 0,
+    operatorOrder: operatorOrderOf(regionDrains, history),
+    relapses: recentAutomaticDrain ? recentAutomaticDrain.relapses + 1 : 0,
   };
 }
 

@@ -2,7 +2,7 @@
  * Ejects an instance that fails more requests than its siblings, the other instances of its endpoint. The balancer gives them all the same
  * kind of requests, so a difference is due to the instance.
  *
- * - OUTLIER-1. An instance is ejected if it fails more than its siblings, by `excessMin` and by more than chance. At least half of the
+ * - OUTLIER-1. An instance is ejected if it fails more than its siblings, significantly and by `excessMin`. At least half of the
  *   instances stay in service, even while others restart.
  * - OUTLIER-2. An ejection is undone if the remaining instances then fail about as much as all did before, as when they are overloaded.
  * - OUTLIER-3. An ejection lasts for a time and a number of requests, and both double when it is repeated.
@@ -13,18 +13,18 @@ import { logLikelihoodRatio, type Share, shareOf, sumShares } from "../../model/
 const excessMin = 0.05;
 /** OUTLIER-2: the part of its expected gain that an ejection must achieve. Without a margin, a small harm never becomes significant. */
 const gainMin = 0.2;
-/** See `logLikelihoodRatio`. One broken instance of four reaches the first after four failures. */
+/** See `logLikelihoodRatio`. One broken instance of four reaches `toEject` after four failures. */
 const evidence = { toEject: 8.5, toUndo: 3 };
 /** Requests per instance after which all counts are halved. The short horizon finds a new fault, the long one a small difference. */
 const horizons = [16, 400];
-/** Envoy's time. A readmitted instance that is still broken fails about five requests. */
+/** The duration is Envoy's default. A readmitted instance that is still broken fails about five requests. */
 const ejection = { ms: 30_000 as SpanMs, requests: 200 };
 const doublingsMax = 4;
 
 type Counts = { total: number; bad: number };
 
-/** The end of a wait: both the instant and the number of the service's requests must be reached. */
-interface Term {
+/** Expires when both the time and the service's request count are reached. */
+interface Deadline {
   readonly at: InstantMs;
   readonly requests: number;
 }
@@ -34,7 +34,7 @@ interface Instance {
   readonly counts: readonly Counts[];
   ejections: number;
   /** Until when it is ejected or, after OUTLIER-2, not ejected again. */
-  until: Term;
+  until: Deadline;
   /** The affinity key of its last failure. */
   failedKey: number | null;
 }
@@ -43,20 +43,20 @@ interface Endpoint<T> {
   readonly instances: ReadonlyMap<T, Instance>;
   readonly counted: number[];
   /** The latest ejection, with the share of failures above which it is undone. */
-  trial: { readonly who: T; readonly failedMax: number } | null;
+  trial: { readonly upstream: T; readonly failedMax: number } | null;
 }
 
 /** The outliers of one service. */
 export class Outliers<T> {
-  readonly #onChange: (who: T, isEjected: boolean) => void;
-  readonly #isOutOfService: (who: T) => boolean;
+  readonly #onChange: (upstream: T, isEjected: boolean) => void;
+  readonly #isOutOfService: (upstream: T) => boolean;
   #endpoints = new Map<T, Endpoint<T>>();
   readonly #ejected = new Map<T, Instance>();
   #requests = 0;
 
   constructor(
-    onChange: (who: T, isEjected: boolean) => void,
-    isOutOfService: (who: T) => boolean = () => false,
+    onChange: (upstream: T, isEjected: boolean) => void,
+    isOutOfService: (upstream: T) => boolean = () => false,
   ) {
     this.#isOutOfService = isOutOfService;
     this.#onChange = onChange;
@@ -64,59 +64,62 @@ export class Outliers<T> {
 
   /** Sets the instances of each endpoint. An instance that stays keeps its state. */
   follow(groups: readonly (readonly T[])[]): void {
-    const before = this.#endpoints;
+    const previous = this.#endpoints;
     this.#endpoints = new Map();
     for (const group of groups.filter(({ length }) => 1 < length)) {
       const instances = new Map(
-        group.map((who) => [who, before.get(who)?.instances.get(who) ?? newInstance()]),
+        group.map((upstream) => [upstream, previous.get(upstream)?.instances.get(upstream) ?? newInstance()]),
       );
-      const trial = group.map((who) => before.get(who)?.trial).find(Boolean) ?? null;
+      const trial = group.map((upstream) => previous.get(upstream)?.trial).find(Boolean) ?? null;
       const endpoint = { instances, counted: horizons.map(() => 0), trial };
-      for (const who of group) this.#endpoints.set(who, endpoint);
+      for (const upstream of group) this.#endpoints.set(upstream, endpoint);
     }
     this.enforceLimit();
   }
 
   /** OUTLIER-1. To be called when an instance has left service, or with one that has just refused a connection. */
   enforceLimit(refusing?: T): void {
-    for (const who of this.#ejected.keys()) {
-      const endpoint = this.#endpoints.get(who);
+    for (const upstream of this.#ejected.keys()) {
+      const endpoint = this.#endpoints.get(upstream);
       if (!endpoint || endpoint.instances.size < 2 * this.#unavailableIn(endpoint, refusing))
-        this.#readmit(who);
+        this.#readmit(upstream);
     }
   }
 
-  /** Counts the result of a request. `key`: of its affinity, which sends all failures of one client to the same instance. */
-  count(who: T, isBad: boolean, key: number | null, now: InstantMs): void {
+  /**
+   * Records a request's result. Repeated failures with the same affinity `key` count once, because affinity
+   * sends all failures of one client to the same instance.
+   */
+  count(upstream: T, isBad: boolean, key: number | null, now: InstantMs): void {
     if (this.#endpoints.size === 0) return;
     this.#requests++;
     if (0 < this.#ejected.size)
-      for (const [other, { until }] of this.#ejected) if (this.#isOver(until, now)) this.#readmit(other);
-    const endpoint = this.#endpoints.get(who);
-    const instance = endpoint?.instances.get(who);
-    if (!endpoint || !instance || this.#ejected.has(who)) return;
+      for (const [other, { until }] of this.#ejected) if (this.#isExpired(until, now)) this.#readmit(other);
+    const endpoint = this.#endpoints.get(upstream);
+    const instance = endpoint?.instances.get(upstream);
+    if (!endpoint || !instance || this.#ejected.has(upstream)) return;
     if (isBad && key !== null && key === instance.failedKey) return;
     record(endpoint, instance, isBad);
     if (!isBad) return;
     instance.failedKey = key;
     this.#reviewTrial(endpoint, now);
-    if (this.#isOver(instance.until, now)) this.#judge(who, instance, endpoint, now);
+    if (this.#isExpired(instance.until, now)) this.#ejectIfOutlier(upstream, instance, endpoint, now);
   }
 
   /** OUTLIER-1 */
-  #judge(who: T, instance: Instance, endpoint: Endpoint<T>, now: InstantMs): void {
+  #ejectIfOutlier(upstream: T, instance: Instance, endpoint: Endpoint<T>, now: InstantMs): void {
     for (const [horizon, own] of instance.counts.entries()) {
       const all = totalOf(endpoint, horizon);
       const siblings = { total: all.total - own.total, bad: Math.max(0, all.bad - own.bad) };
       if (shareOf(own) < shareOf(siblings) + excessMin) continue;
       if (logLikelihoodRatio(own, siblings) < evidence.toEject) continue;
       if (endpoint.instances.size < 2 * (this.#unavailableIn(endpoint) + 1)) return;
-      const before = Math.min(shareOf(all), evenShareOf(endpoint, horizon));
-      endpoint.trial = { who, failedMax: before - gainMin * (before - shareOf(siblings)) };
-      this.#beginTerm(instance, 1, now);
-      this.#ejected.set(who, instance);
-      forget(endpoint);
-      this.#onChange(who, true);
+      const failureRate = Math.min(shareOf(all), evenShareOf(endpoint, horizon));
+      endpoint.trial = { upstream, failedMax: failureRate - gainMin * (failureRate - shareOf(siblings)) };
+      this.#startBackoff(instance, 1, now);
+      this.#ejected.set(upstream, instance);
+      resetCounts(endpoint);
+      this.#onChange(upstream, true);
       return;
     }
   }
@@ -124,37 +127,38 @@ export class Outliers<T> {
   /** OUTLIER-2 */
   #reviewTrial(endpoint: Endpoint<T>, now: InstantMs): void {
     const { trial } = endpoint;
-    const instance = trial && this.#ejected.get(trial.who);
+    const instance = trial && this.#ejected.get(trial.upstream);
     if (!trial || !instance) return;
-    const since = totalOf(endpoint, horizons.length - 1);
-    // The limit may rest on few requests, which no number of later ones can outweigh. So it counts as exact.
-    const limit = { total: since.total, bad: since.total * trial.failedMax };
-    if (logLikelihoodRatio(since, limit) < evidence.toUndo) return;
-    this.#beginTerm(instance, 2, now);
-    this.#readmit(trial.who);
+    const sinceEjection = totalOf(endpoint, horizons.length - 1);
+    // The limit is treated as exact. It may be based on so few requests that no later difference would be
+    // significant.
+    const limit = { total: sinceEjection.total, bad: sinceEjection.total * trial.failedMax };
+    if (logLikelihoodRatio(sinceEjection, limit) < evidence.toUndo) return;
+    this.#startBackoff(instance, 2, now);
+    this.#readmit(trial.upstream);
   }
 
   /** OUTLIER-3 */
-  #beginTerm(instance: Instance, times: number, now: InstantMs): void {
-    if (this.#isOver(after(instance.until, 2 ** doublingsMax), now)) instance.ejections = 0;
-    const factor = times * 2 ** Math.min(doublingsMax, instance.ejections++);
-    instance.until = after({ at: now, requests: this.#requests }, factor);
+  #startBackoff(instance: Instance, multiplier: number, now: InstantMs): void {
+    if (this.#isExpired(deadlineAfter(instance.until, 2 ** doublingsMax), now)) instance.ejections = 0;
+    const factor = multiplier * 2 ** Math.min(doublingsMax, instance.ejections++);
+    instance.until = deadlineAfter({ at: now, requests: this.#requests }, factor);
   }
 
-  #readmit(who: T): void {
-    const endpoint = this.#endpoints.get(who);
-    if (endpoint) forget(endpoint);
-    this.#ejected.delete(who);
-    this.#onChange(who, false);
+  #readmit(upstream: T): void {
+    const endpoint = this.#endpoints.get(upstream);
+    if (endpoint) resetCounts(endpoint);
+    this.#ejected.delete(upstream);
+    this.#onChange(upstream, false);
   }
 
-  #isOver({ at, requests }: Term, now: InstantMs): boolean {
+  #isExpired({ at, requests }: Deadline, now: InstantMs): boolean {
     return at <= now && requests <= this.#requests;
   }
 
   #unavailableIn({ instances }: Endpoint<T>, refusing?: T): number {
     return [...instances.keys()].filter(
-      (who) => who === refusing || this.#ejected.has(who) || this.#isOutOfService(who),
+      (upstream) => upstream === refusing || this.#ejected.has(upstream) || this.#isOutOfService(upstream),
     ).length;
   }
 }
@@ -164,7 +168,7 @@ function newInstance(): Instance {
   return { counts, ejections: 0, until: { at: Number.NEGATIVE_INFINITY, requests: 0 }, failedKey: null };
 }
 
-function after({ at, requests }: Term, factor: number): Term {
+function deadlineAfter({ at, requests }: Deadline, factor: number): Deadline {
   return { at: at + factor * ejection.ms, requests: requests + factor * ejection.requests };
 }
 
@@ -181,7 +185,7 @@ function record({ instances, counted }: Endpoint<unknown>, instance: Instance, i
 }
 
 /** Counts are comparable only if they cover the same time. */
-function forget({ instances, counted }: Endpoint<unknown>): void {
+function resetCounts({ instances, counted }: Endpoint<unknown>): void {
   counted.fill(0);
   for (const { counts } of instances.values()) for (const one of counts) scale(one, 0);
 }
@@ -195,7 +199,10 @@ function totalOf({ instances }: Endpoint<unknown>, horizon: number): Share {
   return sumShares([...instances.values()].map(({ counts }) => counts[horizon] as Counts));
 }
 
-/** The share of failures if all instances had got equally many requests. An ejection tends to come when chance gave the outlier more. */
+/**
+ * The failure rate with all instances weighted equally. Ejections tend to happen when the outlier happened to
+ * get more requests, which biases the plain rate.
+ */
 function evenShareOf({ instances }: Endpoint<unknown>, horizon: number): number {
   const used = [...instances.values()]
     .map(({ counts }) => counts[horizon] as Counts)

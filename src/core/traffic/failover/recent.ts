@@ -1,4 +1,4 @@
-/** Counts the responses of the last seconds in fixed memory, and learns which latency is usual. Both are updated for every request. */
+/** Counts recent responses in fixed memory, and learns the baseline latency. Both are updated for every request. */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import { type ResponseTotals, totalsOverMs } from "../../model/traffic/traffic-failover.ts";
 import { hangsAfterMs } from "./compare.ts";
@@ -22,7 +22,7 @@ export class RecentResponses {
     if (isSlow) slot.slow++;
   }
 
-  /** Counts a request as slow whose response has not come yet. */
+  /** Counts a request that is still pending as slow. */
   addOverdue(now: InstantMs): void {
     const slot = this.#slotAt(now);
     slot.slow++;
@@ -37,12 +37,12 @@ export class RecentResponses {
     for (const slot of this.#slots) slot.slow = slot.overdue = 0;
   }
 
-  /** Of the current second and those before it. */
+  /** Returns the totals of the last `spanMs`, including the current second. */
   over(spanMs: SpanMs, now: InstantMs): Required<ResponseTotals> & ResponseCounts {
     const sum = emptySlot(0);
-    const before = Math.floor((now - spanMs) / 1000);
+    const cutoffSecond = Math.floor((now - spanMs) / 1000);
     for (const slot of this.#slots) {
-      if (slot.second <= before) continue;
+      if (slot.second <= cutoffSecond) continue;
       sum.responses += slot.responses;
       sum.failed += slot.failed;
       sum.unserved += slot.unserved;
@@ -69,7 +69,7 @@ const marks = { ok: 0, failed: 1, slow: 2, overdue: 3 } as const;
 /** The last responses however old they are, for a service that has too few in `RecentResponses`. */
 export class LastResponses {
   readonly #marks = new Uint8Array(lastResponsesMax);
-  /** How many were ever added. */
+  /** The total number of entries ever added. */
   count = 0;
 
   add(kind: keyof typeof marks): void {
@@ -80,10 +80,10 @@ export class LastResponses {
     this.#marks.set(this.#marks.map((mark) => (mark === marks.failed ? mark : marks.ok)));
   }
 
-  over(most: number): ResponseCounts {
+  over(countMax: number): ResponseCounts {
     const sum = { responses: 0, failed: 0, slow: 0, overdue: 0 };
-    for (let at = Math.max(0, this.count - most); at < this.count; at++) {
-      const mark = this.#marks[at % lastResponsesMax];
+    for (let index = Math.max(0, this.count - countMax); index < this.count; index++) {
+      const mark = this.#marks[index % lastResponsesMax];
       if (mark === marks.overdue) sum.overdue++;
       else sum.responses++;
       if (mark === marks.failed) sum.failed++;
@@ -95,20 +95,23 @@ export class LastResponses {
 
 /** Two buckets for each doubling, from 1 ms to 65 s. */
 const buckets = 33;
-const boundsMs = Array.from({ length: buckets }, (_, at) => 2 ** (at / 2));
-/** Responses after which their latency counts as known. */
-const knownAfter = 20;
-/** Responses lose half of their weight in this time. Shorter: a region that degrades slowly goes unnoticed. */
+const boundsMs = Array.from({ length: buckets }, (_, index) => 2 ** (index / 2));
+/** The number of responses needed for a baseline. */
+const samplesMin = 20;
+/**
+ * Samples lose half their weight in this time. With a shorter half-life, gradual degradation would go
+ * unnoticed.
+ */
 const halfLifeMs: SpanMs = 600_000;
 
 export class UsualLatency {
   readonly #weights = new Float64Array(buckets);
   #count = 0;
-  #agedAt: InstantMs | null = null;
+  #decayedAt: InstantMs | null = null;
 
   add(tookMs: SpanMs): void {
-    const at = Math.min(buckets - 1, Math.ceil(2 * Math.log2(Math.max(1, tookMs))));
-    this.#weights[at] = (this.#weights[at] as number) + 1;
+    const index = Math.min(buckets - 1, Math.ceil(2 * Math.log2(Math.max(1, tookMs))));
+    this.#weights[index] = (this.#weights[index] as number) + 1;
     this.#count++;
   }
 
@@ -117,33 +120,41 @@ export class UsualLatency {
     this.#count = 0;
   }
 
-  /** The time above which a response is slow, `factor` times the median and at least `leastMs`, and the share of those that usually are. */
-  limitAt(factor: number, leastMs: SpanMs, now: InstantMs): SlowLimit | null {
-    const kept = 0.5 ** ((now - (this.#agedAt ?? now)) / halfLifeMs);
-    this.#agedAt = now;
-    for (let at = 0; at < buckets; at++) this.#weights[at] = (this.#weights[at] as number) * kept;
-    const above = (ms: SpanMs) => {
+  /**
+   * Returns the threshold for slow responses (`factor` times the median, at least `minMs`) and the baseline
+   * share above it. Returns null if there are too few samples.
+   */
+  limitAt(factor: number, minMs: SpanMs, now: InstantMs): SlowLimit | null {
+    const decay = 0.5 ** ((now - (this.#decayedAt ?? now)) / halfLifeMs);
+    this.#decayedAt = now;
+    for (let index = 0; index < buckets; index++)
+      this.#weights[index] = (this.#weights[index] as number) * decay;
+    const weightAbove = (ms: SpanMs) => {
       let sum = 0;
-      for (let at = buckets - 1; 0 <= at && ms < (boundsMs[at] as number); at--)
-        sum += this.#weights[at] as number;
+      for (let index = buckets - 1; 0 <= index && ms < (boundsMs[index] as number); index--)
+        sum += this.#weights[index] as number;
       return sum;
     };
-    const total = above(0);
-    if (this.#count < knownAfter || total === 0) return null;
-    let left = total / 2;
+    const total = weightAbove(0);
+    if (this.#count < samplesMin || total === 0) return null;
+    let remaining = total / 2;
     const median = this.#weights.findIndex((weight) => {
-      left -= weight;
-      return left <= 0;
+      remaining -= weight;
+      return remaining <= 0;
     });
     // The lower bound of the median's bucket, so that a slowdown by `factor` is not missed.
-    const ms = Math.max(leastMs, factor * 2 ** ((median - 1) / 2));
-    return { ms, usualShare: above(ms) / total, overdueShare: above(Math.max(ms, hangsAfterMs)) / total };
+    const ms = Math.max(minMs, factor * 2 ** ((median - 1) / 2));
+    return {
+      ms,
+      usualShare: weightAbove(ms) / total,
+      overdueShare: weightAbove(Math.max(ms, hangsAfterMs)) / total,
+    };
   }
 }
 
 export interface SlowLimit {
   readonly ms: SpanMs;
   readonly usualShare: number;
-  /** The share of the responses that usually are slow and take so long that they seem to hang. */
+  /** The baseline share of responses that exceed both `ms` and `hangsAfterMs`. */
   readonly overdueShare: number;
 }

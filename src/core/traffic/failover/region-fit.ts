@@ -1,8 +1,9 @@
 /**
- * Which regions suit the services of a data store as the place of its primary.
+ * Finds the regions that are poorly suited to host a data store's primary, given the needs of its services.
  *
- * CLAIM-4. Of other regions with every write, those go last that lack the declared capacity for these services, or in which a write would
- *     exceed their shortest latency target. This only orders the candidates: any of them takes over before writes stay down.
+ * CLAIM-4. Among the other regions that have every write, a region ranks last if it lacks the declared
+ *     capacity for these services, or if a write there would exceed their shortest latency target. This only
+ *     orders the candidates: an unsuited region still takes over if no other can.
  */
 
 import { hostsIn } from "../../model/hosts.ts";
@@ -16,11 +17,14 @@ export interface FitFacts {
   readonly agents: Readonly<Record<HostName, { readonly record: Pick<AgentRecord, "roundTripMs"> }>>;
 }
 
-/** CLAIM-4. `lost`: the region of the last primary. What is not declared or not measured counts as sufficient. */
+/**
+ * CLAIM-4. `lostRegion` had the last primary. An undeclared capacity or unmeasured latency counts as
+ * sufficient.
+ */
 export function unsuitedRegions(
   { topology, agents }: FitFacts,
   dataStore: DataStore,
-  lost: RegionName | undefined,
+  lostRegion: RegionName | undefined,
 ): ReadonlySet<RegionName> {
   const services = topology.services.filter(({ dataStores }) => dataStores.includes(dataStore.name));
   const demandRps = services.reduce((sum, service) => sum + service.demandRps, 0);
@@ -29,19 +33,19 @@ export function unsuitedRegions(
     const measured = hostsIn(topology, name)
       .map((host) => agents[host.name]?.record.roundTripMs)
       .find(Boolean);
-    const distancesTo = (places: readonly HostLocation[]) =>
-      places
-        .filter(({ region }) => region !== lost && region !== name)
+    const roundTripsTo = (locations: readonly HostLocation[]) =>
+      locations
+        .filter(({ region }) => region !== lostRegion && region !== name)
         .map(({ region }) => measured?.[region] ?? 0)
         .sort((a, b) => a - b);
     // A write travels from the service to the primary, and from there to the standbys that it waits for.
     const commitMs = dataStore.survive
       ? 0
-      : (distancesTo(membersAndWalCopy(dataStore))[dataStore.acknowledgements - 1] ?? 0);
+      : (roundTripsTo(membersAndWalCopy(dataStore))[dataStore.acknowledgements - 1] ?? 0);
     return services.some(({ endpoints, classes = [] }) =>
       classes.some(
         ({ latencyTargetMs = Number.POSITIVE_INFINITY }) =>
-          latencyTargetMs < (distancesTo(endpoints).at(-1) ?? 0) + commitMs,
+          latencyTargetMs < (roundTripsTo(endpoints).at(-1) ?? 0) + commitMs,
       ),
     );
   });

@@ -1,10 +1,12 @@
 /**
- * Measures one service at an edge. While a region is suspected, a coin decides for some requests whether they go there or to the next
- * region, and their outcomes are kept for the agent to compare.
+ * Samples one service's requests at an edge. While a region is suspected, some requests are randomly assigned
+ * to it or to the next region, and their outcomes are kept for the agent to compare.
  *
  * - SAMPLE-1. Without a suspicion no request changes its region.
- * - SAMPLE-2. At most half of `comparedPerSecond` requests a second go elsewhere, and no route takes the share of the others.
- * - SAMPLE-3. Where chance chooses the region anyway, as during a gradual return, requests are only recorded.
+ * - SAMPLE-2. At most half of `comparedPerSecond` requests a second are diverted, and no route uses the quota
+ *   of the others.
+ * - SAMPLE-3. If the region is already chosen at random, as during a gradual return, requests are only
+ *   recorded.
  */
 import type { RegionName, ServiceName } from "../../model/id.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
@@ -26,7 +28,7 @@ import {
 import { RecentResponses } from "./recent.ts";
 import { type CompletedTry, type RequestOrigin, Suspicion } from "./suspicion.ts";
 
-/** A region that fails a fifth of its requests is told from a healthy one after some 150 requests. */
+/** About 150 requests distinguish a region with a failure rate of 20 % from a healthy one. */
 const comparedPerSecond = 60;
 /** Requests that are not compared show whether one client or one route causes the errors. */
 const observedPerSecond = 20;
@@ -43,7 +45,7 @@ const review = { ms: 20_000 as SpanMs, samples: 150 };
 const servicesMax = 200;
 const servicesAtFullRate = 20;
 
-/** A sample whose request may still be under way. */
+/** A sample whose request may still be in flight. */
 export interface OpenSample extends RequestOrigin {
   readonly at: InstantMs;
   readonly region: RegionName;
@@ -57,9 +59,9 @@ export interface OpenSample extends RequestOrigin {
 export interface SamplingContext {
   readonly ownRegion: RegionName;
   readonly part: WorkerShare;
-  /** In [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly chance: () => number;
-  /** Samplers that have samples -> when they took the last. */
+  /** Maps each sampler that has samples to the time of its last one. */
   readonly sampling: Map<TrafficSampler, InstantMs>;
 }
 
@@ -74,7 +76,7 @@ export interface Placement {
 
 export class TrafficSampler {
   rules: TrafficFailoverRules;
-  readonly #world: SamplingContext;
+  readonly #context: SamplingContext;
   readonly #regions = new Map<RegionName, Suspicion>();
   readonly #clients = new RecentResponses();
   #respondedAt: InstantMs = Number.NEGATIVE_INFINITY;
@@ -82,21 +84,21 @@ export class TrafficSampler {
   #samples: OpenSample[] = [];
   /** When the comparisons were last reviewed, and the samples taken since. */
   #reviewed = { at: Number.NEGATIVE_INFINITY, samples: 0 };
-  /** Samples taken in the current second, by what limits them. */
-  readonly #taken = new Map<string | number, number>();
+  /** The number of samples taken in the current second, by quota key. */
+  readonly #quotaUsed = new Map<string | number, number>();
   #second = 0;
   /** False from when no region is suspected until the next bad response. */
   #maySuspect = false;
   /** Responses since the last sample. */
   #unsampled = 0;
 
-  constructor(rules: TrafficFailoverRules, world: SamplingContext) {
+  constructor(rules: TrafficFailoverRules, context: SamplingContext) {
     this.rules = rules;
-    this.#world = world;
+    this.#context = context;
   }
 
   get ownRegion(): RegionName {
-    return this.#world.ownRegion;
+    return this.#context.ownRegion;
   }
 
   isSuspicious(now: InstantMs): boolean {
@@ -106,17 +108,14 @@ export class TrafficSampler {
     return false;
   }
 
-  /**
-   * Begins a sample, whose region is the one that the request has to go to, or null if the request is not
-   * sampled.
-   */
+  /** Starts a sample, whose `region` the request must be sent to. Returns null if the request is not sampled. */
   place(origin: RequestOrigin, placement: Placement, now: InstantMs): OpenSample | null {
     const { region, alternative, isRandomized } = placement;
     if (!this.rules.enabled) return null;
     if (Math.floor(now / 1000) !== this.#second) this.#beginSecond(now);
     if (isRandomized)
-      return this.#take([[region, comparedPerSecond / 2]], now)
-        ? this.#begin(origin, region, true, now)
+      return this.#tryConsumeQuota([[region, comparedPerSecond / 2]], now)
+        ? this.#startSample(origin, region, true, now)
         : null;
     const suspicion = this.#regions.get(region);
     // SAMPLE-1
@@ -124,43 +123,43 @@ export class TrafficSampler {
     const routes = suspicion.routesWith(origin, now);
     if (alternative === null) return null;
     if (routes === 0)
-      return this.#take([[" observed", observedPerSecond]], now)
-        ? this.#begin(origin, region, false, now)
+      return this.#tryConsumeQuota([[" observed", observedPerSecond]], now)
+        ? this.#startSample(origin, region, false, now)
         : null;
     // SAMPLE-2
     const limits = [
       [" compared", comparedPerSecond],
       [origin.route, Math.ceil(comparedPerSecond / routes)],
     ] as const;
-    if (!this.#take(limits, now)) return null;
+    if (!this.#tryConsumeQuota(limits, now)) return null;
     this.#reviewed.samples++;
-    return this.#begin(
+    return this.#startSample(
       origin,
-      this.#world.chance() < 1 - suspicion.divertedShare ? region : alternative,
+      this.#context.chance() < 1 - suspicion.divertedShare ? region : alternative,
       true,
       now,
     );
   }
 
-  /** Counts the end of a first try. `origin` is called only for a bad one. */
-  tried(region: RegionName, end: CompletedTry, origin: () => RequestOrigin, now: InstantMs): void {
-    const { tookMs, isFailed } = end;
-    const suspicion = this.#of(region);
-    const isSlow = region === this.#world.ownRegion && suspicion.isSlow(tookMs, this.rules, now);
-    suspicion.add(end, isSlow, now);
+  /** Records a completed first try. `origin` is called only if it failed or was slow. */
+  tried(region: RegionName, completedTry: CompletedTry, origin: () => RequestOrigin, now: InstantMs): void {
+    const { tookMs, isFailed } = completedTry;
+    const suspicion = this.#suspicionOf(region);
+    const isSlow = region === this.#context.ownRegion && suspicion.isSlow(tookMs, this.rules, now);
+    suspicion.add(completedTry, isSlow, now);
     if (isFailed || isSlow) this.#noteBad(suspicion, origin(), now);
   }
 
-  /** Counts a first try as slow before it ends, if it is. */
+  /** Records a pending first try as slow if it exceeds the threshold, and returns whether it did. */
   overdue(region: RegionName, waitedMs: SpanMs, origin: () => RequestOrigin, now: InstantMs): boolean {
-    const suspicion = this.#of(region);
-    if (region !== this.#world.ownRegion || !suspicion.isSlow(waitedMs, this.rules, now)) return false;
+    const suspicion = this.#suspicionOf(region);
+    if (region !== this.#context.ownRegion || !suspicion.isSlow(waitedMs, this.rules, now)) return false;
     suspicion.addOverdue(now);
     this.#noteBad(suspicion, origin(), now);
     return true;
   }
 
-  /** Counts what a client got in the end. */
+  /** Records the final response to a client. */
   responded(isFailed: boolean, tookMs: SpanMs, now: InstantMs): void {
     this.#clients.add(now, tookMs, isFailed, false);
     this.#respondedAt = now;
@@ -168,7 +167,7 @@ export class TrafficSampler {
     if (!isFailed) this.#succeededAt = now;
   }
 
-  /** The distance to the primary is part of a region's latency, so another primary makes another latency usual. */
+  /** Resets the latency baselines, because a region's latency depends on its distance to the primary. */
   primaryChanged(now: InstantMs): void {
     for (const suspicion of this.#regions.values()) suspicion.relearn(now);
   }
@@ -203,9 +202,9 @@ export class TrafficSampler {
     };
   }
 
-  #of(region: RegionName): Suspicion {
-    const known = this.#regions.get(region);
-    if (known) return known;
+  #suspicionOf(region: RegionName): Suspicion {
+    const existing = this.#regions.get(region);
+    if (existing) return existing;
     const suspicion = new Suspicion();
     this.#regions.set(region, suspicion);
     return suspicion;
@@ -218,10 +217,10 @@ export class TrafficSampler {
 
   #beginSecond(now: InstantMs): void {
     this.#second = Math.floor(now / 1000);
-    this.#taken.clear();
+    this.#quotaUsed.clear();
     if (
       now < this.#reviewed.at + review.ms / 8 ||
-      this.#reviewed.samples < shareOfLimit(review.samples / 10, this.#world.part)
+      this.#reviewed.samples < shareOfLimit(review.samples / 10, this.#context.part)
     )
       return;
     this.#reviewed = { at: now, samples: 0 };
@@ -237,10 +236,14 @@ export class TrafficSampler {
     }
   }
 
+  /**
+   * Whether the comparison is futile (SUSPECT-3): it has found no difference, or it harms the diverted
+   * requests.
+   */
   #isInVain(region: RegionName, all: readonly RequestSample[], now: InstantMs): boolean {
-    const suspicion = this.#of(region);
+    const suspicion = this.#suspicionOf(region);
     const lastedMs = now - suspicion.since;
-    // A suspicion near the threshold comes and goes, so harm is judged by the earlier samples too.
+    // A suspicion near the threshold flaps, so the check for harm includes earlier samples.
     if (isWorseElsewhere(all, region)) return true;
     const samples = all.filter(({ ageMs }) => ageMs <= lastedMs);
     if (!samples.some((sample) => sample.region === region)) return false;
@@ -258,21 +261,24 @@ export class TrafficSampler {
     const elsewhere = samples.filter((one) => one.region !== region);
     const failed = elsewhere.filter(({ outcome }) => outcome === "failed").length;
     return (
-      shareOfLimit(quietSamples, this.#world.part) <= samples.length &&
+      shareOfLimit(quietSamples, this.#context.part) <= samples.length &&
       this.rules.errorRate * elsewhere.length < failed
     );
   }
 
   /** The part of a limit that this process has for this service. */
-  #limitOf(most: number): number {
-    const { sampling, part } = this.#world;
-    return shareOfLimit(Math.ceil(most / Math.max(1, sampling.size / servicesAtFullRate)), part);
+  #limitOf(limit: number): number {
+    const { sampling, part } = this.#context;
+    return shareOfLimit(Math.ceil(limit / Math.max(1, sampling.size / servicesAtFullRate)), part);
   }
 
-  /** Takes one sample from each limit, or from none. */
-  #take(limits: readonly (readonly [key: string | number, perSecond: number])[], now: InstantMs): boolean {
-    const { sampling } = this.#world;
-    if (limits.some(([key, most]) => this.#limitOf(most) <= (this.#taken.get(key) ?? 0))) return false;
+  /** Consumes one sample from every quota, or from none if any is exhausted. */
+  #tryConsumeQuota(
+    limits: readonly (readonly [key: string | number, perSecond: number])[],
+    now: InstantMs,
+  ): boolean {
+    const { sampling } = this.#context;
+    if (limits.some(([key, limit]) => this.#limitOf(limit) <= (this.#quotaUsed.get(key) ?? 0))) return false;
     if (!sampling.has(this) && servicesMax <= sampling.size) {
       const [idle] = [...sampling].find(([, at]) => at + totalsOverMs / 2 < now) ?? [];
       if (idle === undefined) return false;
@@ -280,11 +286,11 @@ export class TrafficSampler {
       idle.#samples = [];
     }
     sampling.set(this, now);
-    for (const [key] of limits) this.#taken.set(key, (this.#taken.get(key) ?? 0) + 1);
+    for (const [key] of limits) this.#quotaUsed.set(key, (this.#quotaUsed.get(key) ?? 0) + 1);
     return true;
   }
 
-  #begin(
+  #startSample(
     { route, client }: RequestOrigin,
     region: RegionName,
     isRandomized: boolean,
@@ -301,12 +307,12 @@ export class TrafficSampler {
   #samplesAt(now: InstantMs): readonly RequestSample[] {
     const newest = this.#samples.at(-1);
     if (newest === undefined) {
-      this.#world.sampling.delete(this);
+      this.#context.sampling.delete(this);
       return [];
     }
     // Requests that were no longer sampled show that the comparison is over.
     const isOver = newest.at + quietKeptMs <= now || review.samples <= this.#unsampled;
-    const keptFrom = this.#samples.length - (isOver ? 0 : shareOfLimit(quietSamples, this.#world.part));
+    const keptFrom = this.#samples.length - (isOver ? 0 : shareOfLimit(quietSamples, this.#context.part));
     const first = this.#samples.findIndex(({ at }, index) => keptFrom <= index || now < at + samplesKeptMs);
     this.#samples.splice(0, first === -1 ? this.#samples.length : first);
     return this.#samples.map(({ at, tookMs, region, route, client, isRandomized, outcome }) => ({

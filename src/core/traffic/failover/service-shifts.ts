@@ -1,6 +1,6 @@
 /**
- * What one agent remembers while traffic of a service is shifted: the results at its own edges, which it publishes, and for the shifts
- * that it owns, the results at all edges and what earlier steps have shown.
+ * An agent's state while a service's traffic is shifted. It publishes the results at its own edges. For the
+ * shifts that it owns, it also aggregates the results of all edges and keeps the state of earlier steps.
  */
 import type { RegionName, ServiceName } from "../../model/id.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
@@ -22,13 +22,13 @@ import {
   type ShiftState,
 } from "./shift.ts";
 
-/** For a routing table to reach the edges, and for the results of the other agents to arrive. */
+/** The time allowed for a routing table to reach the edges, and for the other agents' results to arrive. */
 const tableWithinMs: SpanMs = 1000;
 const resultsWithinMs: SpanMs = 2000;
 /** Older requests lose weight beyond this number, which shows a difference of about one percentage point. */
 const requestsKept = 3000;
-const none = sumShares([]);
-const noOutcome: ShiftOutcome = { here: none, elsewhere: none, shifted: none, own: 0 };
+const emptyShare = sumShares([]);
+const noOutcome: ShiftOutcome = { here: emptyShare, elsewhere: emptyShare, shifted: emptyShare, own: 0 };
 
 /** An automatic drain that is in force. */
 export interface Shift extends Pick<DrainOrder, "number" | "percent"> {
@@ -41,15 +41,15 @@ export interface ShiftReadings extends Pick<RegionFacts, "databaseStableMs"> {
   readonly traffic: () => ServiceTraffic | null;
   /** The service's shifts. */
   readonly shifts: readonly Shift[];
-  /** What the other living agents have published. */
+  /** Returns the results that the other live agents have published. */
   readonly others: () => readonly ShiftResults[];
 }
 
-interface Owned {
+interface OwnedShift {
   readonly number: number;
   /** When this process first saw the order (ORDER-2). */
   readonly since: InstantMs;
-  /** Whether this process has seen no step back. */
+  /** Whether the percentage has only increased, as far as this process has seen. */
   readonly isGrowing: boolean;
   readonly percent: number;
   requests: number;
@@ -60,16 +60,16 @@ interface Owned {
 
 export class ServiceShifts {
   readonly #service: ServiceName;
-  readonly #owned = new Map<RegionName, Owned>();
+  readonly #owned = new Map<RegionName, OwnedShift>();
   readonly #outcomes = new Map<RegionName, ShiftOutcome>();
   #split = "";
-  #readAt: InstantMs = 0;
-  #sumAt: InstantMs = Number.POSITIVE_INFINITY;
+  #nextReadAt: InstantMs = 0;
+  #nextAggregationAt: InstantMs = Number.POSITIVE_INFINITY;
   /** Regions whose outcome has grown since the last decision. */
-  readonly #news = new Set<RegionName>();
-  /** Survives a step, so that an alert does not end and begin again with each. */
+  readonly #updatedRegions = new Set<RegionName>();
+  /** Kept across steps, so that an alert does not resolve and fire again with each one. */
   readonly #lastHere = new Map<RegionName, Share>();
-  #requestAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #lastRequestAt: InstantMs = Number.NEGATIVE_INFINITY;
   /**
    * The results to publish. Null if the current split has not been measured yet, or these edges had no
    * requests.
@@ -87,25 +87,25 @@ export class ServiceShifts {
     if (split !== this.#split) this.#endTrials(shifts);
     if (split !== this.#split || databaseStableMs < settleMs) {
       this.#split = split;
-      this.#readAt = now + tableWithinMs + totalsOverMs;
-      this.#sumAt = Number.POSITIVE_INFINITY;
+      this.#nextReadAt = now + tableWithinMs + totalsOverMs;
+      this.#nextAggregationAt = Number.POSITIVE_INFINITY;
       this.#outcomes.clear();
       this.results = null;
     }
-    if (this.#sumAt <= now) {
-      this.#sumAt = Number.POSITIVE_INFINITY;
-      this.#add(
+    if (this.#nextAggregationAt <= now) {
+      this.#nextAggregationAt = Number.POSITIVE_INFINITY;
+      this.#aggregate(
         shifts,
         others().filter((one) => one.service === this.#service && one.split === split),
       );
     }
-    if (now < this.#readAt) return;
+    if (now < this.#nextReadAt) return;
     const totals = traffic();
     const regions = totals ? triesOf(totals) : [];
-    if (0 < regions.length) this.#requestAt = now;
+    if (0 < regions.length) this.#lastRequestAt = now;
     this.results = regions.length === 0 ? null : { service: this.#service, split, regions };
-    this.#readAt = Math.max(this.#readAt, now - tableWithinMs) + totalsOverMs;
-    this.#sumAt = now + resultsWithinMs;
+    this.#nextReadAt = Math.max(this.#nextReadAt, now - tableWithinMs) + totalsOverMs;
+    this.#nextAggregationAt = now + resultsWithinMs;
   }
 
   /** The next order for a shift that this agent owns, or null if the current one stays. */
@@ -124,13 +124,15 @@ export class ServiceShifts {
         isGrowing: !owned || (owned.isGrowing && owned.percent < percent),
         requests: 0,
         memory:
-          next?.percent === percent ? next.memory : { ...initialShiftState, usual: usualElsewhere(facts) },
+          next?.percent === percent
+            ? next.memory
+            : { ...initialShiftState, usual: baselineOfOtherRegions(facts) },
         next: null,
       };
       this.#owned.set(region, owned);
     }
-    const outcome = this.#news.delete(region) ? (this.#outcomes.get(region) ?? null) : null;
-    const [unchangedMs, idleMs] = [now - owned.since, now - this.#requestAt];
+    const outcome = this.#updatedRegions.delete(region) ? (this.#outcomes.get(region) ?? null) : null;
+    const [unchangedMs, idleMs] = [now - owned.since, now - this.#lastRequestAt];
     const decision = decideShift(
       { order: automatic, percent, unchangedMs, requests: owned.requests, idleMs, outcome, ...facts },
       owned.memory,
@@ -144,7 +146,7 @@ export class ServiceShifts {
     return { percent: decision.percent, why: decision.because, automatic: { ...automatic, relapses } };
   }
 
-  /** Whether a shift that began with a part (EVACUATE-5) has yet to find a limit. */
+  /** Whether a partial shift (EVACUATE-5) is still increasing and has not found its ceiling. */
   isGrowing(region: RegionName): boolean {
     const owned = this.#owned.get(region);
     return owned !== undefined && owned.isGrowing && owned.requests < requestsKept;
@@ -159,7 +161,7 @@ export class ServiceShifts {
     return returnsFrom === null ? (this.#lastHere.get(region) ?? null) : null;
   }
 
-  /** After a step of another region's shift, a trial would take the effect of that step for its own. */
+  /** Cancels trials when another region's shift changes, since they would mistake its effect for their own. */
   #endTrials(shifts: readonly Shift[]): void {
     for (const { region, number } of shifts) {
       const owned = this.#owned.get(region);
@@ -167,22 +169,22 @@ export class ServiceShifts {
     }
   }
 
-  #add(shifts: readonly Shift[], others: readonly ShiftResults[]): void {
+  #aggregate(shifts: readonly Shift[], others: readonly ShiftResults[]): void {
     const own = this.results?.regions ?? [];
     const all = [...own, ...others.flatMap(({ regions }) => regions)];
     if (all.length === 0) return;
     for (const owned of this.#owned.values()) owned.requests += sumShares(all).total;
-    const room = Math.max(0, requestsKept - sumShares(all).total);
+    const historyBudget = Math.max(0, requestsKept - sumShares(all).total);
     for (const { region } of shifts) {
       const before = this.#outcomes.get(region) ?? noOutcome;
-      const kept = Math.min(1, room / Math.max(1, allOf(before).total));
+      const decay = Math.min(1, historyBudget / Math.max(1, allOf(before).total));
       const sideOf = (name: RegionName) => {
         if (name === region) return "here";
         return shifts.some((one) => one.region === name) ? "shifted" : "elsewhere";
       };
       const add = (side: ReturnType<typeof sideOf>) =>
         sumShares([
-          { total: before[side].total * kept, bad: before[side].bad * kept },
+          { total: before[side].total * decay, bad: before[side].bad * decay },
           ...all.filter((one) => sideOf(one.region) === side),
         ]);
       const here = add("here");
@@ -190,20 +192,20 @@ export class ServiceShifts {
         here,
         elsewhere: add("elsewhere"),
         shifted: add("shifted"),
-        own: before.own * kept + sumShares(own).total,
+        own: before.own * decay + sumShares(own).total,
       });
-      this.#news.add(region);
+      this.#updatedRegions.add(region);
       this.#lastHere.set(region, here);
     }
   }
 }
 
 /** A region is also evacuated for failing the requests of a comparison. The region that was suspected then failed before the shift. */
-function usualElsewhere({ traffic, region, firstRegion = region }: RegionFacts): Share {
+function baselineOfOtherRegions({ traffic, region, firstRegion = region }: RegionFacts): Share {
   const samples =
     firstRegion === region ? [] : (traffic?.samples ?? []).filter((one) => one.region === firstRegion);
   const bad = samples.filter(({ outcome }) => outcome === "failed").length;
-  return 0 < bad ? { total: samples.length, bad } : (traffic?.usual ?? none);
+  return 0 < bad ? { total: samples.length, bad } : (traffic?.usual ?? emptyShare);
 }
 
 /** Requests that the edge refused without a try, because every target was full, count under no region. */

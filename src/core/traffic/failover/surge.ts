@@ -1,4 +1,4 @@
-/** Learns the usual request rate of a service, to tell an overloaded region from a faulty one. */
+/** Learns the baseline request rate of a service, to distinguish an overloaded region from a faulty one. */
 import type { SpanMs } from "../../model/time.ts";
 
 export interface UsualRate {
@@ -8,19 +8,19 @@ export interface UsualRate {
 
 export const unknownRate: UsualRate = { perSecond: 0, knownForMs: 0 };
 
-/** The usual rate is a mean over this time. Shorter: a busy period soon counts as usual; longer: every morning is a surge. */
-const meanOverMs: SpanMs = 3_600_000;
-const knownAfterMs: SpanMs = 60_000;
-/** Few services are overloaded by less, and small rates double by chance. */
+/** With a shorter window, a busy period soon becomes the baseline. With a longer one, every morning is a surge. */
+const averagingWindowMs: SpanMs = 3_600_000;
+const warmUpMs: SpanMs = 60_000;
+/** Lower rates rarely overload a service, and can double by chance. */
 const surgeMinPerSecond = 50;
 
 export function isSurge(usual: UsualRate, perSecond: number): boolean {
-  return knownAfterMs <= usual.knownForMs && Math.max(surgeMinPerSecond, 2 * usual.perSecond) <= perSecond;
+  return warmUpMs <= usual.knownForMs && Math.max(surgeMinPerSecond, 2 * usual.perSecond) <= perSecond;
 }
 
-/** `spanMs`: since the last call. */
+/** `spanMs` is the time since the last call. */
 export function afterRate(usual: UsualRate, perSecond: number, spanMs: SpanMs): UsualRate {
-  const knownForMs = Math.min(meanOverMs, usual.knownForMs + spanMs);
-  const weight = spanMs / Math.max(1, spanMs, isSurge(usual, perSecond) ? meanOverMs : knownForMs);
+  const knownForMs = Math.min(averagingWindowMs, usual.knownForMs + spanMs);
+  const weight = spanMs / Math.max(1, spanMs, isSurge(usual, perSecond) ? averagingWindowMs : knownForMs);
   return { perSecond: usual.perSecond + (perSecond - usual.perSecond) * weight, knownForMs };
 }

@@ -1,13 +1,17 @@
 /**
- * Decides from the responses of one region whether it is worth comparing with another, and for which requests. A suspicion moves no
- * traffic by itself.
+ * Decides from a region's responses whether to compare it with another, and for which requests. A suspicion
+ * moves no traffic by itself.
  *
- * - SUSPECT-1. A region is suspected while too many of its requests fail, hang, or take much longer than usual.
- * - SUSPECT-2. Only routes and clients that had a bad response are compared, so that a crawler sends no other user elsewhere.
- * - SUSPECT-3. What is no better elsewhere becomes the usual state. Errors are then compared again after a pause, or when they increase.
- *   Each comparison in vain sends fewer requests elsewhere than the last, which also finds a region that can take only a few.
- *   A comparison is also in vain if the suspicion lapses while the other region fails as much.
- * - SUSPECT-4. Every window and pause is both a time and a number of responses, so a quiet service needs no more failures than a busy one.
+ * - SUSPECT-1. A region is suspected while too many of its requests fail, hang, or far exceed the baseline
+ *   latency.
+ * - SUSPECT-2. Only routes and clients that had a bad response are compared, so that a crawler's errors do
+ *   not divert other users.
+ * - SUSPECT-3. If the other region is no better, the comparison was futile, and the current state is accepted
+ *   as the baseline. Errors are compared again after a pause, or when they increase. After each futile
+ *   comparison fewer requests are diverted, which also finds a region that can take only a few. A comparison
+ *   is also futile if the suspicion expires while the other region fails as much.
+ * - SUSPECT-4. Every window and pause is both a time and a number of responses, so a quiet service needs no
+ *   more failures than a busy one.
  */
 
 import type { InstantMs, SpanMs } from "../../model/time.ts";
@@ -22,29 +26,32 @@ import {
   UsualLatency,
 } from "./recent.ts";
 
-/** The short window finds a new fault in much traffic, the long one a fault in little. */
+/** The short window detects a new fault in heavy traffic, and the long one a fault in light traffic. */
 const windowsMs: readonly SpanMs[] = [3000, totalsOverMs];
 const windowCounts = [20, lastResponsesMax];
 const badMin = 3;
-/** During a known fault, so that failures cost little CPU time. */
-const judgeEveryMs: SpanMs = 250;
-/** The share of slow requests must exceed the usual one by this much, and by more than chance (`logLikelihoodRatio`). */
+/** Throttles evaluation during a known fault, so that failures cost little CPU time. */
+const evaluateEveryMs: SpanMs = 250;
+/** The share of slow requests must exceed the baseline by this much, and significantly (`logLikelihoodRatio`). */
 const slowExcess = 0.25;
 const slowEvidence = 8;
-/** SUSPECT-3. An increase is tested after every failure, so chance has many tries. */
+/** SUSPECT-3. The threshold is high, because testing after every failure multiplies false positives. */
 const increaseEvidence = 11;
-/** The limit for slow requests until the usual latency is known. A page that is far from its primary may always take seconds. */
-const slowAtFirst: SlowLimit = { ms: 5000, usualShare: 0, overdueShare: 0 };
-const lasts = { ms: 10_000 as SpanMs, responses: 30 };
-const pause = { ms: 60_000 as SpanMs, responses: 300 };
-/** Comparisons in vain are forgotten this long after the fault last showed. */
-const remembered = { ms: 5 * pause.ms, responses: 30 * pause.responses };
-/** The share of the compared requests that goes elsewhere, by the number of comparisons in vain. */
+/** Applies until the baseline latency is known. A page that is far from its primary may always take seconds. */
+const initialSlowLimit: SlowLimit = { ms: 5000, usualShare: 0, overdueShare: 0 };
+const suspicionDuration = { ms: 10_000 as SpanMs, responses: 30 };
+const comparisonPause = { ms: 60_000 as SpanMs, responses: 300 };
+/** Futile comparisons are forgotten this long after the fault last appeared. */
+const acceptanceRetention = { ms: 5 * comparisonPause.ms, responses: 30 * comparisonPause.responses };
+/** The share of compared requests that is diverted, indexed by the number of futile comparisons. */
 const divertedShares = [1 / 2, 1 / 8, 1 / 32];
-/** Failures up to this share become usual, as a mean over this many responses. */
-const calm = { failedShare: 0.03, responses: 10_000 };
-/** With bad responses for this many routes, or clients, all are compared: some services have a route for each page. */
-const many = { routes: 8, clients: 3 };
+/** Failure rates up to `failedShare` enter the baseline, which is averaged over `responses`. */
+const failureBaseline = { failedShare: 0.03, responses: 10_000 };
+/**
+ * Once this many routes or clients had bad responses, all are compared: some services have a route for each
+ * page.
+ */
+const trackedMax = { routes: 8, clients: 3 };
 
 /** Hashes of a request's route and client. */
 export interface RequestOrigin {
@@ -61,31 +68,31 @@ export interface CompletedTry {
   readonly wasOverdue: boolean;
 }
 
-/** SUSPECT-4: it has passed when both the instant and the count of responses are reached. */
+/** SUSPECT-4: a deadline expires when both the time and the response count are reached. */
 interface Deadline {
   readonly at: InstantMs;
   readonly count: number;
 }
 
-const passed: Deadline = { at: Number.NEGATIVE_INFINITY, count: 0 };
+const expiredDeadline: Deadline = { at: Number.NEGATIVE_INFINITY, count: 0 };
 
 export class Suspicion {
   readonly recent = new RecentResponses();
   readonly #last = new LastResponses();
-  readonly #usual = new UsualLatency();
+  readonly #latencyBaseline = new UsualLatency();
   readonly #routes = new Map<number, Deadline>();
   readonly #clients = new Map<number, Deadline>();
-  #slow = slowAtFirst;
+  #slowLimit = initialSlowLimit;
   #learntAt: InstantMs = Number.NEGATIVE_INFINITY;
-  /** SUSPECT-3: the failures that were no fewer elsewhere, the pause after that, and for how long that is remembered. */
+  /** SUSPECT-3: the accepted failure rate, the end of the comparison pause, and when the acceptance expires. */
   #accepted: { readonly failures: Share; readonly until: Deadline; knownUntil: Deadline } | null = null;
-  #inVain = 0;
-  /** A count of responses. */
+  #futileComparisons = 0;
+  /** The response count at which the suspension expires. */
   #suspendedUntil = 0;
-  #judgedAt: InstantMs = Number.NEGATIVE_INFINITY;
-  #until = passed;
-  #slowUntil = passed;
-  /** The failures of calm times. */
+  #evaluatedAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #suspectedUntil = expiredDeadline;
+  #slowUntil = expiredDeadline;
+  /** The baseline failure rate, measured while the region is not suspected. */
   usualFailures: Share = { total: 0, bad: 0 };
   acceptedAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** When the current comparison began. */
@@ -94,7 +101,7 @@ export class Suspicion {
   failsElsewhereToo = false;
 
   isActive(now: InstantMs): boolean {
-    return this.#isBefore(this.#until, now);
+    return this.#isBefore(this.#suspectedUntil, now);
   }
 
   /** Whether the region is slower than usual. */
@@ -103,17 +110,17 @@ export class Suspicion {
   }
 
   get divertedShare(): number {
-    return divertedShares[Math.min(this.#inVain, divertedShares.length - 1)] as number;
+    return divertedShares[Math.min(this.#futileComparisons, divertedShares.length - 1)] as number;
   }
 
   isSlow(tookMs: SpanMs, rules: TrafficFailoverRules, now: InstantMs): boolean {
     if (tookMs <= rules.slowAboveMs) return false;
     if (this.#learntAt + 1000 <= now) {
       this.#learntAt = now;
-      const atFirst = { ...slowAtFirst, ms: Math.max(rules.slowAboveMs, slowAtFirst.ms) };
-      this.#slow = this.#usual.limitAt(rules.slowdown, rules.slowAboveMs, now) ?? atFirst;
+      const initialLimit = { ...initialSlowLimit, ms: Math.max(rules.slowAboveMs, initialSlowLimit.ms) };
+      this.#slowLimit = this.#latencyBaseline.limitAt(rules.slowdown, rules.slowAboveMs, now) ?? initialLimit;
     }
-    return this.#slow.ms < tookMs;
+    return this.#slowLimit.ms < tookMs;
   }
 
   add({ tookMs, isFailed, isUnserved, wasOverdue }: CompletedTry, isSlow: boolean, now: InstantMs): void {
@@ -121,19 +128,19 @@ export class Suspicion {
     if (isUnserved) this.recent.addUnserved(now);
     if (isFailed) this.#last.add("failed");
     else if (!wasOverdue) this.#last.add(isSlow ? "slow" : "ok");
-    // What happens during a suspicion does not become usual.
+    // Responses during a suspicion do not enter the baseline.
     if (this.isActive(now)) return;
     if (this.failsElsewhereToo) this.accept(now, true);
-    if (!isFailed && !isUnserved) this.#usual.add(tookMs);
+    if (!isFailed && !isUnserved) this.#latencyBaseline.add(tookMs);
     if (this.#last.count % lastResponsesMax === 0) this.#learnFailures();
   }
 
   #learnFailures(): void {
     const { responses, failed } = this.#last.over(lastResponsesMax);
-    if (calm.failedShare * responses < failed) return;
+    if (failureBaseline.failedShare * responses < failed) return;
     const { total, bad } = this.usualFailures;
-    const kept = Math.min(1, calm.responses / total);
-    this.usualFailures = { total: total * kept + responses, bad: bad * kept + failed };
+    const decay = Math.min(1, failureBaseline.responses / total);
+    this.usualFailures = { total: total * decay + responses, bad: bad * decay + failed };
   }
 
   addOverdue(now: InstantMs): void {
@@ -143,22 +150,30 @@ export class Suspicion {
 
   /** SUSPECT-1. Called after a failed or slow request was counted. */
   noteBad({ route, client }: RequestOrigin, { errorRate }: TrafficFailoverRules, now: InstantMs): void {
-    const until = this.#after(lasts, now);
-    const affectedUntil = this.#after({ ms: lasts.ms, responses: lastResponsesMax }, now);
-    remember(this.#routes, route, many.routes, affectedUntil);
-    remember(this.#clients, client, many.clients, affectedUntil);
-    if (now < this.#judgedAt + judgeEveryMs && (this.#accepted || this.isActive(now))) return;
-    this.#judgedAt = now;
+    const until = this.#deadlineAfter(suspicionDuration, now);
+    const affectedUntil = this.#deadlineAfter({ ms: suspicionDuration.ms, responses: lastResponsesMax }, now);
+    remember(this.#routes, route, trackedMax.routes, affectedUntil);
+    remember(this.#clients, client, trackedMax.clients, affectedUntil);
+    if (now < this.#evaluatedAt + evaluateEveryMs && (this.#accepted || this.isActive(now))) return;
+    this.#evaluatedAt = now;
     const windows = this.#windows(now);
     const isSlow = windows.some(
       ({ responses, slow, overdue }) =>
-        isUnusual({ total: responses + overdue, bad: overdue }, this.#slow.overdueShare, errorRate) ||
-        isUnusual({ total: Math.max(responses, slow), bad: slow }, this.#slow.usualShare, slowExcess),
+        exceedsBaseline(
+          { total: responses + overdue, bad: overdue },
+          this.#slowLimit.overdueShare,
+          errorRate,
+        ) ||
+        exceedsBaseline(
+          { total: Math.max(responses, slow), bad: slow },
+          this.#slowLimit.usualShare,
+          slowExcess,
+        ),
     );
     const fails = windows.some(
       ({ responses, failed }) =>
         errorRate * responses <= failed &&
-        isUnusual({ total: responses, bad: failed }, shareOf(this.usualFailures), 0),
+        exceedsBaseline({ total: responses, bad: failed }, shareOf(this.usualFailures), 0),
     );
     if (!fails && !isSlow) return;
     const failsMost = windows.some(({ responses, failed }) => 0.75 * responses < failed);
@@ -166,13 +181,13 @@ export class Suspicion {
     if (isSlow) this.#slowUntil = until;
     if (this.#accepted && (isSlow || this.#isNewFault(windows, errorRate, now))) {
       this.#accepted = null;
-      this.#inVain = 0;
+      this.#futileComparisons = 0;
       this.since = now;
     }
-    if (this.#accepted) this.#accepted.knownUntil = this.#after(remembered, now);
+    if (this.#accepted) this.#accepted.knownUntil = this.#deadlineAfter(acceptanceRetention, now);
     if (this.#accepted && this.#isBefore(this.#accepted.until, now)) return;
     if (!this.isActive(now)) this.since = now;
-    this.#until = until;
+    this.#suspectedUntil = until;
   }
 
   /**
@@ -180,22 +195,25 @@ export class Suspicion {
    */
   routesWith({ route, client }: RequestOrigin, now: InstantMs): number {
     const isAffected =
-      this.#includes(this.#routes, route, many.routes, now) &&
-      this.#includes(this.#clients, client, many.clients, now);
+      this.#includes(this.#routes, route, trackedMax.routes, now) &&
+      this.#includes(this.#clients, client, trackedMax.clients, now);
     return isAffected ? this.#routes.size : 0;
   }
 
-  /** SUSPECT-3. `failedElsewhere`: the other region failed some of the compared requests. */
+  /**
+   * Accepts the current state (SUSPECT-3). `failedElsewhere` is true if the other region failed any compared
+   * request.
+   */
   accept(now: InstantMs, failedElsewhere: boolean): void {
     const { responses, failed } = this.#windows(now).at(-1) as ResponseCounts;
     this.#accepted = {
       failures: { total: responses, bad: failed },
-      until: this.#after(pause, now),
-      knownUntil: this.#after(remembered, now),
+      until: this.#deadlineAfter(comparisonPause, now),
+      knownUntil: this.#deadlineAfter(acceptanceRetention, now),
     };
     this.acceptedAt = now;
-    if (failedElsewhere) this.#inVain++;
-    this.#end();
+    if (failedElsewhere) this.#futileComparisons++;
+    this.#clear();
     if (this.hasSlowed(now)) this.relearn(now);
   }
 
@@ -203,23 +221,23 @@ export class Suspicion {
   suspend(): void {
     if (0 < this.#last.over(lastResponsesMax).failed)
       this.#suspendedUntil = this.#last.count + lastResponsesMax;
-    this.#end();
+    this.#clear();
   }
 
-  /** Ends the suspicion, and takes the latency from now on as usual. */
+  /** Clears the suspicion, and measures the baseline latency anew. */
   relearn(now: InstantMs): void {
-    this.#end();
-    this.#slowUntil = passed;
-    this.#usual.forget();
+    this.#clear();
+    this.#slowUntil = expiredDeadline;
+    this.#latencyBaseline.forget();
     this.recent.forgetSlow();
     this.#last.forgetSlow();
-    // Nothing is slow until the new latency is known, or there were too few requests to learn it.
-    this.#slow = { ...slowAtFirst, ms: Number.POSITIVE_INFINITY };
-    this.#learntAt = now + lasts.ms;
+    // No response counts as slow while the new baseline is being measured.
+    this.#slowLimit = { ...initialSlowLimit, ms: Number.POSITIVE_INFINITY };
+    this.#learntAt = now + suspicionDuration.ms;
   }
 
-  #end(): void {
-    this.#until = passed;
+  #clear(): void {
+    this.#suspectedUntil = expiredDeadline;
     this.failsElsewhereToo = false;
   }
 
@@ -241,16 +259,16 @@ export class Suspicion {
     );
   }
 
-  #includes(known: Map<number, Deadline>, key: number, most: number, now: InstantMs): boolean {
+  #includes(deadlines: Map<number, Deadline>, key: number, sizeMax: number, now: InstantMs): boolean {
     // The oldest entry is first.
-    for (const [other, until] of known) {
+    for (const [other, until] of deadlines) {
       if (this.#isBefore(until, now)) break;
-      known.delete(other);
+      deadlines.delete(other);
     }
-    return most <= known.size || known.has(key);
+    return sizeMax <= deadlines.size || deadlines.has(key);
   }
 
-  #after({ ms, responses }: typeof lasts, now: InstantMs): Deadline {
+  #deadlineAfter({ ms, responses }: typeof suspicionDuration, now: InstantMs): Deadline {
     return { at: now + ms, count: this.#last.count + responses };
   }
 
@@ -259,14 +277,14 @@ export class Suspicion {
   }
 }
 
-function isUnusual(slow: Share, usualShare: number, excess: number): boolean {
-  if (slow.bad < badMin || shareOf(slow) < usualShare + excess) return false;
-  return slowEvidence <= logLikelihoodRatio(slow, { total: 1000, bad: 1000 * usualShare });
+function exceedsBaseline(observed: Share, usualShare: number, excess: number): boolean {
+  if (observed.bad < badMin || shareOf(observed) < usualShare + excess) return false;
+  return slowEvidence <= logLikelihoodRatio(observed, { total: 1000, bad: 1000 * usualShare });
 }
 
-/** Keeps the newest `most` keys. */
-function remember(known: Map<number, Deadline>, key: number, most: number, until: Deadline): void {
-  known.delete(key);
-  known.set(key, until);
-  if (most < known.size) known.delete(known.keys().next().value as number);
+/** Adds or refreshes a key, and evicts the oldest one beyond `sizeMax`. */
+function remember(deadlines: Map<number, Deadline>, key: number, sizeMax: number, until: Deadline): void {
+  deadlines.delete(key);
+  deadlines.set(key, until);
+  if (sizeMax < deadlines.size) deadlines.delete(deadlines.keys().next().value as number);
 }

@@ -116,7 +116,10 @@ test("a second path stays within the sovereignty of data stores, services and re
 });
 
 test("the best edge of a region sets the cost of reaching it", () => {
-  const links = [good, { ...good, penalty: 1 }, silentFor(10)].map((health) => ({ region: "west", health }));
+  const links = [good, { ...good, holdDownProbes: 1 }, silentFor(10)].map((health) => ({
+    region: "west",
+    health,
+  }));
   for (const order of [links, links.toReversed()]) assert.deepEqual(costsByRegion(order), { west: 70 });
 });
 

@@ -95,7 +95,11 @@ test("an edge is isolated if the regions that it lost last are a majority", () =
   const isLost = (silences: readonly (number | null)[]) => {
     const links = silences.map((seconds, at) => ({
       region: `r${at}`,
-      health: { roundTripsMs: seconds === null ? [] : [70], unanswered: 10 * (seconds ?? 0), penalty: 0 },
+      health: {
+        roundTripsMs: seconds === null ? [] : [70],
+        unanswered: 10 * (seconds ?? 0),
+        holdDownProbes: 0,
+      },
     }));
     return hasLostMajority(links, links);
   };

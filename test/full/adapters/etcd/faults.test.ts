@@ -57,7 +57,7 @@ inCluster(
     try {
       const found = [];
       for (let roll = 0; roll < 3; roll++)
-        found.push(await endpoints.callTheRoll().then(() => endpoints.absent));
+        found.push(await endpoints.checkMembers().then(() => endpoints.absent));
       assert.deepEqual(found, [[], [], [other.url]]);
     } finally {
       other.start();

@@ -82,14 +82,19 @@ export class ReplacedPrograms {
   }
 }
 
-/** Path of each executable mapping whose file was unlinked (proc_pid_maps(5)) -> the change time of its replacement, or 0. */
+/**
+ * Finds the executable mappings whose files were unlinked (proc_pid_maps(5)). Maps each path to the ctime of
+ * its replacement, or to 0 if there is none.
+ */
 async function replacedFiles(pid: number): Promise<ReadonlyMap<string, number>> {
   const maps = await readFile(`/proc/${pid}/maps`, "utf8");
-  const found = new Map<string, number>();
+  const changeTimes = new Map<string, number>();
   for (const [, path = ""] of maps.matchAll(/^\S+ r-xp \S+ \S+ \d+ +(\/.*) \(deleted\)$/gm)) {
     const replacement = await stat(path).catch(() => null);
-    // A library's replacement may have another version in its name. Other code without a file was generated, and no restart changes that.
-    if (replacement || /(\/postgres|\.so\.[\d.]+)$/.test(path)) found.set(path, replacement?.ctimeMs ?? 0);
+    // A missing `postgres` or versioned library also counts, since an update may change the version in its path.
+    // Any other mapping without a file is code generated at run time, and does not call for a restart.
+    if (replacement || /(\/postgres|\.so\.[\d.]+)$/.test(path))
+      changeTimes.set(path, replacement?.ctimeMs ?? 0);
   }
-  return found;
+  return changeTimes;
 }

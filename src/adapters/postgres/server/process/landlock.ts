@@ -18,16 +18,17 @@ interface Rule {
   readonly right: "list" | "read" | "write" | "link";
   readonly paths: readonly string[];
   /**
-   * Landlock cannot exclude a path, so the rule covers the existing neighbours of this path and of its parents instead. Neighbours
-   * whose names begin with a dot get no write access.
+   * Paths to exclude. Landlock has no deny rules, so access is granted to the existing siblings of each
+   * excluded path and of its ancestors instead. Siblings whose names begin with a dot are covered only by
+   * `read` rules.
    */
   readonly except?: readonly string[];
 }
 
 /** The numbers are the same on x86-64 and arm64. */
-const calls = { createRuleset: 444, addRule: 445, restrictSelf: 446 };
+const syscallNumbers = { createRuleset: 444, addRule: 445, restrictSelf: 446 };
 /** The version of Landlock that introduced each restriction. Version 1 forbids the hard links of pg_upgrade. */
-const since = { links: 2, truncate: 3, tcp: 4, deviceControl: 5, scopes: 6, unixSockets: 9 };
+const abiVersionFor = { links: 2, truncate: 3, tcp: 4, deviceControl: 5, scopes: 6, unixSockets: 9 };
 /** Bits of `linux/landlock.h`. `write` has all others. */
 const bits = { read: 0b0101n, list: 0b1000n, link: 1n << 12n };
 /** The rights that apply to a single file: execute, write, read, truncate, control a device, connect to a socket. */
@@ -45,7 +46,7 @@ interface Koffi {
   load(library: null): { func(declaration: string): (...values: readonly unknown[]) => number };
 }
 
-function loadCalls() {
+function loadSyscalls() {
   const koffi = createRequire(import.meta.url)("koffi") as Koffi;
   const libc = koffi.load(null);
   const checked = (declaration: string) => {
@@ -68,23 +69,26 @@ function loadCalls() {
   };
 }
 
-/** 0: the kernel lacks Landlock, a system call filter forbids it, or `koffi` is not installed. */
+/**
+ * Returns the ABI version, or 0 if the kernel lacks Landlock, a system call filter forbids it, or `koffi` is
+ * missing.
+ */
 function landlockVersion(): number {
   if (process.platform !== "linux" || !execve) return 0;
   try {
-    const { create } = loadCalls();
-    const reported = create(calls.createRuleset, null, 0, versionQueryFlag);
-    return since.scopes <= reported && refusesScopes(create) ? since.scopes - 1 : reported;
+    const { create } = loadSyscalls();
+    const reported = create(syscallNumbers.createRuleset, null, 0, versionQueryFlag);
+    return abiVersionFor.scopes <= reported && refusesScopes(create) ? abiVersionFor.scopes - 1 : reported;
   } catch {
     return 0;
   }
 }
 
 /** Some kernels of RHEL 9 report version 6, but lack its scope for signals. */
-function refusesScopes(create: ReturnType<typeof loadCalls>["create"]): boolean {
+function refusesScopes(create: ReturnType<typeof loadSyscalls>["create"]): boolean {
   const handled = Buffer.from(new BigUint64Array([0n, 0n, allScopes]).buffer);
   try {
-    closeSync(create(calls.createRuleset, handled, handled.length, 0));
+    closeSync(create(syscallNumbers.createRuleset, handled, handled.length, 0));
     return false;
   } catch (error) {
     return (error as NodeJS.ErrnoException).errno === invalidArgument;
@@ -95,37 +99,39 @@ function refusesScopes(create: ReturnType<typeof loadCalls>["create"]): boolean 
 let isAvailable = false;
 
 export function hasSandbox(): boolean {
-  isAvailable ||= since.links <= landlockVersion();
+  isAvailable ||= abiVersionFor.links <= landlockVersion();
   return isAvailable;
 }
 
 export function hidesUnixSockets(): boolean {
-  return since.unixSockets <= landlockVersion();
+  return abiVersionFor.unixSockets <= landlockVersion();
 }
 
-/** Confines the calling thread for good, and switches to the account. */
+/** Confines the calling thread irreversibly, and switches to the account. */
 export function enterSandbox({ rules, hasNetwork }: Sandbox, account: OsUser): void {
-  const { create, add, restrict, prctl } = loadCalls();
+  const { create, add, restrict, prctl } = loadSyscalls();
   const version = landlockVersion();
   // Version 2 has 14 rights, and each of these adds the next bit.
-  const added = [since.truncate, since.deviceControl, since.unixSockets].filter((one) => one <= version);
-  const all = (1n << BigInt(14 + added.length)) - 1n;
+  const added = [abiVersionFor.truncate, abiVersionFor.deviceControl, abiVersionFor.unixSockets].filter(
+    (one) => one <= version,
+  );
+  const allRights = (1n << BigInt(14 + added.length)) - 1n;
   const handled = new BigUint64Array([
-    all,
-    since.tcp <= version && !hasNetwork ? 0b11n : 0n,
-    since.scopes <= version ? allScopes : 0n,
+    allRights,
+    abiVersionFor.tcp <= version && !hasNetwork ? 0b11n : 0n,
+    abiVersionFor.scopes <= version ? allScopes : 0n,
   ]);
-  const ruleset = create(calls.createRuleset, Buffer.from(handled.buffer), handled.byteLength, 0);
-  const rights = { ...bits, write: all & ~(bits.read | bits.list | bits.link) };
+  const ruleset = create(syscallNumbers.createRuleset, Buffer.from(handled.buffer), handled.byteLength, 0);
+  const rights = { ...bits, write: allRights & ~(bits.read | bits.list | bits.link) };
   for (const rule of rules)
     for (const { path, isDirectory } of targetsOf(rule)) {
-      const wanted = isDirectory ? rights[rule.right] : rights[rule.right] & fileBits;
+      const allowedAccess = isDirectory ? rights[rule.right] : rights[rule.right] & fileBits;
       const descriptor = ifAccessible(() => openSync(path, openPathOnly | constants.O_NOFOLLOW));
       if (descriptor === null) continue;
       const attributes = Buffer.alloc(12);
-      attributes.writeBigUInt64LE(wanted);
+      attributes.writeBigUInt64LE(allowedAccess);
       attributes.writeInt32LE(descriptor, 8);
-      ifAccessible(() => add(calls.addRule, ruleset, pathBeneath, attributes, 0));
+      ifAccessible(() => add(syscallNumbers.addRule, ruleset, pathBeneath, attributes, 0));
       closeSync(descriptor);
     }
   if (account.switches) {
@@ -134,7 +140,7 @@ export function enterSandbox({ rules, hasNetwork }: Sandbox, account: OsUser): v
     process.setuid?.(account.uid);
   }
   prctl(noNewPrivileges, 1, 0, 0, 0);
-  restrict(calls.restrictSelf, ruleset, 0);
+  restrict(syscallNumbers.restrictSelf, ruleset, 0);
 }
 
 interface Target {
