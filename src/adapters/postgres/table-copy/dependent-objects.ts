@@ -99,7 +99,7 @@ const dependentsQuery = `
     where classid not in (select classid from found) and classid <> all ('{pg_class, pg_rewrite, pg_attrdef, pg_constraint, pg_trigger}'::regclass[]))
   select classid::regclass as catalog, objid as id, ${titleOf("classid", "objid")} as title,
     to_json(pg_identify_object_as_address(classid, objid, 0))::text as address, home in (table tree) as "isOwn",
-    "create", unnamed, "isForCopy" and home = $1 as "isForCopy", validate, 3 < rank as "isTie",
+    "create", unnamed, "isForCopy" and home = $1 as "isForCopy", validate, 3 < rank as "canReferenceTables",
     exists (select from pg_constraint k where (k.tableoid, k.oid) = (classid, objid) and not conislocal) as "isInherited",
     (select format('comment on %s %s is %L', replace(replace(type, 'table ', ''), ' object', ''), identity, description)
       from pg_description, pg_identify_object(classid, objid, 0) where (classoid, objoid, objsubid) = (classid, objid, 0)) as comment
