@@ -40,7 +40,10 @@ test("no page has a program that no test runs", () => {
   const programs = examples.filter(({ language }) => !/^(sh|yaml|json|ini|text|sql)$/.test(language));
   assert.deepEqual(
     programs.map(({ page, language }) => [page, language]),
-    [["docs/concepts/history.md", "ts"]],
+    [
+      ["docs/concepts/history.md", "ts"],
+      ["docs/guide/transactional-outbox.md", "js"],
+    ],
   );
 });
 
@@ -93,4 +96,31 @@ test("the example of the history checker compiles, and finds one PostgreSQL vali
   await postgres.beginEpoch(1, "pg-west");
   const { stdout } = await run(process.execPath, ["history.mts"], { cwd: folder });
   assert.equal(stdout, "valid [] []\n");
+});
+
+test("the outbox recipe queues one job for a repeated order, and retries a failed delivery", async () => {
+  await using database = await startPostgres();
+  const id = "11111111-1111-4111-8111-111111111111";
+  const { text = "" } = examples.find(({ language }) => language === "js") ?? {};
+  const source = `${text}
+    let attempts = 0;
+    const receiver = (await import("node:http")).createServer((request, response) => {
+      console.log(request.headers["idempotency-key"]);
+      response.writeHead(++attempts === 1 ? 503 : 204).end();
+    });
+    await new Promise((resolve) => receiver.listen(0, "127.0.0.1", resolve));
+    process.env.RECEIVER_URL = "http://127.0.0.1:" + receiver.address().port;
+    await placeOrder("${id}", "tea");
+    await placeOrder("${id}", "tea");
+    setInterval(async () => {
+      const { rowCount } = await pool.query("select from pgboss.job where state = 'completed'");
+      if (rowCount > 0) process.exit();
+    }, 200);`;
+  const env = { ...process.env, DATABASE_URL: database.url };
+  const options = { cwd: root, env, timeout: 60_000 };
+  const { stdout } = await run(process.execPath, ["--input-type=module", "--eval", source], options);
+  assert.equal(stdout, `${id}\n${id}\n`);
+  assert.deepEqual(await database.sql("SELECT state, data FROM pgboss.job WHERE name = 'order-placed'"), [
+    { state: "completed", data: { id, item: "tea" } },
+  ]);
 });
