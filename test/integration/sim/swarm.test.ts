@@ -4,6 +4,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { faultKinds } from "../../../src/sim/fault.ts";
 import { hunt } from "../../../src/sim/hunt.ts";
+import { livenessPlan } from "../../../src/sim/liveness/plans.ts";
 import type { Plan } from "../../../src/sim/plan.ts";
 import { run } from "../../../src/sim/run.ts";
 import { scanPlan, scanSize } from "../../../src/sim/scan.ts";
@@ -23,6 +24,11 @@ function plansToRun(): readonly Plan[] {
     const plan = planFor(seed);
     const added = plan.faults.filter(({ kind }) => missing.delete(kind));
     if (seed <= seeds || added.length > 0) plans.push(plan);
+  }
+  // Only liveness plans block single ports.
+  for (let seed = 1; missing.size > 0 && seed <= seeds; seed++) {
+    const plan = livenessPlan(seed);
+    if (plan.faults.filter(({ kind }) => missing.delete(kind)).length > 0) plans.push(plan);
   }
   return plans;
 }
