@@ -65,6 +65,9 @@ try {
     stdio: ["ignore", "ignore", "inherit"],
   });
   for (const { architecture, add } of builds) await build(architecture, add, join(work, architecture));
+} catch (error) {
+  process.stderr.write(`cannot build the package: ${error instanceof Error ? error.message : error}\n`);
+  process.exitCode = 1;
 } finally {
   rmSync(work, { recursive: true, force: true });
 }
