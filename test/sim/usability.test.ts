@@ -87,6 +87,17 @@ for (const [name, faults, by, shape] of moves)
     assert.ok(seconds(by - 1) < world.clients[1]!.committedAt);
   });
 
+for (const kind of ["cut", "replication-blocked"] as const)
+  test(`an asynchronous primary that loses its only remote standby (${kind}) switches over to another zone`, () => {
+    const shape = { ...asynchronous, members: 3, witnesses: 1, edges: 4, layout: ["ab", "a", "a"] };
+    const { world, leaseAt } = start([fault(kind, seconds(12), { a: 0, b: 2, lasts: forever })], shape);
+    for (const second of [23, 60]) {
+      const { epoch, holder } = leaseAt(second);
+      assert.deepEqual([epoch, holder], [2, "pg-west-2"]);
+      assert.ok(seconds(second - 1) < world.clients[1]!.committedAt);
+    }
+  });
+
 const everywhere = (faultsIn: (region: number) => Fault[]) => [0, 1, 2].flatMap(faultsIn);
 const stays: readonly (readonly [string, Fault[], string?])[] = [
   ["one interruption of 4 s", onLinks("gate-blocked", 0, 12, seconds(4))],

@@ -9,6 +9,8 @@
  * USABLE-4. An automatic move needs mode `auto`, and loses no acknowledged write. If a failover could lose one, or the links
  *   lose only some packets, the move is a switchover within the limits of `storageFailover`.
  * USABLE-5. If the next primary is unusable too, the move did not help, and only an operator's approval repeats it.
+ * USABLE-6. A primary that holds writes for its RPO is unusable for all regions. If the other regions' standbys cannot reach
+ *   it, it switches over to a streaming standby that they do reach.
  */
 
 import {
@@ -48,6 +50,8 @@ export interface PrimaryFacts extends Reachability {
   readonly hasUnresponsiveGate: boolean;
   /** Whether fewer standbys stream than commits need. */
   readonly lacksStandbys: boolean;
+  /** While writes are held for the RPO, the hosts of the standbys that could release them. Otherwise empty. */
+  readonly rpoWaitsFor: readonly HostName[];
   readonly hasWalBacklog: boolean;
   readonly lossyLinks: LossyLinks | undefined;
 }
@@ -55,6 +59,7 @@ export interface PrimaryFacts extends Reachability {
 export type Symptom =
   | { readonly kind: "gate-dead" }
   | { readonly kind: "down" | "unstable"; readonly port: MemberPort; readonly from: readonly HostName[] }
+  | { readonly kind: "rpo-blocked"; readonly from: readonly HostName[] }
   | { readonly kind: "lossy"; readonly links: LossyLinks };
 
 /** Returns why the primary is unusable, or null if it is usable (USABLE-1, USABLE-2). */
@@ -79,7 +84,15 @@ export function findSymptom(facts: PrimaryFacts): Symptom | null {
     if (unstable.length > 0 && isMajority(facts, from) && local === "up" && !facts.hasWalBacklog)
       flapping ??= { kind: "unstable", port, from };
   }
-  return flapping ?? (lossyLinks ? { kind: "lossy", links: lossyLinks } : null);
+  return flapping ?? findRpoBlock(facts) ?? (lossyLinks ? { kind: "lossy", links: lossyLinks } : null);
+}
+
+/** USABLE-6. */
+function findRpoBlock(facts: PrimaryFacts): Symptom | null {
+  const from = facts.rpoWaitsFor.filter((host) => facts.reports.has(host));
+  const cutOff = memberPorts.flatMap((port) => hostsThatSee(facts, facts.primary, port, ["down"]));
+  const isBlocked = from.length > 0 && from.every((host) => cutOff.includes(host));
+  return isBlocked ? { kind: "rpo-blocked", from } : null;
 }
 
 /** Lost regions cannot use the primary either. They count only if a majority remains without them and the primary. */
@@ -130,7 +143,8 @@ export function decideUsability(
   const isAsynchronous = dataStore.replication === "asynchronous";
   // A switchover needs the local gate to drain the sessions, and replication to send the last WAL.
   const canSwitchOver = "port" in symptom && symptom.port === "gate" && best.report.streaming;
-  if (isAsynchronous && canSwitchOver) return switchOver(facts, best.member, finding);
+  if (symptom.kind === "rpo-blocked" || (isAsynchronous && canSwitchOver))
+    return switchOver(facts, best.member, finding);
 
   const unproven = blockWithoutProof(facts, finding);
   const failOver = {
@@ -187,6 +201,12 @@ function isFreeOf(symptom: Symptom, member: Member, reachability: Reachability, 
       const gaining = reaching.filter((host) => symptom.from.includes(host));
       return isMajority(reachability, gaining.length === symptom.from.length ? reaching : gaining);
     }
+    case "rpo-blocked": {
+      const reaching = hostsThatSee(reachability, member.name, "replication", ["up"]);
+      const isStreaming =
+        facts.reports.get(member.name)?.streaming === true && !symptom.from.includes(hostOf(member));
+      return isStreaming && symptom.from.some((host) => reaching.includes(host));
+    }
     case "lossy":
       return hasCleanLinks(member, symptom.links, facts);
     default:
@@ -211,6 +231,8 @@ function describeSymptom(symptom: Symptom, primary: MemberName): string {
   if (symptom.kind === "gate-dead") return unresponsiveGateText(primary);
   if (symptom.kind === "lossy")
     return `the links of ${primary} to all other regions lose about ${symptom.links.lostPercent} % of their packets`;
+  if (symptom.kind === "rpo-blocked")
+    return `${primary} holds writes for its RPO, and is unreachable from ${symptom.from.toSorted().join(", ")}`;
   const port = symptom.port === "gate" ? "gate" : "replication port";
   const how = symptom.kind === "down" ? "unreachable" : "repeatedly unreachable";
   return `the ${port} of ${primary} is ${how} from ${symptom.from.toSorted().join(", ")}`;

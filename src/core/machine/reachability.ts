@@ -5,9 +5,10 @@ import { memberPorts, type ReachabilityReport } from "../model/database/reachabi
 import { hostOfMember } from "../model/hosts.ts";
 import type { HostName, MemberName, StoreName } from "../model/id.ts";
 import type { RankingFacts } from "../model/promotion.ts";
-import type { DurableSet } from "../model/record.ts";
+import type { DurableSet, LeaseRecord } from "../model/record.ts";
+import { standbysAndFollowers } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import type { DataStore } from "../model/topology.ts";
+import { type DataStore, regionOf } from "../model/topology.ts";
 import { votersOn } from "../model/voters.ts";
 import type { ProbeFacts } from "../observe/reachability.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
@@ -122,6 +123,14 @@ export function lacksStandbys(
   return standbys.length > 0 && count < Math.max(1, acknowledgements);
 }
 
+/** The published standbys that advance the RPO position, if others do not because they share the primary's region. */
+export function rpoStandbysOf(dataStore: DataStore, { holder, durable }: LeaseRecord): readonly MemberName[] {
+  if (dataStore.replication === "synchronous" && !durable.rpo) return [];
+  const all = standbysAndFollowers(durable).map(({ member }) => member);
+  const remote = all.filter((member) => regionOf(dataStore, member) !== regionOf(dataStore, holder));
+  return remote.length < all.length ? remote : [];
+}
+
 /** Returns null if this agent probes nothing of the data store. */
 export function probeFacts(state: AgentState, at: InstantMs, name: StoreName): ProbeFacts | null {
   const current = state.dataStores[name];
@@ -132,8 +141,11 @@ export function probeFacts(state: AgentState, at: InstantMs, name: StoreName): P
   const primaryHost = hostOfMember(dataStore, holder) ?? "";
   const { streamsTo, storage } = state.agents[primaryHost]?.record.members[holder] ?? {};
   const isSettled = lease.phase === "committed" && lease.handover === null;
+  const rpoStandbys = rpoStandbysOf(dataStore, lease);
+  const lacksRpoStandbys = rpoStandbys.length > 0 && !rpoStandbys.some((one) => streamsTo?.includes(one));
   const isWaiting =
-    storage?.commitWait?.on === "standbys" || (streamsTo !== undefined && lacksStandbys(durable, streamsTo));
+    storage?.commitWait?.on === "standbys" ||
+    (streamsTo !== undefined && (lacksRpoStandbys || lacksStandbys(durable, streamsTo)));
   const gateStates = [...recentReports(state, at, name).values()].map(({ gate }) => gate[holder] ?? "up");
   return {
     profile: state.topology.profile,

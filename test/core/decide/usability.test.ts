@@ -33,6 +33,7 @@ function decide(evidence: Partial<PrimaryFacts>, more: Partial<MoveFacts> = {}) 
     primaryHost: "west",
     hasUnresponsiveGate: false,
     lacksStandbys: false,
+    rpoWaitsFor: [],
     hasWalBacklog: false,
     lossyLinks: undefined,
     ...evidence,

@@ -2,6 +2,7 @@
 
 import { decideUsability, findSymptom, type PrimaryFacts } from "../../decide/usability.ts";
 import { memberPorts, unusableAfterMs } from "../../model/database/reachability.ts";
+import { hostOfMember } from "../../model/hosts.ts";
 import type { MemberInspection } from "../../model/inspection.ts";
 import { hasUnresponsiveGate } from "../../model/member-diagnostic.ts";
 import type { LeaseRecord } from "../../model/record.ts";
@@ -17,7 +18,7 @@ import {
 } from "../context.ts";
 import { isPreparing } from "../fencing.ts";
 import { caughtUpBytes } from "../followers.ts";
-import { hasWalBacklog, lacksStandbys, recentReports } from "../reachability.ts";
+import { hasWalBacklog, lacksStandbys, recentReports, rpoStandbysOf } from "../reachability.ts";
 import type { HolderState } from "../state.ts";
 import { moveFacts } from "./voluntary-move.ts";
 
@@ -121,6 +122,12 @@ function suspiciousFacts(
         durable,
         streaming.map(({ member }) => member),
       ),
+    rpoWaitsFor:
+      draft.holderState?.frozen === "rpo"
+        ? rpoStandbysOf(draft.dataStore, lease).flatMap(
+            (member) => hostOfMember(draft.dataStore, member) ?? [],
+          )
+        : [],
     hasWalBacklog: hasWalBacklog(draft, at),
     lossyLinks: state.lossyLinks,
   };
