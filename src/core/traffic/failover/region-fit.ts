@@ -18,7 +18,7 @@ export interface FitFacts {
 }
 
 /**
- * CLAIM-4. `lostRegion` had the last primary. An undeclared capacity or unmeasured latency counts as
+ * For CLAIM-4, `lostRegion` had the last primary. An undeclared capacity or unmeasured latency counts as
  * sufficient.
  */
 export function unsuitedRegions(
