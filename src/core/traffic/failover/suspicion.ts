@@ -224,7 +224,7 @@ export class Suspicion {
     this.#clear();
   }
 
-  /** Clears the suspicion, and measures the baseline latency anew. */
+  /** Clears the suspicion, and measures the baseline latency again. */
   relearn(now: InstantMs): void {
     this.#clear();
     this.#slowUntil = expiredDeadline;
