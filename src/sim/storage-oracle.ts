@@ -3,6 +3,7 @@
  * simulated volumes, and stayed within the policy's limits (STORAGE-1 to STORAGE-5).
  */
 
+import { probationMs } from "../core/decide/usability.ts";
 import { type StorageMove, storagePolicyOf } from "../core/model/database/storage.ts";
 import type { LeaseRecord, RequestRecord } from "../core/model/record.ts";
 import type { Topology } from "../core/model/topology.ts";
@@ -36,7 +37,7 @@ export class StorageOracle {
     if (!after || !move || movesInEpoch(after).length <= movesInEpoch(before).length) return;
     const { kernel } = this.#world;
     kernel.hit(`a primary was left for ${move.cause} storage`);
-    const [rule, text] = this.#checkVolumeFault(move, after) ?? this.#checkMoveLimits() ?? [];
+    const [rule, text] = this.#checkVolumeFault(move, after) ?? this.#checkMoveLimits(move) ?? [];
     if (rule) kernel.violate(rule, `${after.holder} was left for ${move.cause} storage, but ${text}`);
   }
 
@@ -65,7 +66,7 @@ export class StorageOracle {
   }
 
   /** Records an unapproved move, and returns a violation if the mode, daily limit or hold-down forbids it. */
-  #checkMoveLimits(): readonly [string, string] | null {
+  #checkMoveLimits({ cause }: StorageMove): readonly [string, string] | null {
     const { kernel, store, topology } = this.#world;
     const isApproved = [...store.records.values()].some(
       ({ record }) => (record as RequestRecord | null)?.kind === "approve",
@@ -75,6 +76,8 @@ export class StorageOracle {
     const lastMovedAt = this.#movedAt.at(-1) ?? Number.NEGATIVE_INFINITY;
     this.#movedAt.push(kernel.now);
     if (topology.mode !== "auto") return ["STORAGE-5", `the mode is ${topology.mode}`];
+    // Simulated links report no packet loss, so this cause is always an outage (USABLE-5).
+    if (cause === "unusable" && millis(probationMs) - staleMax <= kernel.now - lastMovedAt) return null;
     if (perDayMax < this.#movedAt.length) return ["STORAGE-5", "the daily limit was reached"];
     return kernel.now - lastMovedAt < millis(holdDownMs) - staleMax
       ? ["STORAGE-5", "the hold-down had not ended"]

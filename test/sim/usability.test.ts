@@ -98,6 +98,20 @@ for (const kind of ["cut", "replication-blocked"] as const)
     }
   });
 
+for (const [cutAt, epoch, outcome] of [
+  [60, 3, "switches over again, despite the hold-down for storage"],
+  [30, 2, "stays, because the first switchover did not help"],
+] as const)
+  test(`an asynchronous primary whose gate is blocked ${cutAt - 12} s after that of its predecessor ${outcome}`, () => {
+    const faults = [
+      ...onLinks("gate-blocked", 0, 12, seconds(14)),
+      ...onLinks("gate-blocked", 1, cutAt, forever),
+    ];
+    const { leaseAt } = start(faults, asynchronous);
+    assert.equal(leaseAt(cutAt).holder, "pg-central");
+    for (const later of [12, 50]) assert.equal(leaseAt(cutAt + later).epoch, epoch);
+  });
+
 const everywhere = (faultsIn: (region: number) => Fault[]) => [0, 1, 2].flatMap(faultsIn);
 const stays: readonly (readonly [string, Fault[], string?])[] = [
   ["one interruption of 4 s", onLinks("gate-blocked", 0, 12, seconds(4))],

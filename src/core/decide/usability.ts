@@ -7,8 +7,9 @@
  *   if the primary's own host sees them too, or while a backlog of WAL fills its links.
  * USABLE-3. The primary moves only if that majority reaches the same port of a standby that can take over.
  * USABLE-4. An automatic move needs mode `auto`, and loses no acknowledged write. If a failover could lose one, or the links
- *   lose only some packets, the move is a switchover within the limits of `storageFailover`.
- * USABLE-5. If the next primary is unusable too, the move did not help, and only an operator's approval repeats it.
+ *   lose only some packets, the move is a switchover. For packet loss, the limits of `storageFailover` apply.
+ * USABLE-5. If the next primary is unusable too, the move did not help. A failover then needs an operator's approval, and a
+ *   switchover is subject to those limits.
  * USABLE-6. A primary that holds writes for its RPO is unusable for all regions. If the other regions' standbys cannot reach
  *   it, it switches over to a streaming standby that they do reach.
  */
@@ -24,6 +25,7 @@ import type { HostName, MemberName } from "../model/id.ts";
 import { unresponsiveGateText } from "../model/member-diagnostic.ts";
 import { isInAnyScope } from "../model/scope.ts";
 import type { LossyLinks } from "../model/status.ts";
+import type { SpanMs } from "../model/time.ts";
 import { type Member, membersAndWalCopy } from "../model/topology.ts";
 import { isVoteQuorum, majorityOf, type VotersByRegion } from "../model/voters.ts";
 import {
@@ -36,6 +38,9 @@ import {
   successorsOf,
   switchOver,
 } from "./voluntary-move.ts";
+
+/** A move has helped if the new primary is still usable after this time (USABLE-5). */
+export const probationMs: SpanMs = 30_000;
 
 export interface Reachability {
   readonly voters: VotersByRegion;
@@ -131,6 +136,7 @@ export function decideUsability(
   symptom: Symptom,
   reachability: Reachability,
   facts: MoveFacts,
+  symptomAgeMs: SpanMs,
 ): MoveDecision {
   const { dataStore, lease, mode, policy } = facts;
   const finding = describeSymptom(symptom, lease.holder);
@@ -143,8 +149,10 @@ export function decideUsability(
   const isAsynchronous = dataStore.replication === "asynchronous";
   // A switchover needs the local gate to drain the sessions, and replication to send the last WAL.
   const canSwitchOver = "port" in symptom && symptom.port === "gate" && best.report.streaming;
-  if (symptom.kind === "rpo-blocked" || (isAsynchronous && canSwitchOver))
-    return switchOver(facts, best.member, finding);
+  if (symptom.kind === "rpo-blocked" || (isAsynchronous && canSwitchOver)) {
+    const haveMovesHelped = facts.moveAgesMs.every((ageMs) => symptomAgeMs + probationMs <= ageMs);
+    return switchOver(haveMovesHelped ? { ...facts, moveAgesMs: [] } : facts, best.member, finding);
+  }
 
   const unproven = blockWithoutProof(facts, finding);
   const failOver = {

@@ -40,7 +40,7 @@ function decide(evidence: Partial<PrimaryFacts>, more: Partial<MoveFacts> = {}) 
   };
   const symptom = findSymptom(facts);
   if (!symptom) return "usable";
-  const decision = decideUsability(symptom, facts, {
+  const move: MoveFacts = {
     policy,
     mode: "auto",
     lease: committedLease,
@@ -58,7 +58,8 @@ function decide(evidence: Partial<PrimaryFacts>, more: Partial<MoveFacts> = {}) 
     moveAgesMs: [],
     isApproved: false,
     ...more,
-  });
+  };
+  const decision = decideUsability(symptom, facts, move, 0);
   if (decision.kind === "switch-over") return `to ${decision.to}`;
   return decision.kind === "hold" ? decision.code : decision.kind;
 }

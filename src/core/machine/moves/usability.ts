@@ -1,12 +1,11 @@
 /** Replaces a primary that clients or standbys cannot use, as `decide/usability.ts` decides. A failover follows HOLDER-2. */
 
-import { decideUsability, findSymptom, type PrimaryFacts } from "../../decide/usability.ts";
+import { decideUsability, findSymptom, type PrimaryFacts, probationMs } from "../../decide/usability.ts";
 import { memberPorts, unusableAfterMs } from "../../model/database/reachability.ts";
 import { hostOfMember } from "../../model/hosts.ts";
 import type { MemberInspection } from "../../model/inspection.ts";
 import { hasUnresponsiveGate } from "../../model/member-diagnostic.ts";
 import type { LeaseRecord } from "../../model/record.ts";
-import type { SpanMs } from "../../model/time.ts";
 import { votersOn } from "../../model/voters.ts";
 import {
   type DataStoreDraft,
@@ -21,9 +20,6 @@ import { caughtUpBytes } from "../followers.ts";
 import { hasWalBacklog, lacksStandbys, recentReports, rpoStandbysOf } from "../reachability.ts";
 import type { HolderState } from "../state.ts";
 import { moveFacts } from "./voluntary-move.ts";
-
-/** A move has helped if the new primary is still usable after this time (USABLE-5). */
-const probationMs: SpanMs = 30_000;
 
 /** Judges the committed primary, and gives up its lease if a failover is due. `advanceChange` starts a due switchover. */
 export function watchUsability(context: TransitionContext, draft: DataStoreDraft, lease: LeaseRecord): void {
@@ -47,11 +43,13 @@ export function watchUsability(context: TransitionContext, draft: DataStoreDraft
   // Behind a dead gate, later WAL contains no acknowledged write.
   const isStillDead = symptom.kind === "gate-dead" && before?.symptom === "gate-dead";
   const position = isStillDead ? before.position : inspection.position;
-  const decision = decideUsability(symptom, facts, moveFacts(context, draft, lease, position));
+  const since = before?.since ?? context.at;
+  const move = moveFacts(context, draft, lease, position);
+  const decision = decideUsability(symptom, facts, move, context.at - since);
   // A switchover in progress must not be reported as prevented by its own hold-down.
   if (change && decision.kind !== "fail-over") return;
   patchHolderState(draft, {
-    unusable: { symptom: symptom.kind, since: before?.since ?? context.at, position, decision },
+    unusable: { symptom: symptom.kind, since, position, decision },
   });
   if (decision.kind === "fail-over") return giveUpLease(draft, decision.because);
   if (decision.kind !== "hold") return;

@@ -81,7 +81,9 @@ export function countSwitchover(context: TransitionContext, draft: DataStoreDraf
     stalledMs: 0,
     because,
   } as const;
-  patchHolderState(draft, { storageMoves: [...(holderState.storageMoves ?? []), move] });
+  // Outages may exceed the daily limit (USABLE-5). Further entries would only enlarge the lease record.
+  const { perDayMax } = storagePolicyOf(context.state.topology);
+  patchHolderState(draft, { storageMoves: [...(holderState.storageMoves ?? []).slice(-perDayMax), move] });
 }
 
 export function recentMoves(draft: DataStoreDraft, at: InstantMs): readonly StorageMove[] {
