@@ -10,7 +10,7 @@ import { leaseProfiles } from "../../core/model/profile.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { RegionLayout } from "../layout.ts";
 import type { RequestRecord } from "../load/record.ts";
-import type { Scenario } from "./scenario.ts";
+import type { Scenario, ScenarioFault } from "./scenario.ts";
 import { objective, type Verdict } from "./verdict.ts";
 
 /** From the detection to the first commit: an election of etcd, a promotion and new logins, on two shared cores. */
@@ -18,21 +18,32 @@ const failoverMs: SpanMs = 7000;
 
 interface Round {
   readonly scenario: Scenario;
-  readonly hosts: readonly Pick<RegionLayout, "name" | "neighbourOf">[];
+  readonly hosts: readonly Pick<RegionLayout, "name" | "neighbourOf" | "member">[];
+  /** The host of the primary before the faults. */
+  readonly primary: string;
   /** The hosts that the faults struck. */
   readonly struck: readonly string[];
   /** The requests of the clients outside the regions. */
   readonly requests: readonly Pick<RequestRecord, "kind" | "place" | "failure">[];
 }
 
-export function withAvailability(verdict: Verdict, { scenario, hosts, struck, requests }: Round): Verdict {
+export function withAvailability(verdict: Verdict, round: Round): Verdict {
+  const { scenario, hosts, primary, struck, requests } = round;
   const { faults, topology } = scenario;
   const regionOf = (host: string) => hosts.find(({ name }) => name === host)?.neighbourOf ?? host;
   const faulty = new Set(struck.map(regionOf));
   // A failover would lose asynchronous writes that no standby has, so the primary waits for an operator (USABLE-4).
   const needsOperator =
     topology.replication === "asynchronous" && faults.some(({ fault }) => fault === "replication-cut");
-  if (faulty.size > 1 || needsOperator || faults.some(({ fault }) => fault === "store-kill")) return verdict;
+  // Without any standby in another region, only holding writes keeps the RPO (P3).
+  const mustHoldWrites =
+    topology.replication === "asynchronous" &&
+    faults.some(stopsStandby) &&
+    hosts.every(
+      ({ name, member }) => !member || regionOf(name) === regionOf(primary) || struck.includes(name),
+    );
+  const hasMajority = faulty.size <= 1 && !faults.some(({ fault }) => fault === "store-kill");
+  if (!hasMajority || needsOperator || mustHoldWrites) return verdict;
   const places = hosts.filter(({ name }) => !faulty.has(regionOf(name))).map(({ name }) => `near ${name}`);
   const failed = requests.filter(
     ({ kind, place, failure }) => failure !== "" && kind !== "unsafe-order" && places.includes(place),
@@ -62,4 +73,9 @@ export function withAvailability(verdict: Verdict, { scenario, hosts, struck, re
     ),
   ];
   return { ...verdict, checks, met: checks.every(({ met }) => met) };
+}
+
+function stopsStandby(fault: ScenarioFault): boolean {
+  if (fault.fault === "pause") return fault.process === "postgres" || fault.process === "everything";
+  return ["blackhole", "cut-in", "cut-out", "region-kill"].includes(fault.fault);
 }

@@ -82,6 +82,7 @@ export async function executeScenario(options: ScenarioOptions): Promise<Verdict
   };
 
   await placeEtcdLeader(options, parts);
+  const primaryBefore = parts.primaryRegion();
   await using machine = await MachineWatch.start(world.layout.root);
   await using status = watchStatus(lab);
   const clients = startClients(options);
@@ -145,7 +146,8 @@ export async function executeScenario(options: ScenarioOptions): Promise<Verdict
     if (!options.isRandom) return verdict;
     const struck = faults.flatMap(({ host }) => host ?? []);
     const requests = histories[0]?.requests ?? [];
-    return withAvailability(verdict, { scenario, hosts: world.layout.regions, struck, requests });
+    const hosts = world.layout.regions;
+    return withAvailability(verdict, { scenario, hosts, primary: primaryBefore, struck, requests });
   } finally {
     workload?.stop();
     await workload?.result.catch(() => {});
