@@ -166,10 +166,7 @@ export function judge(evidence: Evidence): Verdict {
             "lost-age",
             "Age of the oldest order lost",
             topology.rpo,
-            lostAge(
-              findings.flatMap(({ lost }) => lost),
-              requests,
-            ),
+            ageOfLoss(evidence, findings, writers),
           ),
         ]),
     count(
@@ -294,6 +291,28 @@ export function judge(evidence: Evidence): Verdict {
       .map(({ kind, because }) => `${kind}: ${because}`)
       .slice(0, 40),
   };
+}
+
+/** JUDGED-2: a response that crossed a link, and arrived only in a later term, counts from when its request was sent. */
+function ageOfLoss(
+  { groups, regionOf }: Evidence,
+  findings: readonly Findings[],
+  { writers }: CheckedWriters,
+): SpanMs {
+  const dated = (requests: readonly RequestRecord[], group: number) =>
+    requests.map((request) => {
+      const { receipt, region, doneAt, lastTryAt } = request;
+      const inside = groups[group]?.inside;
+      if (receipt === null || (region === inside && regionOf[receipt.byMember] === inside)) return request;
+      const isLate = writers.terms.some(
+        ({ epoch, firstAckAt }) => receipt.byEpoch < epoch && firstAckAt <= doneAt,
+      );
+      return isLate ? { ...request, doneAt: lastTryAt } : request;
+    });
+  return lostAge(
+    findings.flatMap(({ lost }, group) => dated(lost, group)),
+    groups.flatMap(({ history }, group) => dated(history.requests, group)),
+  );
 }
 
 /** JUDGED-2: the longest proven overlap of two writers, or 0 if there was none. */

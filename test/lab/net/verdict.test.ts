@@ -225,6 +225,22 @@ test("asynchronous data is judged by the age of what is lost, counted from who h
   );
 });
 
+test("a response that the network held until after the failover does not age the lost orders", () => {
+  const late = (sentAt: number) => order(99, { sentAt, doneAt: 20_000, member: "pg-west", epoch: 1 });
+  const age = ({ stored, scenario, ...all }: Evidence) => {
+    const lostId = requests.find(({ doneAt }) => doneAt === 10_500)?.receipt?.id;
+    const { checks } = judge({
+      ...all,
+      stored: { ...stored, orders: stored.orders.filter(({ id }) => id !== lostId) },
+      scenario: { ...scenario, topology: { ...scenario.topology, replication: "asynchronous" } },
+    });
+    return checks.find(({ id }) => id === "lost-age")?.measured;
+  };
+  assert.equal(age(evidence([...requests, late(10_000)])), 500);
+  assert.equal(age(evidence([...requests, late(12_000)])), 1500, "its request was sent that late");
+  assert.equal(age(evidence(requests, [late(10_000)])), 9500, "no link lies before a client inside");
+});
+
 for (const [what, changed, missed] of [
   [
     "an acknowledged order that is gone",
