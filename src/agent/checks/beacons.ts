@@ -19,6 +19,7 @@ import {
   type LinkMeasurements,
   linkName,
   measureLink,
+  recentDrops,
   recordBeacon,
   type Trace,
 } from "../../core/observe/links.ts";
@@ -105,6 +106,11 @@ export class Beacons {
 
   hasScatteredLoss(): boolean {
     return [...this.#traces.values()].some(hasScatteredLoss);
+  }
+
+  recentDropsFrom(host: RegionName): number {
+    const trace = this.#traces.get(host);
+    return trace ? recentDrops(trace, this.#options.clock.now()) : 0;
   }
 
   distances(): ReadonlyMap<RegionName, SpanMs> {

@@ -4,6 +4,7 @@ import type { AgentEventBody } from "../../core/machine/event.ts";
 import { hasSlowWrites } from "../../core/machine/heartbeat.ts";
 import { probeFacts } from "../../core/machine/reachability.ts";
 import type { AgentState } from "../../core/machine/state.ts";
+import type { SpanMs } from "../../core/model/time.ts";
 import type { DataStore } from "../../core/model/topology.ts";
 import { noLoss, observeLoss } from "../../core/observe/lossy-links.ts";
 import {
@@ -28,8 +29,9 @@ export function startReachability(
   {
     links,
     hasScatteredLoss,
+    recentDropsFrom = () => 0,
     openPortProbe,
-  }: Pick<AgentParts, "links" | "hasScatteredLoss" | "openPortProbe">,
+  }: Pick<AgentParts, "links" | "hasScatteredLoss" | "recentDropsFrom" | "openPortProbe">,
 ): void {
   const { topology, self } = machine.state();
   if (openPortProbe)
@@ -41,10 +43,18 @@ export function startReachability(
   runtime.every("evaluating the links between regions", 1000, () => {
     const before = loss.verdict;
     const isScattered = hasScatteredLoss?.() ?? false;
-    loss = observeLoss(loss, topology, self, links(), isScattered);
-    if (isScattered && 0 < loss.excess) void resignLeader();
+    const commitWaitMs = longestWaitForStandbys(machine.state());
+    loss = observeLoss(loss, topology, self, links(), { isScattered, recentDropsFrom, commitWaitMs });
+    if ((isScattered && 0 < loss.excess) || loss.verdict?.isHeavy) void resignLeader();
     if (loss.verdict !== before) machine.dispatch({ kind: "links-judged", lossy: loss.verdict });
   });
+}
+
+function longestWaitForStandbys({ dataStores }: AgentState): SpanMs {
+  const waits = Object.values(dataStores)
+    .filter(({ dataStore }) => dataStore.replication === "synchronous" && !dataStore.survive)
+    .map(({ local }) => local.storage?.report.commitWait);
+  return Math.max(0, ...waits.map((wait) => (wait?.on === "standbys" ? wait.ms : 0)));
 }
 
 /** One slow write is usually an election, in which the agent has more urgent work. */

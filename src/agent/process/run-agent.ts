@@ -176,6 +176,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     freshness: openStoredFreshness(options.stateDir, systemClock),
     links: () => beacons.view(),
     hasScatteredLoss: () => beacons.hasScatteredLoss(),
+    recentDropsFrom: (host) => beacons.recentDropsFrom(host),
     distances: () => beacons.distances(),
     silence: beacons.silence,
     outcomes: { sources, previous: former?.agent.outcomes.trackers, savedLedger: history.ledger },

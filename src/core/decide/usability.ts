@@ -228,8 +228,11 @@ function hasCleanLinks(member: Member, { clean }: LossyLinks, facts: MoveFacts):
   const needed =
     dataStore.replication === "synchronous" && !dataStore.survive ? dataStore.acknowledgements : 0;
   const reached = clean.filter(({ from }) => from === hostOf(member)).map(({ to }) => to);
+  // A WAL copy is not published while enough members stream, but the next primary can wait for it.
   const standbys = membersAndWalCopy(dataStore).filter(
-    (standby) => reached.includes(hostOf(standby)) && isSealable(facts, standby.name),
+    (standby) =>
+      reached.includes(hostOf(standby)) &&
+      (isSealable(facts, standby.name) || reports.get(standby.name)?.streaming),
   );
   const isFit = reports.get(member.name)?.storage?.condition === "ok" && !isInAnyScope(drained, member);
   return isFit && reached.length > 0 && needed <= standbys.length;

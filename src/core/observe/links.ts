@@ -69,6 +69,8 @@ export interface Trace {
   readonly lastAt: InstantMs;
   readonly numbers: readonly number[];
   readonly roundTripsMs: readonly SpanMs[];
+  /** When a single beacon was found missing. An interruption loses several in a row, and a busy sender loses none. */
+  readonly dropsAt: readonly InstantMs[];
 }
 
 export const beaconEveryMs: SpanMs = 500;
@@ -94,13 +96,22 @@ export function recordBeacon(trace: Trace | null, { boot, number, at, roundTripM
   const numbers = [...(known?.numbers ?? []), number].sort((a, b) => a - b);
   const last = numbers.at(-1) as number;
   const roundTripsMs = [...(trace?.roundTripsMs ?? []), ...(roundTripMs === null ? [] : [roundTripMs])];
+  const dropsAt = known?.dropsAt ?? [];
   return {
     boot,
     first: Math.min(known?.first ?? number, number),
     lastAt: at,
     numbers: numbers.filter((each) => last - window < each),
     roundTripsMs: roundTripsMs.slice(-window),
+    dropsAt: known?.numbers.at(-1) === number - 2 ? [...dropsAt, at].slice(-window) : dropsAt,
   };
+}
+
+/** A link that loses 5 % drops about six beacons in this time. */
+const dropsCountForMs: SpanMs = 15_000;
+
+export function recentDrops({ dropsAt }: Trace, now: InstantMs): number {
+  return dropsAt.filter((at) => now - at < dropsCountForMs).length;
 }
 
 /** A sender that is late is not lossy: only numbers that are missing count, and silence since the last one. */

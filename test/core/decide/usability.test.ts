@@ -86,6 +86,17 @@ const cases: readonly (readonly [string, string, Partial<PrimaryFacts>, Partial<
     heavy,
     { dataStore: { ...dataStore, replication: "asynchronous" } },
   ],
+  [
+    "heavy loss, and an unpublished standby for the next primary",
+    "fail-over",
+    heavy,
+    {
+      lease: {
+        ...committedLease,
+        durable: { ...committedLease.durable, standbys: committedLease.durable.standbys.slice(0, 1) },
+      },
+    },
+  ],
   ["lossy links", "to central", lossy],
   ["lossy links and a drained region", "to east", lossy, { drained: new Set(["central"]) }],
   ["lossy links during the hold-down", "hold-down", lossy, { moveAgesMs: [1000] }],

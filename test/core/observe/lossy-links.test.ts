@@ -6,9 +6,10 @@ import {
   beaconPauseMs,
   hasScatteredLoss,
   measureLink,
+  recentDrops,
   recordBeacon,
 } from "../../../src/core/observe/links.ts";
-import { noLoss, observeLoss } from "../../../src/core/observe/lossy-links.ts";
+import { type LossSigns, noLoss, observeLoss } from "../../../src/core/observe/lossy-links.ts";
 import { topology } from "../traffic/tables.ts";
 
 const hosts = ["west", "central", "east"];
@@ -16,7 +17,7 @@ const hosts = ["west", "central", "east"];
 /** The second of the first verdict against west; null: none within five minutes. */
 function verdictAt(
   lossOf: (link: string, second: number) => number,
-  isScattered = () => false,
+  signs = (): LossSigns => ({ isScattered: false, recentDropsFrom: () => 0, commitWaitMs: 0 }),
 ): number | null {
   let evidence = noLoss;
   for (let second = 1; second <= 300; second++) {
@@ -29,7 +30,7 @@ function verdictAt(
         isBad: false,
       })),
     );
-    evidence = observeLoss(evidence, topology, "west", links, isScattered());
+    evidence = observeLoss(evidence, topology, "west", links, signs());
     if (evidence.verdict) return second;
   }
   return null;
@@ -54,35 +55,54 @@ test("only lasting loss on all of its links, and on no others, counts against a 
   for (const [name, lossOf] of Object.entries(harmless)) assert.equal(verdictAt(lossOf), null, name);
 });
 
-/** The verdict if each link of west loses `share` of its beacons at random, for `forMs`. */
-function verdictOnRandomLoss(seed: number, share: number, forMs = Number.POSITIVE_INFINITY) {
+/** The verdict if each link that matches `on` loses `share` of its beacons at random, for `forMs`. */
+function verdictOnRandomLoss(
+  seed: number,
+  share: number,
+  { forMs = Number.POSITIVE_INFINITY, on = /west/, commitWaitMs = 0 },
+) {
   const chance = seededRandom(seed, "loss");
   const beacon = { boot: "", number: 0, at: 0, roundTripMs: null };
-  const names = ["west central", "west east", "central west", "east west"];
+  const names = ["west central", "west east", "central west", "east west", "central east", "east central"];
   const traces = new Map(names.map((name) => [name, recordBeacon(null, beacon)]));
   const lossOf = (link: string, second: number) => {
     while (beacon.at < second * 1000) {
       beacon.at += beaconPauseMs([...traces.values()].map((trace) => measureLink(trace, beacon.at)));
       beacon.number++;
       for (const [name, trace] of traces)
-        if (forMs < beacon.at || share <= chance()) traces.set(name, recordBeacon(trace, beacon));
+        if (!on.test(name) || forMs < beacon.at || share <= chance())
+          traces.set(name, recordBeacon(trace, beacon));
     }
     const trace = traces.get(link);
     return trace ? measureLink(trace, beacon.at).lostPercent : 0;
   };
-  return verdictAt(lossOf, () => [...traces.values()].slice(2).some(hasScatteredLoss));
+  return verdictAt(lossOf, () => ({
+    isScattered: [...traces.values()].slice(2, 4).some(hasScatteredLoss),
+    recentDropsFrom: (host) => recentDrops(traces.get(`${host} west`)!, beacon.at),
+    commitWaitMs,
+  }));
 }
 
-const verdicts = (length: number, share: number, forMs?: number) =>
-  Array.from({ length }, (_, seed) => verdictOnRandomLoss(seed, share, forMs) ?? []).flat();
+const verdicts = (length: number, share: number, options = {}) =>
+  Array.from({ length }, (_, seed) => verdictOnRandomLoss(seed, share, options) ?? []).flat();
 
 test("random loss of 30 % is usually found within 7 s, and a short burst is tolerated", () => {
   assert.ok(90 <= verdicts(100, 0.3).filter((second) => second <= 7).length);
-  assert.deepEqual(verdicts(1, 1, 4000), []);
-  assert.deepEqual(verdicts(5, 0.5, 2500), []);
+  assert.deepEqual(verdicts(1, 1, { forMs: 4000 }), []);
+  assert.deepEqual(verdicts(5, 0.5, { forMs: 2500 }), []);
 });
 
 test("random loss of 15 % is usually found within 25 s, and 5 % is tolerated", () => {
   assert.ok(90 <= verdicts(100, 0.15).filter((second) => second <= 25).length);
   assert.deepEqual(verdicts(5, 0.05), []);
+});
+
+test("light loss counts while commits stall, unless a bulk write or a blip explains it, or all links have it", () => {
+  const stalled = { commitWaitMs: 3000 };
+  assert.ok(90 <= verdicts(100, 0.05, stalled).filter((second) => second <= 20).length);
+  assert.deepEqual(verdicts(5, 0.05, { commitWaitMs: 2000 }), []);
+  assert.deepEqual(verdicts(5, 0.002, stalled), []);
+  for (const forMs of [500, 4000]) assert.deepEqual(verdicts(1, 1, { ...stalled, forMs }), []);
+  for (const on of [/^west/, /west east|east west/, /./])
+    assert.deepEqual(verdicts(5, 0.05, { ...stalled, on }), [], String(on));
 });
