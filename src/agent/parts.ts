@@ -46,8 +46,8 @@ export interface AgentParts
   readonly links?: () => readonly LinkView[];
   /** Whether this host misses single beacons, as opposed to all of them for a while. */
   readonly hasScatteredLoss?: () => boolean;
-  /** How many single beacons of a host were lost lately. */
-  readonly recentDropsFrom?: (host: string) => number;
+  /** When single beacons of a host were lost lately. */
+  readonly recentDropsFrom?: (host: string) => readonly number[];
   /** Host -> the shortest recent round trip to it, in milliseconds. */
   readonly distances?: () => ReadonlyMap<string, number>;
   /** Returns the access section of the status. If omitted, the status has none. */

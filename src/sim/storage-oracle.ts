@@ -23,8 +23,8 @@ interface ObservedWorld {
 
 export class StorageOracle {
   readonly #world: ObservedWorld;
-  /** The times of the primary changes that no operator approved. */
-  readonly #movedAt: Micros[] = [];
+  /** The primary changes that no operator approved. */
+  readonly #moves: { readonly at: Micros; readonly cause: StorageMove["cause"] }[] = [];
 
   constructor(world: ObservedWorld) {
     this.#world = world;
@@ -73,12 +73,13 @@ export class StorageOracle {
     );
     if (isApproved) return null;
     const { holdDownMs, perDayMax } = storagePolicyOf(topology);
-    const lastMovedAt = this.#movedAt.at(-1) ?? Number.NEGATIVE_INFINITY;
-    this.#movedAt.push(kernel.now);
+    const earlier = this.#moves.filter((move) => cause !== "stalled" || move.cause !== "unusable");
+    const lastMovedAt = earlier.at(-1)?.at ?? Number.NEGATIVE_INFINITY;
+    this.#moves.push({ at: kernel.now, cause });
     if (topology.mode !== "auto") return ["STORAGE-5", `the mode is ${topology.mode}`];
     // Simulated links report no packet loss, so this cause is always an outage (USABLE-5).
     if (cause === "unusable" && millis(probationMs) - staleMax <= kernel.now - lastMovedAt) return null;
-    if (perDayMax < this.#movedAt.length) return ["STORAGE-5", "the daily limit was reached"];
+    if (perDayMax <= earlier.length) return ["STORAGE-5", "the daily limit was reached"];
     return kernel.now - lastMovedAt < millis(holdDownMs) - staleMax
       ? ["STORAGE-5", "the hold-down had not ended"]
       : null;

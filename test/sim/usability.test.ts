@@ -112,6 +112,24 @@ for (const [cutAt, epoch, outcome] of [
     for (const later of [12, 50]) assert.equal(leaseAt(cutAt + later).epoch, epoch);
   });
 
+const slowDisks = [0, 1, 2].map((a) => fault("storage-slow", seconds(1), { a, size: 300, lasts: forever }));
+const firstMove = onLinks("gate-blocked", 0, 12, seconds(14));
+const rareFlaps = [30, 50, 70].flatMap((from) => onLinks("gate-blocked", 1, from, seconds(3)));
+for (const [name, faults, epoch] of [
+  [
+    "slow storage everywhere does not prevent a switchover from a blocked gate",
+    [...slowDisks, ...onLinks("gate-blocked", 0, 85)],
+    2,
+  ],
+  [
+    "a switchover from a blocked gate does not prevent a failover from stalled storage",
+    [...firstMove, ...inRegion("storage-stalled", 1, 80)],
+    3,
+  ],
+  ["rare flaps that follow the primary cause no second switchover", [...firstMove, ...rareFlaps], 2],
+] as const)
+  test(name, () => assert.equal(start(faults, asynchronous).leaseAt(100).epoch, epoch));
+
 const everywhere = (faultsIn: (region: number) => Fault[]) => [0, 1, 2].flatMap(faultsIn);
 const stays: readonly (readonly [string, Fault[], string?])[] = [
   ["one interruption of 4 s", onLinks("gate-blocked", 0, 12, seconds(4))],

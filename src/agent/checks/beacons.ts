@@ -108,9 +108,9 @@ export class Beacons {
     return [...this.#traces.values()].some(hasScatteredLoss);
   }
 
-  recentDropsFrom(host: RegionName): number {
+  recentDropsFrom(host: RegionName): readonly InstantMs[] {
     const trace = this.#traces.get(host);
-    return trace ? recentDrops(trace, this.#options.clock.now()) : 0;
+    return trace ? recentDrops(trace, this.#options.clock.now()) : [];
   }
 
   distances(): ReadonlyMap<RegionName, SpanMs> {

@@ -29,7 +29,7 @@ export function startReachability(
   {
     links,
     hasScatteredLoss,
-    recentDropsFrom = () => 0,
+    recentDropsFrom = () => [],
     openPortProbe,
   }: Pick<AgentParts, "links" | "hasScatteredLoss" | "recentDropsFrom" | "openPortProbe">,
 ): void {

@@ -7,7 +7,7 @@
  *   if the primary's own host sees them too, or while a backlog of WAL fills its links.
  * USABLE-3. The primary moves only if that majority reaches the same port of a standby that can take over.
  * USABLE-4. An automatic move needs mode `auto`, and loses no acknowledged write. If a failover could lose one, or the links
- *   lose only some packets, the move is a switchover. For packet loss, the limits of `storageFailover` apply.
+ *   lose only some packets, the move is a switchover. One for loss or flapping keeps the limits of `storageFailover`.
  * USABLE-5. If the next primary is unusable too, the move did not help. A failover then needs an operator's approval, and a
  *   switchover is subject to those limits.
  * USABLE-6. A primary that holds writes for its RPO is unusable for all regions. If the other regions' standbys cannot reach
@@ -150,7 +150,9 @@ export function decideUsability(
   // A switchover needs the local gate to drain the sessions, and replication to send the last WAL.
   const canSwitchOver = "port" in symptom && symptom.port === "gate" && best.report.streaming;
   if (symptom.kind === "rpo-blocked" || (isAsynchronous && canSwitchOver)) {
-    const haveMovesHelped = facts.moveAgesMs.every((ageMs) => symptomAgeMs + probationMs <= ageMs);
+    // Rare flaps take long to add up, so their late finding does not show that the last move helped.
+    const haveMovesHelped =
+      symptom.kind !== "unstable" && facts.moveAgesMs.every((ageMs) => symptomAgeMs + probationMs <= ageMs);
     return switchOver(haveMovesHelped ? { ...facts, moveAgesMs: [] } : facts, best.member, finding);
   }
 

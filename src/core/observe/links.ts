@@ -110,8 +110,8 @@ export function recordBeacon(trace: Trace | null, { boot, number, at, roundTripM
 /** A link that loses 5 % drops about six beacons in this time. */
 const dropsCountForMs: SpanMs = 15_000;
 
-export function recentDrops({ dropsAt }: Trace, now: InstantMs): number {
-  return dropsAt.filter((at) => now - at < dropsCountForMs).length;
+export function recentDrops({ dropsAt }: Trace, now: InstantMs): readonly InstantMs[] {
+  return dropsAt.filter((at) => now - at < dropsCountForMs);
 }
 
 /** A sender that is late is not lossy: only numbers that are missing count, and silence since the last one. */

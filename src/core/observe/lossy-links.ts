@@ -8,7 +8,7 @@ import { unusableAfterMs } from "../model/database/reachability.ts";
 import { regionOfHost } from "../model/hosts.ts";
 import type { HostName } from "../model/id.ts";
 import type { LinkView, LossyLinks } from "../model/status.ts";
-import type { SpanMs } from "../model/time.ts";
+import type { InstantMs, SpanMs } from "../model/time.ts";
 import type { Topology } from "../model/topology.ts";
 import { linkName } from "./links.ts";
 
@@ -27,14 +27,16 @@ const measurementLagSeconds = 2;
 /** One lost beacon of twenty. */
 const cleanPercent = 5;
 /** A link with light loss is rarely without any for this long. */
-const losslessSecondsMin = 10;
+const losslessSecondsMin = 30;
 /** One short interruption may drop one beacon of each peer, so light loss needs this many more. */
 const furtherDropsMin = 3;
+/** A shorter burst of loss moves nothing, like a shorter interruption. */
+const dropsSpanMinMs: SpanMs = 5000;
 
 export interface LossSigns {
   readonly isScattered: boolean;
-  /** Counts incoming beacons only, because a bulk write may itself fill the outgoing links. */
-  readonly recentDropsFrom: (host: HostName) => number;
+  /** Covers incoming beacons only, because a bulk write may itself fill the outgoing links. */
+  readonly recentDropsFrom: (host: HostName) => readonly InstantMs[];
   /** How long commits on this host have waited for standbys in other regions. */
   readonly commitWaitMs: SpanMs;
 }
@@ -113,9 +115,11 @@ function judgeStall(
   losslessSeconds: LossEvidence["losslessSeconds"],
 ): LossyLinks | null {
   const drops = peers.map((peer) => recentDropsFrom(peer));
+  const all = drops.flat();
+  const isLasting =
+    peers.length + furtherDropsMin <= all.length && dropsSpanMinMs <= Math.max(...all) - Math.min(...all);
   const lossless = clean.filter((link) => losslessSecondsMin <= (losslessSeconds[linkName(link)] ?? 0));
-  if (lossless.length === 0 || drops.includes(0) || total(drops) < peers.length + furtherDropsMin)
-    return null;
+  if (!isLasting || lossless.length === 0 || drops.some(({ length }) => length === 0)) return null;
   const mean = total(peers.map((peer) => lossOf(peer, self) + lossOf(self, peer))) / (2 * peers.length);
   return 0 < mean ? { lostPercent: Math.ceil(mean), isHeavy: true, clean: lossless } : null;
 }

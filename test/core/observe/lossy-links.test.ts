@@ -17,9 +17,12 @@ const hosts = ["west", "central", "east"];
 /** The second of the first verdict against west; null: none within five minutes. */
 function verdictAt(
   lossOf: (link: string, second: number) => number,
-  signs = (): LossSigns => ({ isScattered: false, recentDropsFrom: () => 0, commitWaitMs: 0 }),
+  signs = (): LossSigns => ({ isScattered: false, recentDropsFrom: () => [], commitWaitMs: 0 }),
 ): number | null {
-  let evidence = noLoss;
+  let evidence: typeof noLoss = {
+    ...noLoss,
+    losslessSeconds: { "central -> east": 60, "east -> central": 60 },
+  };
   for (let second = 1; second <= 300; second++) {
     const links = hosts.flatMap((from) =>
       hosts.map((to) => ({
@@ -103,6 +106,8 @@ test("light loss counts while commits stall, unless a bulk write or a blip expla
   assert.deepEqual(verdicts(5, 0.05, { commitWaitMs: 2000 }), []);
   assert.deepEqual(verdicts(5, 0.002, stalled), []);
   for (const forMs of [500, 4000]) assert.deepEqual(verdicts(1, 1, { ...stalled, forMs }), []);
+  assert.deepEqual(verdicts(5, 0.25, { ...stalled, forMs: 2500 }), []);
+  assert.ok(verdicts(20, 0.02, { ...stalled, on: /./ }).length <= 1, "by chance, when the loss begins");
   for (const on of [/^west/, /west east|east west/, /./])
     assert.deepEqual(verdicts(5, 0.05, { ...stalled, on }), [], String(on));
 });

@@ -98,5 +98,13 @@ export function decideOnStorage(
   if (!primaryStorage || primaryStorage.condition === "ok" || !inspection || lease.phase !== "committed")
     return null;
   if (inspection.state !== "primary" && !isBlockedByStorage(context, draft, lease)) return null;
-  return decideStorage({ ...moveFacts(context, draft, lease, inspection.position), primaryStorage });
+  // A stall is an outage, which an earlier move for a fault of the network must not prolong.
+  const moveAgesMs = recentMoves(draft, context.at)
+    .filter(({ cause }) => cause !== "unusable" || primaryStorage.condition !== "stalled")
+    .map(({ ageMs }) => ageMs);
+  return decideStorage({
+    ...moveFacts(context, draft, lease, inspection.position),
+    moveAgesMs,
+    primaryStorage,
+  });
 }

@@ -53,8 +53,10 @@ export function dueSwitchover(
   record: LeaseRecord,
   storageDecision: MoveDecision | null,
 ): Omit<RequestRecord, "id"> | null {
-  const decision = storageDecision ?? draft.holderState?.unusable?.decision;
-  if (decision?.kind !== "switch-over") return null;
+  const decision = [draft.holderState?.unusable?.decision, storageDecision].find(
+    (one) => one?.kind === "switch-over",
+  );
+  if (!decision || storageDecision?.kind === "fail-over") return null;
   return {
     schema: 1,
     kind: "switchover",
@@ -83,7 +85,10 @@ export function countSwitchover(context: TransitionContext, draft: DataStoreDraf
   } as const;
   // Outages may exceed the daily limit (USABLE-5). Further entries would only enlarge the lease record.
   const { perDayMax } = storagePolicyOf(context.state.topology);
-  patchHolderState(draft, { storageMoves: [...(holderState.storageMoves ?? []).slice(-perDayMax), move] });
+  const kept = (holderState.storageMoves ?? []).filter(
+    ({ cause }, index, { length }) => cause !== "unusable" || length - perDayMax <= index,
+  );
+  patchHolderState(draft, { storageMoves: [...kept, move] });
 }
 
 export function recentMoves(draft: DataStoreDraft, at: InstantMs): readonly StorageMove[] {
