@@ -66,3 +66,18 @@ test("a primary's inspection names the sessions with long work, and none whose s
   sessions.shift();
   assert.equal(await namedPids(), undefined);
 });
+
+test("a restarted edge is noticed within half a second, so that a switchover to its host is not refused", async () => {
+  let now = 0;
+  const complete = withGateObservation(
+    "pg-west",
+    { sessions: () => (now < 21_000 ? Promise.reject(refused) : Promise.resolve([])) },
+    { ...systemClock, now: () => now },
+  );
+  const missedAt = [];
+  for (; now < 30_000; now += 500) {
+    if (complete(inspectionOf("w#1", { state: "standby" })).remarks) missedAt.push(now);
+    await new Promise(setImmediate);
+  }
+  assert.equal(missedAt.at(-1), 21_000);
+});

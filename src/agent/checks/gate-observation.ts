@@ -11,6 +11,8 @@ import type { Clock } from "../../ports/clock.ts";
 import type { Gate } from "../../ports/router.ts";
 
 const everyMs = 5000;
+/** A switchover to this member is refused until the return of its gate is noticed. */
+const whileMissedEveryMs = 250;
 const responseTimeoutMs = 2000;
 /** Consecutive timeouts that add up to a minute. An edge that is merely busy has responded by then. */
 const missedAfter = 12;
@@ -43,6 +45,7 @@ export function withGateObservation(
       // The edge is running: either it is an older version that rejects the request, or the agent rejects its
       // certificate.
       else unanswered = 0;
+      if (missedAfter <= unanswered) nextAt = clock.now() + whileMissedEveryMs;
     }
   };
   return (inspection) => {
