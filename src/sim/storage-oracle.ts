@@ -3,7 +3,7 @@
  * simulated volumes, and stayed within the policy's limits (STORAGE-1 to STORAGE-5).
  */
 
-import { probationMs } from "../core/decide/usability.ts";
+import { probationMs } from "../core/model/database/reachability.ts";
 import { type StorageMove, storagePolicyOf } from "../core/model/database/storage.ts";
 import type { LeaseRecord, RequestRecord } from "../core/model/record.ts";
 import type { Topology } from "../core/model/topology.ts";

@@ -18,6 +18,7 @@ import {
   type MemberPort,
   memberPorts,
   type PortState,
+  probationMs,
   type ReachabilityReport,
 } from "../model/database/reachability.ts";
 import { hostOf } from "../model/hosts.ts";
@@ -38,9 +39,6 @@ import {
   successorsOf,
   switchOver,
 } from "./voluntary-move.ts";
-
-/** A move has helped if the new primary is still usable after this time (USABLE-5). */
-export const probationMs: SpanMs = 30_000;
 
 export interface Reachability {
   readonly voters: VotersByRegion;

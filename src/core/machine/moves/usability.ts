@@ -1,7 +1,7 @@
 /** Replaces a primary that clients or standbys cannot use, as `decide/usability.ts` decides. A failover follows HOLDER-2. */
 
-import { decideUsability, findSymptom, type PrimaryFacts, probationMs } from "../../decide/usability.ts";
-import { memberPorts, unusableAfterMs } from "../../model/database/reachability.ts";
+import { decideUsability, findSymptom, type PrimaryFacts } from "../../decide/usability.ts";
+import { memberPorts, probationMs, unusableAfterMs } from "../../model/database/reachability.ts";
 import { hostOfMember } from "../../model/hosts.ts";
 import type { MemberInspection } from "../../model/inspection.ts";
 import { hasUnresponsiveGate } from "../../model/member-diagnostic.ts";

@@ -45,3 +45,6 @@ export const unusableKey = "unusable";
 export function unusableAfterMs({ leaseMs }: LeaseProfile): SpanMs {
   return Math.max(5000, leaseMs);
 }
+
+/** A move has helped if the new primary is still usable after this time (USABLE-5). */
+export const probationMs: SpanMs = 30_000;
