@@ -293,6 +293,15 @@ export function judge(evidence: Evidence): Verdict {
   };
 }
 
+/** Whether the client, the service and the member share a region, so that no link delayed the acknowledgement. */
+function isDirect(
+  { receipt, region }: Pick<RequestRecord, "receipt" | "region">,
+  inside: string | null,
+  regionOf: Evidence["regionOf"],
+): boolean {
+  return receipt !== null && region === inside && regionOf[receipt.byMember] === inside;
+}
+
 /** JUDGED-2: a response that crossed a link, and arrived only in a later term, counts from when its request was sent. */
 function ageOfLoss(
   { groups, regionOf }: Evidence,
@@ -301,9 +310,8 @@ function ageOfLoss(
 ): SpanMs {
   const dated = (requests: readonly RequestRecord[], group: number) =>
     requests.map((request) => {
-      const { receipt, region, doneAt, lastTryAt } = request;
-      const inside = groups[group]?.inside;
-      if (receipt === null || (region === inside && regionOf[receipt.byMember] === inside)) return request;
+      const { receipt, doneAt, lastTryAt } = request;
+      if (receipt === null || isDirect(request, groups[group]?.inside ?? null, regionOf)) return request;
       const isLate = writers.terms.some(
         ({ epoch, firstAckAt }) => receipt.byEpoch < epoch && firstAckAt <= doneAt,
       );
@@ -321,7 +329,7 @@ function proveOverlap({ groups, regionOf }: Evidence, { writers, late }: Checked
   for (const { inside, history } of groups) {
     if (inside === null) continue;
     for (const { receipt, doneAt, region } of history.requests.filter((one) => !late.has(one))) {
-      if (receipt === null || region !== inside || regionOf[receipt.byMember] !== inside) continue;
+      if (receipt === null || !isDirect({ receipt, region }, inside, regionOf)) continue;
       for (const later of writers.terms)
         if (later.epoch > receipt.byEpoch) longest = Math.max(longest, doneAt - later.firstAckAt);
     }
@@ -343,8 +351,7 @@ function lastOfOldPrimary(
       (one) => !recovered.has(one),
     )) {
       if (receipt === null || receipt.byEpoch > epoch.before) continue;
-      const isDirect = inside !== null && region === inside && regionOf[receipt.byMember] === inside;
-      last = Math.max(last, isDirect ? doneAt : lastTryAt);
+      last = Math.max(last, isDirect({ receipt, region }, inside, regionOf) ? doneAt : lastTryAt);
     }
   return last > faultAt ? last - faultAt : null;
 }
