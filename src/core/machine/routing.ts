@@ -103,7 +103,8 @@ export function handleTableOutcome(context: TransitionContext, outcome: WriteOut
     ...routing,
     revision,
     pending: null,
-    stale: outcome.kind !== "succeeded",
+    // Facts may have changed during the write. The table is compiled again once both the record and this reply have arrived.
+    stale: outcome.kind !== "succeeded" || outcome.revision <= revision,
     retryAt: isUnknown ? context.at + pauseMs : routing.retryAt,
     ...(isUnknown && { problem: outcome.because }),
     ...(outcome.kind === "succeeded" && throttledUntil !== undefined && { throttledUntil }),
