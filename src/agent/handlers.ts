@@ -136,11 +136,11 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
           beganAt: new Date(one.impactAt).toISOString(),
           status: one.status,
         })),
-        ...(await agent.reviews.alerts()).map(({ id, openedAt, closedAt, conditions }) => ({
-          id,
-          title: headlineOf({ conditions, openedAt }),
-          beganAt: new Date(firstConditionAt({ conditions, openedAt })).toISOString(),
-          status: closedAt === null ? "stands" : "ended",
+        ...(await agent.reviews.alerts()).map((alert) => ({
+          id: alert.id,
+          title: headlineOf(alert),
+          beganAt: new Date(firstConditionAt(alert)).toISOString(),
+          status: alert.closedAt === null ? "stands" : "ended",
         })),
         ...runs().map(({ id, plan, by, at, ended }) => ({
           id,

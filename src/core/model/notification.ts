@@ -41,6 +41,8 @@ export interface AlertRecord {
   readonly schema: 1;
   readonly id: string;
   readonly openedAt: WallMs;
+  /** When the first condition began. It is set once a later occurrence has replaced that condition. */
+  readonly beganAt?: WallMs;
   /** The alert's conditions by key. `until` is null while a condition is active. */
   readonly conditions: Readonly<Record<string, AlertCondition>>;
   readonly acknowledged: Acknowledgement | null;

@@ -204,16 +204,15 @@ function follow(
       joinedAt: same?.joinedAt ?? knownAt ?? now,
     };
   }
-  return { ...alert, conditions };
+  const next = { ...alert, conditions };
+  const beganAt = firstConditionAt(alert);
+  return beganAt < firstConditionAt(next) ? { ...next, beganAt } : next;
 }
 
 /** When the alert's first condition began. The alert itself opens later. */
-export function firstConditionAt({
-  openedAt,
-  conditions,
-}: Pick<AlertRecord, "openedAt" | "conditions">): WallMs {
+export function firstConditionAt({ openedAt, beganAt = openedAt, conditions }: AlertRecord): WallMs {
   return Math.min(
-    openedAt,
+    beganAt,
     ...Object.values(conditions).map((one) => one.returned?.after[0]?.[0] ?? one.since),
   );
 }

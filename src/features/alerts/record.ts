@@ -9,6 +9,7 @@ const alertRecordSchema = z.looseObject({
   schema: z.literal(1),
   id: z.string(),
   openedAt: z.number(),
+  beganAt: z.number().optional(),
   conditions: z.record(
     z.string(),
     z.looseObject({

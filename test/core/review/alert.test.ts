@@ -11,6 +11,7 @@ import type {
 } from "../../../src/core/model/notification.ts";
 import type { DataStoreView, StatusView } from "../../../src/core/model/status.ts";
 import {
+  firstConditionAt,
   markedSent,
   nextAlertStep,
   sendWithinMs,
@@ -591,4 +592,17 @@ test("the page of the last region names the command that continues there", () =>
   world.view = { ...lost, region: "east", isStoreLost: true };
   world.tick({ "writes-stopped/shop-db": "page" });
   assert.match(world.sent[0]?.lines.join("\n") ?? "", /store recover --confirm-off west,north/);
+});
+
+test("an alert keeps its start when its first condition returns much later, or becomes more urgent", () => {
+  for (const meanwhile of [{ other: "look" }, { burn: "look" }] as const) {
+    const world = new World();
+    world.unchangedMs = 60_000;
+    world.tick({ burn: "look" });
+    const beganAt = world.now - 60_000;
+    world.tick(meanwhile, 200);
+    world.tick({ burn: "page" });
+    assert.ok(world.record);
+    assert.equal(firstConditionAt(world.record), beganAt);
+  }
 });
