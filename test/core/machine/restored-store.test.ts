@@ -3,12 +3,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
 import { recordKeys } from "../../../src/core/model/record.ts";
-import type { SignedTable } from "../../../src/core/model/routing.ts";
 import { disarm, fire, keepAlive, neverArmed } from "../../../src/fencer/deadline.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { startAgent } from "../parts/agent.ts";
 import { committedLease } from "../parts/lease.ts";
-import { inspectionOf, leadingInspection } from "../parts/member.ts";
+import { inspectionOf } from "../parts/member.ts";
 
 test("the fencer is disarmed for a primary whose epoch the store has lost, so that it can start again", () => {
   const armed = keepAlive(neverArmed, { epoch: 5, deadline: 10 }, 0, 100);
@@ -26,22 +25,6 @@ test("the fencer is disarmed for a primary whose epoch the store has lost, so th
   const order = commands.find((command) => command.kind === "disarm");
   assert.ok(order);
   assert.equal(disarm(fired, order).kind, "accepted");
-});
-
-test("the next routing table has a higher generation than the edges use, even if the store has lost theirs", () => {
-  const agent = startAgent("west");
-  const lease = recordKeys.lease(storeName);
-  agent.tell({ kind: "record-changed", key: lease, revision: 9, record: committedLease });
-  const commands = [...agent.tell({ kind: "store-loaded" }), ...agent.look("pg-west", leadingInspection())];
-  const first = commands.find((command) => command.kind === "publish");
-  assert.ok(first);
-  const record: SignedTable = { table: first.table, keyId: "k", signature: "" };
-  agent.tell({ kind: "record-changed", key: recordKeys.routing, revision: 10, record });
-  agent.tell({ kind: "write-replied", id: first.id, outcome: { kind: "succeeded", revision: 10 } });
-  const next = agent
-    .tell({ kind: "table-applied", generation: 40 })
-    .find((command) => command.kind === "publish");
-  assert.equal(next?.table.generation, 41);
 });
 
 test("a standby with a later epoch than the store follows no primary, and reports why to all regions", () => {

@@ -11,8 +11,9 @@ for (const order of [
   ["change", "watch", "reply"],
   ["change", "reply", "watch"],
   ["watch", "change", "reply"],
+  ["watch", "reply", "change"],
 ] as const)
-  test(`a change during the write of a table is published once: ${order.join(", ")}`, () => {
+  test(`a change around the write of a table is published once: ${order.join(", ")}`, () => {
     const agent = startAgent("west");
     const lease = recordKeys.lease(storeName);
     agent.tell({ kind: "record-changed", key: lease, revision: 9, record: committedLease });
@@ -21,6 +22,7 @@ for (const order of [
     assert.ok(first);
     const record = { table: first.table, keyId: "k", signature: "" };
     const events = {
+      // Edges have a later generation than the store, as after its restore. The next table must exceed it.
       change: { kind: "table-applied", generation: 40 },
       watch: { kind: "record-changed", key: recordKeys.routing, revision: 10, record },
       reply: { kind: "write-replied", id: first.id, outcome: { kind: "succeeded", revision: 10 } },
