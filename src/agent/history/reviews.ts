@@ -16,7 +16,7 @@ import type { Run } from "../../core/model/run.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { openActionsOf } from "../../core/review/actions.ts";
-import { firstConditionAt } from "../../core/review/alert.ts";
+import { firstConditionAt, impactPeriodOf } from "../../core/review/alert.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
 import { countsOf, difference } from "../../core/review/request-counts.ts";
 import { changedReview, reviewOf } from "../../core/review/review.ts";
@@ -60,8 +60,6 @@ interface Options {
   readonly alarm: () => AlertRecord | null;
 }
 
-/** Requests fail for up to this long before an agent diagnoses the fault. */
-const detectionMs = 20_000;
 const changesMax = 100;
 /** Alerts whose evidence is kept. */
 const alarmsMax = 50;
@@ -105,7 +103,7 @@ export function createReviews({ topology, region, parts, recentHistory, measure,
   let written = "";
 
   const ownEvidence = (of: AlertRecord): EvidenceRecord => {
-    const impact = measure({ from: firstConditionAt(of) - detectionMs, to: of.closedAt ?? clock.wall() });
+    const impact = measure(impactPeriodOf(of, clock.wall()));
     return {
       schema: 1,
       region,

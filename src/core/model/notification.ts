@@ -43,6 +43,8 @@ export interface AlertRecord {
   readonly openedAt: WallMs;
   /** When the first condition began. It is set once a later occurrence has replaced that condition. */
   readonly beganAt?: WallMs;
+  /** When the alert before this one was resolved. */
+  readonly previousClosedAt?: WallMs;
   /** The alert's conditions by key. `until` is null while a condition is active. */
   readonly conditions: Readonly<Record<string, AlertCondition>>;
   readonly acknowledged: Acknowledgement | null;

@@ -86,7 +86,7 @@ export function nextAlertStep(last: AlertRecord | null, facts: AlertFacts): Aler
     before !== null && (before.closedAt === null || (worth.length === 0 && !isResolutionSent(before)));
   const open = isOpen ? before : null;
   if (open === null && worth.length === 0) return { record: null, due: [] };
-  const followed = stillAcknowledged(follow(open ?? opened(facts), worth, facts));
+  const followed = stillAcknowledged(follow(open ?? opened(facts, before?.closedAt ?? null), worth, facts));
   const hasLapsed = Boolean(open?.acknowledged) && followed.acknowledged === null;
   const alarm = isQuiet(Object.values(followed.conditions), facts.now)
     ? { ...followed, closedAt: followed.closedAt ?? facts.now }
@@ -155,9 +155,18 @@ function isWorth(urgency: Urgency, notifiers: readonly Notifier[]): boolean {
   return notifiers.some((notifier) => ranks[notifier.urgency] <= ranks[urgency]);
 }
 
-function opened({ now }: AlertFacts): AlertRecord {
+function opened({ now }: AlertFacts, previousClosedAt: WallMs | null): AlertRecord {
   const id = `alarm-${Math.round(now / 1000)}`;
-  return { schema: 1, id, openedAt: now, conditions: {}, acknowledged: null, closedAt: null, told: {} };
+  return {
+    schema: 1,
+    id,
+    openedAt: now,
+    ...(previousClosedAt !== null && previousClosedAt <= now && { previousClosedAt }),
+    conditions: {},
+    acknowledged: null,
+    closedAt: null,
+    told: {},
+  };
 }
 
 /** ALARM-1. */
@@ -210,11 +219,25 @@ function follow(
 }
 
 /** When the alert's first condition began. The alert itself opens later. */
-export function firstConditionAt({ openedAt, beganAt = openedAt, conditions }: AlertRecord): WallMs {
-  return Math.min(
-    beganAt,
-    ...Object.values(conditions).map((one) => one.returned?.after[0]?.[0] ?? one.since),
-  );
+export function firstConditionAt(alert: AlertRecord): WallMs {
+  const starts = Object.values(alert.conditions).map((one) => one.returned?.after[0]?.[0] ?? one.since);
+  return afterPrevious(alert, Math.min(alert.beganAt ?? alert.openedAt, ...starts));
+}
+
+/** A condition can be older than the previous alert, whose review already covers that time. */
+function afterPrevious({ previousClosedAt }: AlertRecord, at: WallMs): WallMs {
+  return Math.max(at, previousClosedAt ?? at);
+}
+
+/** Requests fail for up to this long before an agent diagnoses the fault. */
+const detectionMs: SpanMs = 20_000;
+
+/** The period whose requests the alert's review counts. */
+export function impactPeriodOf(
+  alert: AlertRecord,
+  now: WallMs,
+): { readonly from: WallMs; readonly to: WallMs } {
+  return { from: afterPrevious(alert, firstConditionAt(alert) - detectionMs), to: alert.closedAt ?? now };
 }
 
 /** The periods in which a condition was active, the oldest first. */

@@ -10,6 +10,7 @@ const alertRecordSchema = z.looseObject({
   id: z.string(),
   openedAt: z.number(),
   beganAt: z.number().optional(),
+  previousClosedAt: z.number().optional(),
   conditions: z.record(
     z.string(),
     z.looseObject({

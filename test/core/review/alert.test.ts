@@ -12,6 +12,7 @@ import type {
 import type { DataStoreView, StatusView } from "../../../src/core/model/status.ts";
 import {
   firstConditionAt,
+  impactPeriodOf,
   markedSent,
   nextAlertStep,
   sendWithinMs,
@@ -605,4 +606,17 @@ test("an alert keeps its start when its first condition returns much later, or b
     assert.ok(world.record);
     assert.equal(firstConditionAt(world.record), beganAt);
   }
+});
+
+test("an alert begins and counts requests only after the previous alert, however old its conditions are", () => {
+  const world = new World();
+  world.tick({ "region-silent/west": "page" });
+  assert.ok(world.record);
+  assert.deepEqual(impactPeriodOf(world.record, world.now), { from: world.now - 20_000, to: world.now });
+  world.tick({}, 200);
+  const { closedAt } = world.record;
+  world.unchangedMs = 3_600_000;
+  world.tick({ burn: "page" }, 2);
+  assert.equal(firstConditionAt(world.record), closedAt);
+  assert.deepEqual(impactPeriodOf(world.record, world.now), { from: closedAt, to: world.now });
 });
