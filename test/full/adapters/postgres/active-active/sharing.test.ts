@@ -329,7 +329,9 @@ test("a version that waits for a decision is kept for longer than 30 days", asyn
     select 'old', n, '', n, 0, rule, settled, now() - interval '31 days'
     from (values (1, 'keep-both', ''), (2, 'keep-both', 'left as it is by ada'), (3, 'last-writer', '')) each (n, rule, settled)`);
   const left = async () =>
-    (await west.query(`select key from ${schema}.lost where tab = 'old'`)).rows.map(({ key }) => key).join();
+    (await west.query(`select key from ${schema}.lost where tab = 'old' order by key`)).rows
+      .map(({ key }) => key)
+      .join();
   await world.until("the others are forgotten", async () => (await left()) !== "1,2,3");
   assert.equal(await left(), "1");
   await west.query(`delete from ${schema}.lost where tab = 'old'`);
