@@ -9,23 +9,17 @@
  * - The edge respects the client's `no-cache`, `no-store`, `max-age`, `min-fresh` and `max-stale`.
  * - FRESH-4. A stale response is served while the edge fetches a new one, if the service allows it (RFC 5861
  *   section 3, `stale-while-revalidate`), and never when it is older than the service's rules allow.
+ * - FRESH-5. Without `cache: true`, only the response to a request without credentials is fresh, and for at most five minutes.
  */
 import type { InstantMs, SpanMs, WallMs } from "../model/time.ts";
-import type { Directives } from "./stale.ts";
+import { type Directives, isPersonal, type ResponseFacts } from "./stale.ts";
 
-export interface FreshnessFacts {
-  readonly status: number;
-  readonly cacheControl: Directives;
+export interface FreshnessFacts extends ResponseFacts {
   /** All values of each field. */
   readonly expires: readonly string[];
   readonly date: readonly string[];
   readonly lastModified: readonly string[];
   readonly age: readonly string[];
-  readonly setsCookie: boolean;
-  /** Whether the request had `Authorization`. */
-  readonly authorized: boolean;
-  /** The lower-case names of the headers by which the response varies. `*` means any. */
-  readonly vary: readonly string[];
 }
 
 export interface Freshness {
@@ -55,11 +49,8 @@ const understoodStatuses: ReadonlySet<number> = new Set([
 export function freshnessOf(facts: FreshnessFacts, wallNow: WallMs, staleMaxMs: SpanMs): Freshness | null {
   const { cacheControl, status } = facts;
   if (status < 200 || status === 206 || status === 304 || facts.vary.includes("*")) return null;
-  if (cacheControl.has("no-store") || cacheControl.has("private") || facts.setsCookie) return null;
+  if (isPersonal(facts)) return null;
   if (cacheControl.has("must-understand") && !understoodStatuses.has(status)) return null;
-  const allowsSharedCache =
-    cacheControl.has("public") || cacheControl.has("s-maxage") || cacheControl.has("must-revalidate");
-  if (facts.authorized && !allowsSharedCache) return null;
   const freshForMs = lifetimeOf(facts, wallNow);
   if (freshForMs === null) return null;
   const neverStale = ["must-revalidate", "proxy-revalidate", "s-maxage", "no-cache"];
@@ -71,6 +62,16 @@ export function freshnessOf(facts: FreshnessFacts, wallNow: WallMs, staleMaxMs: 
     staleForMs,
     refreshForMs: Math.min(staleForMs, parseSecondsAsMs(cacheControl.get("stale-while-revalidate")) ?? 0),
   };
+}
+
+/** FRESH-5: how long a deleted or wrong file can outlive its origin. Each edge process fetches a busy file this often. */
+export const defaultLifetimeMs: SpanMs = 5 * 60_000;
+
+/** FRESH-5. The freshness of an immutable file at an edge whose operator did not turn the cache on. */
+export function defaultFreshnessOf(facts: FreshnessFacts, wallNow: WallMs): Freshness | null {
+  const freshness = facts.credentials.length === 0 ? freshnessOf(facts, wallNow, 0) : null;
+  if (freshness === null) return null;
+  return { ...freshness, freshForMs: Math.min(freshness.freshForMs, freshness.ageMs + defaultLifetimeMs) };
 }
 
 function lifetimeOf(facts: FreshnessFacts, wallNow: WallMs): SpanMs | null {

@@ -1,8 +1,9 @@
 /**
  * Decides which responses an edge may keep, and when it may serve old ones (RFC 9111, RFC 5861).
  *
- * - STALE-1. The edge keeps no personal response: none with `private`, `no-store` or `Set-Cookie`, and after a request with `Authorization`
- *   only one with `public` or `s-maxage`.
+ * - STALE-1. The edge keeps no personal response: none with `private`, `no-store` or `Set-Cookie`. After a request with credentials
+ *   (CREDENTIAL-1), it keeps only one that has `s-maxage` or varies by all of them. `public` is not enough, because frameworks add it
+ *   to files behind a login.
  * - STALE-2. It serves no stale response with `must-revalidate`, `proxy-revalidate`, `s-maxage` or `no-cache` (RFC 9111 section 4.2.4), and
  *   none if the client asks for `no-cache` or `max-age=0`.
  * - It serves no response that is older than the service's rules allow, or than its own `stale-if-error`.
@@ -23,8 +24,8 @@ export interface ResponseFacts {
   readonly status: number;
   readonly cacheControl: Directives;
   readonly setsCookie: boolean;
-  /** Whether the request had `Authorization`. */
-  readonly authorized: boolean;
+  /** The lower-case names of the request's credentials. */
+  readonly credentials: readonly string[];
   /** Names of headers in `Vary`, lower case; `*`: any. */
   readonly vary: readonly string[];
   /** Values of `Age`: how old it was already when it arrived. */
@@ -47,9 +48,7 @@ const cacheableStatuses: ReadonlySet<number> = new Set([200, 203, 301, 404, 410]
 export function stalePolicyOf(facts: ResponseFacts, staleMaxMs: SpanMs): StalePolicy | null {
   const { cacheControl } = facts;
   if (staleMaxMs <= 0 || !cacheableStatuses.has(facts.status) || facts.vary.includes("*")) return null;
-  // STALE-1.
-  if (cacheControl.has("no-store") || cacheControl.has("private") || facts.setsCookie) return null;
-  if (facts.authorized && !cacheControl.has("public") && !cacheControl.has("s-maxage")) return null;
+  if (isPersonal(facts)) return null;
   // STALE-2: responses are kept for outages, so one that may never be served stale is useless.
   if (
     cacheControl.has("must-revalidate") ||
@@ -67,6 +66,12 @@ export function stalePolicyOf(facts: ResponseFacts, staleMaxMs: SpanMs): StalePo
   if (headerAgeMs === null) return null;
   const staleForMs = Math.min(staleMaxMs, ifErrorMs ?? staleMaxMs);
   return { freshForMs: maxAgeMs ?? 0, ageMs: headerAgeMs, staleForMs };
+}
+
+/** STALE-1. */
+export function isPersonal({ cacheControl, setsCookie, credentials, vary }: ResponseFacts): boolean {
+  if (cacheControl.has("no-store") || cacheControl.has("private") || setsCookie) return true;
+  return !cacheControl.has("s-maxage") && credentials.some((name) => !vary.includes(name));
 }
 
 export type StaleVerdict =

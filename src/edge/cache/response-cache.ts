@@ -1,11 +1,12 @@
 /**
  * The response cache. The edge serves stale responses when no service responds (TABLE-5: stale content is better than an
- * error), and fresh ones to save a request, if `cache` is on or they are `public` and `immutable`.
+ * error), and fresh ones to save a request, if `cache` is on or they are `public` and `immutable` files.
  *
  * The cache is limited in bytes and evicts the least recently used entry first. The core decides what may be stored and
  * served (`core/traffic/stale`, `core/traffic/freshness`).
  */
-import { type Freshness, freshnessOf, mayReuse } from "../../core/traffic/freshness.ts";
+import { credentialsOf } from "../../core/traffic/credentials.ts";
+import { defaultFreshnessOf, type Freshness, freshnessOf, mayReuse } from "../../core/traffic/freshness.ts";
 import { hashOf } from "../../core/traffic/rendezvous.ts";
 import {
   type Directives,
@@ -36,10 +37,19 @@ const variantsMax = 16;
 const invalidationSlots = 16_384;
 /** Stands for the `host` parameters of `Forwarded`, whose other parameters differ for each client. */
 const forwardedHost = "forwarded host";
+/**
+ * Request headers that every response varies by, because services often use them without a `Vary`: nginx compresses and
+ * frameworks choose a format or set CORS headers. A service may also redirect http to https, and a proxy in front may rewrite
+ * the host or path and pass on the original.
+ */
+const impliedVary = [
+  ...["accept", "accept-encoding", "origin"],
+  ...["x-forwarded-proto", "x-forwarded-host", "x-forwarded-prefix", forwardedHost],
+];
 /** Statuses that never replace a cached response: range responses, failed preconditions, and 304. */
 const partialStatuses: ReadonlySet<number> = new Set([206, 304, 412, 416]);
 
-/** RFC 9111 section 3.5: directives that let a shared cache store the response to a request with `Authorization`. */
+/** RFC 9111 section 3.5: directives that let a shared cache use a response for a request with `Authorization`. */
 const sharedDirectives = ["public", "s-maxage", "must-revalidate"];
 
 export interface CacheEntry {
@@ -99,6 +109,7 @@ export class ResponseCache {
   /** The bytes of streamed responses that are being collected for the cache. */
   collectedBytes = 0;
   readonly #bytesMax: number;
+  readonly #now: typeof monotonicNow;
   readonly #entries = new Map<string, readonly CacheEntry[]>();
   readonly #refreshing = new Set<CacheEntry>();
   /** The number of the last invalidation, indexed by the hash of the key. */
@@ -108,7 +119,8 @@ export class ResponseCache {
   /** Called with the keys that a write made invalid, because other processes may have cached them too. */
   onInvalidated: (keys: readonly string[]) => void = () => undefined;
 
-  constructor(edge: string, servesFresh: boolean | undefined, bytesMax = cacheBytesMax) {
+  constructor(edge: string, servesFresh: boolean | undefined, bytesMax = cacheBytesMax, now = monotonicNow) {
+    this.#now = now;
     this.#edge = edge;
     this.#servesFresh = servesFresh === true;
     this.#servesImmutable = servesFresh !== false;
@@ -124,10 +136,14 @@ export class ResponseCache {
     return this.#invalidations;
   }
 
-  /** Whether a response is cached regardless of its service's `staleMaxMs`. An error may be a file that is not deployed yet. */
+  /**
+   * Whether a response is cached regardless of its service's `staleMaxMs`. An error may be a file that is not deployed yet,
+   * and so may HTML: servers of single-page applications send their index page for every unknown path.
+   */
   isImmutable({ status, headers }: Pick<UpstreamResponse, "status" | "headers">): boolean {
     if (!this.#servesImmutable || status !== 200) return false;
     if (!valuesOf(headers, "cache-control").some((value) => /immutable/i.test(value))) return false;
+    if (valuesOf(headers, "content-type").some((value) => /^text\/html/i.test(value))) return false;
     const directives = directivesOf(headers);
     return directives.has("public") && directives.has("immutable");
   }
@@ -149,8 +165,8 @@ export class ResponseCache {
     if (request.invalidationsAtStart < (this.#invalidatedAt[slotOf(key)] as number)) return;
     const otherVariants = (this.#entries.get(key) ?? []).filter((entry) => !matchesVary(entry, request));
     const entry = this.#createEntry(key, request, response, region, staleMaxMs);
-    // A response to an authorized request says nothing about the response for others.
-    if (entry === null && hasAuthorization(request)) return;
+    // A response to a request with credentials says nothing about the response for others.
+    if (entry === null && credentialsOf(request.headers).length > 0) return;
     this.#put(key, entry === null ? otherVariants : [entry, ...otherVariants.slice(0, variantsMax - 1)]);
   }
 
@@ -173,7 +189,7 @@ export class ResponseCache {
       status,
       cacheControl: directivesOf(headers),
       setsCookie: valuesOf(headers, "set-cookie").length > 0,
-      authorized: hasAuthorization(request),
+      credentials: credentialsOf(request.headers),
       vary,
       expires: valuesOf(headers, "expires"),
       date: valuesOf(headers, "date"),
@@ -181,13 +197,12 @@ export class ResponseCache {
       age: valuesOf(headers, "age"),
     };
     const stalePolicy = stalePolicyOf(facts, staleMaxMs);
-    const isReused = (this.#servesFresh && 0 < staleMaxMs) || this.isImmutable(response);
-    const freshness = isReused ? freshnessOf(facts, Date.now(), staleMaxMs) : null;
+    const isOptedIn = this.#servesFresh && 0 < staleMaxMs;
+    const defaultFreshness = this.isImmutable(response) ? defaultFreshnessOf(facts, Date.now()) : null;
+    const freshness = isOptedIn ? freshnessOf(facts, Date.now(), staleMaxMs) : defaultFreshness;
     if (stalePolicy === null && freshness === null) return null;
     const storedHeaders = copyStrings(withoutFields(headers, "age"));
-    // A service may redirect http to https. Served to an https client, that response would cause a redirect loop.
-    // A proxy in front may rewrite the host or path, and pass on the original in a header.
-    const names = [...vary, "x-forwarded-proto", "x-forwarded-host", "x-forwarded-prefix", forwardedHost];
+    const names = [...vary, ...impliedVary];
     const values = copyStrings(names.map((name) => varyValue(request, name)));
     const textBytes = [key, ...storedHeaders, ...names, ...values].reduce(
       (sum, text) => sum + text.length,
@@ -201,7 +216,7 @@ export class ResponseCache {
       region,
       stalePolicy,
       freshness,
-      storedAt: monotonicNow(),
+      storedAt: this.#now(),
       isShared: sharedDirectives.some((each) => facts.cacheControl.has(each)),
       vary: names.map((name, at) => [name, values[at] ?? ""]),
       bytes: entryBytes + textBytes + (response.body?.length ?? 0),
@@ -213,7 +228,7 @@ export class ResponseCache {
     const entry = this.#lookUp(request);
     if (!entry?.stalePolicy) return null;
     const directives = directivesOf(request.headers);
-    const decision = mayServe(entry.stalePolicy, entry.storedAt, monotonicNow(), directives, staleMaxMs);
+    const decision = mayServe(entry.stalePolicy, entry.storedAt, this.#now(), directives, staleMaxMs);
     if (decision.kind === "refuse") return null;
     return this.#toHit(entry, decision, "hit", `; detail="${because.replaceAll('"', "'")}"`);
   }
@@ -222,12 +237,7 @@ export class ResponseCache {
   reuse(request: CacheRequest, isImmutableOnly = false): CacheLookup | null {
     const entry = this.#lookUp(request);
     if (!entry?.freshness || (isImmutableOnly && !this.isImmutable(entry))) return null;
-    const reuse = mayReuse(
-      entry.freshness,
-      entry.storedAt,
-      monotonicNow(),
-      requestDirectives(request.headers),
-    );
+    const reuse = mayReuse(entry.freshness, entry.storedAt, this.#now(), requestDirectives(request.headers));
     if (reuse.kind === "ask") return null;
     const conditions = validatorsOf(entry.headers);
     if (reuse.kind === "use") {

@@ -20,7 +20,7 @@ const facts = (cacheControl: string, more: Partial<FreshnessFacts> = {}): Freshn
   lastModified: [],
   age: [],
   setsCookie: false,
-  authorized: false,
+  credentials: [],
   vary: [],
   ...more,
 });
@@ -48,8 +48,9 @@ test("how long an answer lives is said by s-maxage, max-age, Expires, and last b
     ["max-age=60", { setsCookie: true }, null],
     ["max-age=60", { status: 206 }, null],
     ["max-age=60, must-understand", { status: 599 }, null],
-    ["max-age=60", { authorized: true }, null],
-    ["max-age=60, must-revalidate", { authorized: true }, 60],
+    ["max-age=60", { credentials: ["authorization"] }, null],
+    ["max-age=60, public, must-revalidate", { credentials: ["authorization"] }, null],
+    ["s-maxage=60", { credentials: ["authorization"] }, 60],
   ];
   for (const [said, more, seconds] of rows)
     assert.equal(
