@@ -44,6 +44,10 @@ export function register(program: Command): void {
       parseMaxAge,
     )
     .option(
+      "--session-continuity",
+      "replay interrupted SQL after a failover: clients see fewer errors, but writes are slower, and an effect that the edge cannot detect may happen twice; default: off",
+    )
+    .option(
       "--etcd <url>",
       "URL of an etcd member that you run yourself; repeat it for each. Default: one is set up on each host",
       (text: string, before?: readonly string[]) => [...(before ?? []), ...parseEndpoints(text)],

@@ -58,6 +58,7 @@ import type { HostSurvey } from "./survey.ts";
 export interface InitArguments extends HostArguments {
   readonly name?: string;
   readonly readOnlyFallback?: string;
+  readonly sessionContinuity?: boolean;
   readonly region?: readonly StarterRegion[];
   readonly witness?: readonly StarterRegion[];
   readonly here?: string;
@@ -158,16 +159,23 @@ export async function init(given: InitArguments): Promise<void> {
 async function compose(options: InitArguments): Promise<string> {
   const given = [...(options.region ?? []), ...(options.witness ?? [])];
   const isComplete = given.length > 0 && options.name !== undefined;
-  const { name, service, readOnlyFallback: readOnlyMaxAge } = options;
+  const { name, service, readOnlyFallback: readOnlyMaxAge, sessionContinuity } = options;
   const answers =
     !isComplete && canAsk()
       ? await ask({
           regions: given,
           readOnlyMaxAge,
+          sessionContinuity,
           ...(name !== undefined && { name }),
           ...(service !== undefined && { servicePort: service }),
         })
-      : { name: name ?? "app", regions: given, servicePort: service ?? null, readOnlyMaxAge };
+      : {
+          name: name ?? "app",
+          regions: given,
+          servicePort: service ?? null,
+          readOnlyMaxAge,
+          sessionContinuity,
+        };
   if (answers === null) fail("\nNothing was changed.", exit.interrupted);
   const { regions } = answers;
   const serving = regions.filter(({ votesOnly }) => !votesOnly);

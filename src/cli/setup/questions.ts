@@ -13,6 +13,7 @@ export interface Answers {
   readonly regions: readonly StarterRegion[];
   readonly servicePort: number | null;
   readonly readOnlyMaxAge?: string | undefined;
+  readonly sessionContinuity?: boolean | undefined;
 }
 
 const namePattern = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
@@ -143,8 +144,16 @@ export async function ask(given: Partial<Answers>): Promise<Answers | null> {
         "none",
         (answer) => (answer === "none" || isMaxAge(answer) ? "" : `enter ${maxAgeRule}, or none`),
       ));
+    const sessionContinuity =
+      given.sessionContinuity ?? /^y/i.test(await question(continuityQuestion, "no", yesOrNo));
     const servicePort = port === "none" || port === null ? null : Number(port);
-    return { name, regions, servicePort, readOnlyMaxAge: maxAge === "none" ? undefined : maxAge };
+    return {
+      name,
+      regions,
+      servicePort,
+      readOnlyMaxAge: maxAge === "none" ? undefined : maxAge,
+      sessionContinuity,
+    };
   } catch (error) {
     if (gone.signal.aborted) return null;
     throw error;
@@ -152,6 +161,9 @@ export async function ask(given: Partial<Answers>): Promise<Answers | null> {
     terminal.close();
   }
 }
+
+const continuityQuestion =
+  "Replay interrupted SQL after a failover? Clients see fewer errors, but writes are slower, and an effect that the edge cannot detect may happen twice";
 
 const yesOrNo = (answer: string) => (/^(y|yes|n|no)$/i.test(answer) ? "" : "yes or no");
 

@@ -42,6 +42,8 @@ export interface Starter {
   readonly servicePort: number | null;
   /** `maxAge` of read-only service while there is no primary. Without it, that service is off. */
   readonly readOnlyMaxAge?: string | undefined;
+  /** Whether edges replay busy SQL sessions after a failover. */
+  readonly sessionContinuity?: boolean | undefined;
   /** The URLs of an existing etcd cluster. If empty, each region gets one member. */
   readonly etcd: readonly string[];
   /** Absolute; the same on every host. */
@@ -121,6 +123,8 @@ export function starterText(starter: Starter): string {
         : []),
       "  # Without a primary, serve reads from the local member. They can be stale: docs/guide/read-only-service.md",
       `  ${readOnlyMaxAge ? "" : "# "}readOnlyFallback: { maxAge: ${readOnlyMaxAge ?? "1h"} }`,
+      "  # true: busy SQL sessions survive a failover too, by replay of their statements. Its risks: docs/guide/session-continuity.md",
+      `  sessionContinuity: ${starter.sessionContinuity === true}`,
       `  databases: [{ name: "${name}" }]`,
       "  # settings: { shared_buffers: 1GB, max_connections: 200 } # the defaults depend on the memory of the host",
       "  members:",

@@ -31,3 +31,19 @@ test("regions may be called by numbers and by words that mean something to YAML"
       assert.equal(topology.edges[0]?.stateDir, `/srv/my "data": #1/edge-${names[0]}`);
     }
 });
+
+test("a new installation replays SQL statements only if the operator asks for it", () => {
+  const regions = ["a", "b", "c"].map((name, at) => ({ name, host: `10.1.0.${at + 1}`, votesOnly: false }));
+  const starter = {
+    name: "shop",
+    mode: "auto",
+    regions,
+    servicePort: null,
+    etcd: [],
+    stateDir: "/srv",
+  } as const;
+  const settingOf = (sessionContinuity?: boolean) =>
+    topologyOf(starterText({ ...starter, sessionContinuity })).dataStores[0]?.sessionContinuity;
+  assert.equal(settingOf(), false);
+  assert.equal(settingOf(true), undefined);
+});
