@@ -70,6 +70,8 @@ export interface StoreRoute {
    * table.
    */
   readonly history?: StoreHistory | undefined;
+  /** `history.intactSince` of a route without `history`, if writes were ever lost. Edges before 0.7 ignore it. */
+  readonly intactSince?: Epoch | undefined;
   /** See `DataStore`. Edges before 0.5 ignore it. */
   readonly replayAfterLocks?: boolean | undefined;
 }
@@ -80,6 +82,11 @@ export interface StoreHistory {
   readonly intactSince: Epoch;
   /** The timeline switch at the primary's promotion, if known. */
   readonly fork?: TimelineFork | undefined;
+}
+
+/** The primary of `route` has every write that was acknowledged in this epoch or a later one. */
+export function intactSinceOf(route: StoreRoute | null | undefined): Epoch {
+  return route?.history?.intactSince ?? route?.intactSince ?? 0;
 }
 
 export interface ServiceRoute {

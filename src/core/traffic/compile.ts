@@ -8,14 +8,15 @@
  */
 
 import type { Generation, RegionName, ServiceName, StoreName } from "../model/id.ts";
-import type {
-  RegionState,
-  RoutingTable,
-  ServiceMode,
-  ServiceRoute,
-  StoreHistory,
-  StoreRoute,
-  Target,
+import {
+  intactSinceOf,
+  type RegionState,
+  type RoutingTable,
+  type ServiceMode,
+  type ServiceRoute,
+  type StoreHistory,
+  type StoreRoute,
+  type Target,
 } from "../model/routing.ts";
 import type { WallMs } from "../model/time.ts";
 import type { DataStore, Service, Topology } from "../model/topology.ts";
@@ -230,13 +231,16 @@ function storeRoute(
   const allowed = member !== undefined && state !== "forbidden" && state !== "fenced";
   const hasContinuity =
     store.replication === "synchronous" && !store.shared && store.sessionContinuity !== false;
+  // `history` also turns session continuity on, so other routes state only whether writes were lost.
+  const history = hasContinuity ? latest.history : undefined;
+  const intactSince = latest.history?.intactSince ?? intactSinceOf(before);
   return {
     epoch: latest.epoch,
     writer: allowed ? { member: member.name, region: member.region, gate: member.gate } : null,
     changing: latest.changing,
     ...(fact?.isStalled && { stalled: true }),
     ...(fact?.holdMs && { holdMs: fact.holdMs }),
-    ...(hasContinuity && latest.history && { history: latest.history }),
+    ...(history ? { history } : 0 < intactSince && { intactSince }),
     ...(hasContinuity && store.replayAfterLocks && { replayAfterLocks: true }),
   };
 }

@@ -22,6 +22,8 @@ const storeRoute = z.object({
   stalled: z.boolean().optional(),
   holdMs: spanMs.optional(),
   replayAfterLocks: z.boolean().optional(),
+  /** As in `history`, for a data store without session continuity. */
+  intactSince: nonNegativeInt.optional(),
   history: z
     .object({
       /** The primary has every write that was acknowledged in this epoch or a later one. */

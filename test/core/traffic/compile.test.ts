@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import type { RegionState } from "../../../src/core/model/routing.ts";
+import { intactSinceOf, type RegionState } from "../../../src/core/model/routing.ts";
 import type { DataStore } from "../../../src/core/model/topology.ts";
 import { accept } from "../../../src/core/traffic/accept.ts";
 import type { RoutingFacts } from "../../../src/core/traffic/compile.ts";
@@ -39,6 +39,23 @@ test("a route has its history only if SQL sessions of its data store may be reco
   assert.deepEqual(historyWith({ replication: "synchronous" }), history);
   assert.equal(historyWith({ replication: "asynchronous" }), undefined);
   assert.equal(historyWith({ replication: "synchronous", sessionContinuity: false }), undefined);
+});
+
+test("SESSIONMOVE-3: a route states lost writes in every mode, also when its facts are stale", () => {
+  const stores = {
+    "orders-db": { epoch: 4, writer: "pg-central", changing: false, history: { intactSince: 4 } },
+  };
+  const modes: Partial<DataStore>[] = [
+    { replication: "synchronous" },
+    { replication: "synchronous", sessionContinuity: false },
+    { replication: "asynchronous" },
+  ];
+  for (const mode of modes) {
+    const changed = { ...topology, dataStores: topology.dataStores.map((store) => ({ ...store, ...mode })) };
+    const previous = compile({ topology: changed, facts: { ...facts, stores } });
+    assert.equal(intactSinceOf(previous.stores["orders-db"]), 4);
+    assert.equal(intactSinceOf(compile({ topology: changed, previous }).stores["orders-db"]), 4);
+  }
 });
 
 test("a region judged down is left out, and when all are down all are kept (TABLE-5)", () => {

@@ -56,6 +56,8 @@ export class FailoverWorld implements AsyncDisposable {
   acknowledgementDelayMs = 0;
   /** For the next routing table. */
   replayAfterLocks = false;
+  /** For the next routing table. */
+  hasContinuity = true;
   /** For the next routing table: whether the edge takes the primary to be on its own host, or in another region. */
   isBesidePrimary = false;
   /** For the next routing table: the port of a relay in front of each member's gate. */
@@ -129,7 +131,7 @@ export class FailoverWorld implements AsyncDisposable {
   async switchOver(onDraining = () => {}, drainMs = patienceMs): Promise<void> {
     const within = AbortSignal.timeout(patienceMs);
     await this.#gate.prepareMoves(memberOf(this.#epoch), this.#writerOf(this.#epoch + 1), within);
-    await this.publish(true, true);
+    await this.publish(this.hasContinuity, true);
     const drain = () =>
       this.#gate.drain(memberOf(this.#epoch), AbortSignal.timeout(drainMs)).catch(() => null);
     const first = drain();
@@ -171,13 +173,13 @@ export class FailoverWorld implements AsyncDisposable {
   }
 
   /** Publishes a table that switches session continuity on or off. */
-  async publish(hasContinuity = true, changing = false): Promise<void> {
+  async publish(hasContinuity = this.hasContinuity, changing = false): Promise<void> {
     const route = {
       epoch: this.#epoch,
       writer: this.#writerOf(this.#epoch),
       changing,
       replayAfterLocks: this.replayAfterLocks,
-      ...(hasContinuity && { history: this.#history }),
+      ...(hasContinuity ? { history: this.#history } : { intactSince: this.#history.intactSince }),
     };
     const services = { orders: service([target("west", 1)]) };
     const next = table(++this.#generation, { epoch: this.#epoch, services, stores: { "orders-db": route } });

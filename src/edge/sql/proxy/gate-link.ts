@@ -31,7 +31,6 @@ const prePromotionLoginTimeoutMs = 3000;
 
 /** The session that a link connects. */
 export interface GateLinkOwner {
-  readonly isRecovering: boolean;
   readonly isReplication: boolean;
   /** Called before each attempt. `abandon`: the owner has closed the link, or begun another retry loop. */
   beforeAttempt(retryLoop: RetryLoop): "dial" | "wait" | "abandon";
@@ -293,7 +292,7 @@ export class GateLink {
       .on("end", () => {
         if (socket !== this.#previousGate) return this.#connectionLost(socket, true);
         this.#previousGate = null;
-        if (this.#phase.kind === "restored") this.#phase.resume();
+        if (this.#phase.kind === "restored" && this.#phase.target.expected === null) this.#phase.resume();
       })
       .on("error", () => this.#connectionLost(socket))
       .on("close", () => this.#connectionLost(socket));
@@ -323,8 +322,7 @@ export class GateLink {
           if (step.rest.length > 0) this.receive(socket, step.rest);
         };
         // Only a routing table shows whether the next primary has all acknowledged writes.
-        const awaitsTable = this.#owner.isRecovering && target.expected !== null;
-        if (this.#previousGate === null && !awaitsTable) return resume();
+        if (this.#previousGate === null && target.expected === null) return resume();
         socket.pause();
         return this.#setPhase({ kind: "restored", retryLoop, target, resume });
       }

@@ -5,9 +5,11 @@
  *   the bytes that PostgreSQL has not received go to the next primary. If that is impossible, the session ends as without a report.
  * - SESSIONMOVE-2. After a failover, a session continues only if the next primary has all acknowledged writes and the session's state is
  *   known: its gate has reported it and the client has sent nothing since, or `Continuity` has tracked it.
- * - SESSIONMOVE-3. The next member has all data that the session has read from the previous one.
+ * - SESSIONMOVE-3. The next member has all data that the session has read from the previous one. No session continues across lost
+ *   writes, as after a restore or a forced failover, whatever the replication mode and `sessionContinuity` are.
  */
 import type { Epoch } from "../../../core/model/id.ts";
+import { intactSinceOf } from "../../../core/model/routing.ts";
 import type { NextPrimary } from "../../../core/model/session.ts";
 import { logEvent } from "../../telemetry/process-log.ts";
 import { Login } from "../handover/login.ts";
@@ -34,7 +36,7 @@ export class SessionMover {
   readonly #link: GateLink;
   readonly #recorder: SessionRecorder;
   readonly #storedKeyOf = (role: string): Buffer | null => this.#listener.storedKeyOf(role);
-  /** The epoch of the gate that last requested a move, or null if none has. */
+  /** The epoch of the gate that the session last moved from, or null if it has not moved. */
   #movedFrom: Epoch | null = null;
 
   constructor(
@@ -51,7 +53,11 @@ export class SessionMover {
 
   /** SESSIONMOVE-3. Whether writes were lost since the session left its last gate, as in a restore. */
   get hasLostWrites(): boolean {
-    return this.#movedFrom !== null && this.#movedFrom < (this.#listener.route?.history?.intactSince ?? 0);
+    return this.#movedFrom !== null && this.#hasLostWritesOf(this.#movedFrom);
+  }
+
+  #hasLostWritesOf(epoch: Epoch): boolean {
+    return epoch < intactSinceOf(this.#listener.route);
   }
 
   /** The session has reached a standby for read-only service. A primary that has lost writes since `epoch` must not continue it. */
@@ -62,7 +68,8 @@ export class SessionMover {
   /** Handles a state report of the gate (SESSIONMOVE-1). Returns true if the session is now moving. */
   handleStateReport(target: GateTarget, report: StateReport): boolean {
     // A recovery begins again when the gate closes this session.
-    const mayMove = report.isMoveRequested && !this.#session.isRecovering;
+    const mayMove =
+      report.isMoveRequested && !this.#session.isRecovering && !this.#hasLostWritesOf(target.epoch);
     const move = mayMove ? this.#recorder.move(report, this.#session.startup, this.#storedKeyOf) : null;
     if (move !== null) {
       // The request of a read-only client, or one to a standby, may run twice.
@@ -105,7 +112,7 @@ export class SessionMover {
     const { continuity } = this.#session;
     return continuity !== null && this.#listener.hasContinuity && continuity.isTracking
       ? this.#recover(continuity, epoch, finalMessage)
-      : this.moveIdle(replica);
+      : this.moveIdle(epoch, replica);
   }
 
   /** Starts a recovery. Returns false, and changes nothing, if `Continuity` cannot recover the session. */
@@ -122,12 +129,14 @@ export class SessionMover {
     return true;
   }
 
-  /** Moves a session that was idle since its gate's report. Returns false, and changes nothing, if it cannot move. */
-  moveIdle(excludedReplica: Replica | null): boolean {
-    if (this.#session.isRecovering) return false;
+  /** Moves a session that was idle since the report of its gate in `epoch`. Returns false, and changes nothing, if it cannot move. */
+  moveIdle(epoch: Epoch, excludedReplica: Replica | null): boolean {
+    if (this.#session.isRecovering || this.#hasLostWritesOf(epoch)) return false;
     const move = this.#recorder.moveIdle(this.#session.startup, this.#storedKeyOf);
-    if (move !== null) this.#link.connect(move, excludedReplica);
-    return move !== null;
+    if (move === null) return false;
+    this.#movedFrom = epoch;
+    this.#link.connect(move, excludedReplica);
+    return true;
   }
 
   logNotMoved(because: string): void {

@@ -136,7 +136,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     const { target, established } = this.#link;
     if (target === null || !this.#listener.config.gates.isOutdated(target.socket, target.gate, target.region))
       return "done";
-    return established !== null && this.#mover.moveIdle(null) ? "moved" : "busy";
+    return established !== null && this.#mover.moveIdle(established.epoch, null) ? "moved" : "busy";
   }
 
   /** Closes the session because the edge is shutting down. Only an idle client can be sent the error that nothing was executed. */
