@@ -26,11 +26,11 @@ import {
 const anyPort = { host: "127.0.0.1", port: 0 };
 const services = { orders: service([target("west", 1)], { dataStores: ["orders-db"] }) };
 
-function storeAt(epoch: number, port: number | null): StoreRoute {
+function storeAt(epoch: number, port: number | null, member = `pg-${port}`): StoreRoute {
   const gate = { host: "127.0.0.1", port: port ?? 0 };
   return {
     epoch,
-    writer: port === null ? null : { member: `pg-${port}`, region: "west", gate },
+    writer: port === null ? null : { member, region: "west", gate },
     changing: false,
   };
 }
@@ -276,7 +276,7 @@ test("sessions to real PostgreSQL work through edge and gate, drain without an e
   const client = clientOf(tcpPort(edge));
   try {
     // The client comes before the gate is open: its connection waits and is tried again.
-    await point(edge, 1, storeAt(1, edge.gates["pg-west"]!.port));
+    await point(edge, 1, storeAt(1, edge.gates["pg-west"]!.port, "pg-west"));
     const connected = client.connect();
     await order("open", 1);
     await connected;
