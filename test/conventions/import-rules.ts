@@ -142,6 +142,9 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
 
 /** Exceptions for single imports, each with its reason. */
 const exceptions: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  "src/core/config/warnings/warnings.ts": {
+    "src/core/traffic/service.ts": "a warning about routes must use the rule that edges use",
+  },
   "src/fencer/main.ts": {
     "src/adapters/postgres/server/process/process-tree.ts": "one way to end a member, whoever ends it",
   },

@@ -4,7 +4,6 @@ import type { IncomingMessage } from "node:http";
 import { connect, type IncomingHttpHeaders } from "node:http2";
 import type { Socket } from "node:net";
 import type { SpanMs } from "../../core/model/time.ts";
-import { isHealthyStatus } from "../../core/model/traffic/health.ts";
 import { groupKey, type Instance, type RegionalGroup } from "../../core/model/traffic/instances.ts";
 import { Discovery } from "../../host/instances/discovery.ts";
 import { healthMethod, healthRequest, whyNotServing } from "../../host/instances/grpc-health.ts";
@@ -13,6 +12,7 @@ import { RelayClient } from "../../host/instances/relay-client.ts";
 import { describeServiceError } from "../../host/network/certificate-authorities.ts";
 import { request } from "../../host/network/http.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
+import { statusProblem } from "./health-status.ts";
 
 /** Instances that one probe tries at once when the last healthy one has failed. The next probe tries the next ones. */
 const othersMax = 32;
@@ -127,7 +127,7 @@ export class InstanceProber {
     asked.on("error", () => undefined).end();
     const [response] = (await once(asked, "response")) as [IncomingMessage];
     response.on("error", () => undefined).resume();
-    return whyUnhealthy(response.statusCode);
+    return statusProblem(response.statusCode, hostFieldOf(address));
   }
 }
 
@@ -141,10 +141,6 @@ function passesWithin(check: Promise<void>, withinMs: SpanMs): Promise<boolean> 
       )
       .finally(() => clearTimeout(timer));
   });
-}
-
-function whyUnhealthy(status = 0): string {
-  return isHealthyStatus(status) ? "" : `status ${status}, expected 200 to 399`;
 }
 
 function checkHttp2(
@@ -171,7 +167,7 @@ function checkHttp2(
     stream
       .on("response", (head) => {
         fields = head;
-        if (!isGrpc) resolve(whyUnhealthy(head[":status"]));
+        if (!isGrpc) resolve(statusProblem(head[":status"], hostFieldOf(address)));
       })
       .on("trailers", (trailers: IncomingHttpHeaders) => {
         fields = trailers;

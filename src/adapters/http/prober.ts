@@ -8,7 +8,6 @@ import type { ClientRequest } from "node:http";
 import { get as getByTls } from "node:https";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { SyntheticCheckStep } from "../../core/model/topology.ts";
-import { isHealthyStatus } from "../../core/model/traffic/health.ts";
 import type { RegionalGroup } from "../../core/model/traffic/instances.ts";
 import { dialInstance, hostFieldOf } from "../../host/instances/instance-dialer.ts";
 import { describeServiceError, trustFor } from "../../host/network/certificate-authorities.ts";
@@ -17,6 +16,7 @@ import { Agent, buildConnector } from "../../host/network/undici.ts";
 import type { DependencySample, Prober, Sample } from "../../ports/prober.ts";
 import { CheckSession } from "./check-session.ts";
 import { probeDependency } from "./dependency.ts";
+import { statusProblem } from "./health-status.ts";
 import { InstanceProber, type Vantage } from "./instance-prober.ts";
 import { connectWithinMs, request } from "./request.ts";
 
@@ -24,15 +24,6 @@ type Dispatcher = InstanceType<typeof Agent>;
 
 /** The most that is read of a response. */
 const bodyBytesMax = 1024 * 1024;
-
-/** Advice for statuses that frameworks return although the service is healthy. */
-function likelyFix(status: number, url: string): string {
-  if (status === 404) return " (name the service's health path in healthPath of its endpoints)";
-  if (status === 401) return " (health checks do not log in: exempt this path)";
-  if (status === 400 || status === 403 || status === 421)
-    return ` (if the service checks the header Host, let it accept ${new URL(url).host})`;
-  return "";
-}
 
 export class HttpProber implements Prober {
   readonly #looking = new Set<ClientRequest>();
@@ -87,9 +78,8 @@ export class HttpProber implements Prober {
       try {
         const get = url.startsWith("https:") ? getByTls : getPlain;
         looking = get(url, { agent: false, ...trustFor(url) }, (answer) => {
-          const { statusCode = 0 } = answer;
-          if (!isHealthyStatus(statusCode))
-            return end(`status ${statusCode}, expected 200 to 399${likelyFix(statusCode, url)}`);
+          const problem = statusProblem(answer.statusCode, new URL(url).host);
+          if (problem !== "") return end(problem);
           let left = bodyBytesMax;
           answer.on("data", (part: Buffer) => {
             left -= part.length;

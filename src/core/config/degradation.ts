@@ -17,7 +17,8 @@ export function classesOf(written: readonly WrittenClass[]): { readonly classes?
   return written.length === 0 ? {} : { classes: written.map(classOf) };
 }
 
-function classOf({ name, match, priority, latencyTarget, divertTo }: WrittenClass): TrafficClass {
+function classOf(written: WrittenClass): TrafficClass {
+  const { name, match, priority, longRunning, readOnly, latencyTarget, divertTo } = written;
   const { methods, paths, header } = match;
   return {
     name,
@@ -25,6 +26,8 @@ function classOf({ name, match, priority, latencyTarget, divertTo }: WrittenClas
     ...(methods.length === 0 ? {} : { methods }),
     ...(paths.length === 0 ? {} : { paths }),
     ...(header === null ? {} : { header: { name: header.name.toLowerCase(), value: header.value } }),
+    ...(longRunning && { isLongRunning: true }),
+    ...(readOnly && { isReadOnly: true }),
     ...(latencyTarget === null ? {} : { latencyTargetMs: latencyTarget }),
     ...(divertTo.length === 0 ? {} : { divertTo }),
   };

@@ -42,6 +42,8 @@ export const formats = {
   "service-checks": "0.6.0",
   "session-risks": "0.6.0",
   "backup-requests": "0.6.0",
+  "declared-routes": "0.7.0",
+  silences: "0.7.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;
 
 /** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */
@@ -56,6 +58,7 @@ const edgeFormats: ReadonlySet<string> = new Set<FormatName>([
   "hosts",
   "member-targets",
   "session-risks",
+  "declared-routes",
   "singletons",
 ]);
 

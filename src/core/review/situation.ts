@@ -32,7 +32,7 @@ import { reachesMajority } from "./conditions/condition.ts";
 import { isHealthyMember } from "./conditions/data.ts";
 import { conditionsOf } from "./conditions.ts";
 import { servedText } from "./served.ts";
-import { affectsCustomers, indicatesErrors, verdictOf, withSilentPrimary } from "./verdict.ts";
+import { hasUserImpact, indicatesErrors, verdictOf, withSilentPrimary } from "./verdict.ts";
 
 export const operatorActionTexts: Readonly<Record<SituationView["you"], string>> = {
   act: "An operator must act now",
@@ -84,7 +84,7 @@ export function summarizeSituation(view: StatusView, outlook: () => OutlookView)
   const waiting = [...copies, ...leaving.map(({ primary }) => primary?.member)];
   const recovering = view.dataStores.flatMap((store) => recoveringKeys(store, view));
   const isNow = ({ key, code, subject, severity, params }: Cause) =>
-    affectsCustomers(key) ||
+    hasUserImpact({ key, params }) ||
     (severity === "error" &&
       !canWait.includes(code) &&
       !(canWaitOnStandby.includes(code) && waiting.includes(subject))) ||

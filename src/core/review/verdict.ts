@@ -18,6 +18,11 @@ export function affectsCustomers(key: string): boolean {
   return userImpactPattern.test(key);
 }
 
+/** A service that fails only its health check still serves its users. */
+export function hasUserImpact({ key, params }: Pick<Diagnostic, "key" | "params">): boolean {
+  return affectsCustomers(key) && params.variant !== "serving";
+}
+
 export function verdictOf(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
   const verdict = judge(view, conditions);
   if (verdict.served !== "yes") return verdict;
@@ -29,7 +34,7 @@ export function verdictOf(view: StatusView, conditions: readonly Diagnostic[]): 
 
 function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
   const { region, dataStores, storeSeenMsAgo } = view;
-  const impacting = conditions.filter(({ key }) => affectsCustomers(key));
+  const impacting = conditions.filter(hasUserImpact);
   if (impacting.length > 0) {
     const isProbed = ({ key }: Diagnostic) =>
       view.services.some(({ name, isDown }) => isDown && key === `service-down/${name}`);

@@ -1,4 +1,4 @@
-/** Finds the traffic class of a request, which decides its priority when capacity is short. */
+/** Finds the traffic class of a request, which gives its priority, and says whether it is long-running or only reads. */
 import type { TrafficClass } from "../model/traffic/degradation.ts";
 
 /** The class of requests that match no other, also in metrics. No class of a topology may have this name. */
@@ -17,6 +17,16 @@ export function classOf(
 ): TrafficClass {
   if (classes === undefined) return unclassified;
   return classes.find((each) => matches(each, request)) ?? unclassified;
+}
+
+/** Whether the class asks for load shedding. One that only declares how its routes behave does not. */
+export function asksForShedding({
+  priority,
+  latencyTargetMs,
+  isLongRunning,
+  isReadOnly,
+}: TrafficClass): boolean {
+  return priority !== "standard" || latencyTargetMs !== undefined || !(isLongRunning || isReadOnly);
 }
 
 function matches({ methods, paths, header }: TrafficClass, request: ClassifiedRequest): boolean {

@@ -2,6 +2,7 @@
 
 import type { ServiceMode, ServiceRoute } from "../model/routing.ts";
 import type { ClassName, DegradationAction, Level } from "../model/traffic/degradation.ts";
+import { admitByMode } from "./mode.ts";
 
 /** The current level of a service, and its effects. */
 export interface LevelState {
@@ -38,6 +39,17 @@ export function levelStateAt(route: ServiceRoute, automatic: number): LevelState
 
 export function degradationActionOf({ classes }: LevelState, name: ClassName): DegradationAction {
   return Object.hasOwn(classes, name) ? (classes[name] as DegradationAction) : "serve";
+}
+
+/** Whether an operator's order refuses the request, as opposed to a fault or a level that the edge chose. */
+export function isRefusedByOrder(
+  { levels, level = 0 }: ServiceRoute,
+  name: ClassName,
+  safe: boolean,
+): boolean {
+  const step = level === 0 ? undefined : levels?.steps[level - 1];
+  if (step === undefined) return false;
+  return step.classes[name] === "refuse" || admitByMode(step.mode, safe).kind === "refuse";
 }
 
 const strictness: Readonly<Record<ServiceMode, number>> = { rw: 0, ro: 1, static: 2, off: 3 };

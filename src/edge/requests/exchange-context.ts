@@ -2,6 +2,7 @@
 
 import type { InstantMs } from "../../core/model/time.ts";
 import type { TrafficClass } from "../../core/model/traffic/degradation.ts";
+import { isSafe } from "../../core/traffic/retry.ts";
 import type { ResponseCache } from "../cache/response-cache.ts";
 import type { EdgeLevels, ServiceLevel } from "../levels.ts";
 import type { Paths } from "../links/paths.ts";
@@ -58,9 +59,9 @@ export interface ExchangeScope {
   readonly level: ServiceLevel;
 }
 
-/** Whether the request may be served from the cache or hedged: it is safe, and neither a WebSocket upgrade nor a gRPC call. */
-export function isPlainRead({ safe, upstream }: ExchangeRequest): boolean {
-  return safe && !upstream.webSocketKey && !upstream.isGrpc;
+/** Whether the request may be served from the cache or hedged: its method is safe, and it is no WebSocket upgrade. */
+export function isPlainRead({ upstream }: ExchangeRequest): boolean {
+  return isSafe(upstream.method) && !upstream.webSocketKey;
 }
 
 /** Whether the body is a stream, which can be read, and so sent, only once. */

@@ -18,8 +18,7 @@
 
 import type { SpanMs } from "../../core/model/time.ts";
 import type { DegradationAction, TrafficClass } from "../../core/model/traffic/degradation.ts";
-import { classOf } from "../../core/traffic/classes.ts";
-import { degradationActionOf } from "../../core/traffic/degrade.ts";
+import { degradationActionOf, isRefusedByOrder } from "../../core/traffic/degrade.ts";
 import { type GrpcOutcome, outcomeOf } from "../../core/traffic/endpoints/grpc.ts";
 import { admitByMode, holdForPrimary } from "../../core/traffic/mode.ts";
 import { decideRetry, type RetryHint, type TryOutcome } from "../../core/traffic/retry.ts";
@@ -109,6 +108,7 @@ export class Exchange implements AttemptListener {
     context: ExchangeContext,
     backend: ServiceBackend,
     request: ExchangeRequest,
+    trafficClass: TrafficClass,
     responder: Responder,
   ) {
     this.#context = context;
@@ -116,7 +116,7 @@ export class Exchange implements AttemptListener {
     this.#request = request;
     this.#responder = responder;
     this.#picker = backend.picker;
-    this.#class = classOf(backend.route.classes, request.upstream);
+    this.#class = trafficClass;
     this.#level = context.levels.of(backend);
     this.#level.countRequest();
     const scope = { context, backend, request, class: this.#class, level: this.#level };
@@ -149,6 +149,7 @@ export class Exchange implements AttemptListener {
     const { route, table } = this.#backend;
     const { safe, idempotent } = this.#request;
     const { current: level } = this.#level;
+    this.#accounting.isExcused = isRefusedByOrder(route, this.#class.name, safe);
     if (degradationAction === "refuse") {
       this.#fail(classDisabled(this.#class.name, level));
       return false;
@@ -420,6 +421,7 @@ export class Exchange implements AttemptListener {
     }
     this.#request.call?.body.release();
     this.#cache.beginStream(head, attempt.upstream.region);
+    this.#accounting.beginBody(head.headers);
     this.#recordResponse(attempt, head);
     current?.beginStreaming();
     current?.watchLiveness(() => livenessTimeoutMs(this.#scope));
@@ -455,7 +457,7 @@ export class Exchange implements AttemptListener {
   }
 
   truncated(attempt: Attempt, parseError?: string): void {
-    this.#accounting.setOutcome("broken");
+    this.#accounting.brokeOff();
     const target = this.#tries.of(attempt)?.target;
     if (target && parseError !== undefined) logMalformedResponse(target, this.#backend.name, parseError);
     else target?.failed();

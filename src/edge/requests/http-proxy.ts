@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import type { Readable } from "node:stream";
+import { classOf } from "../../core/traffic/classes.ts";
 import { methodKindOf } from "../../core/traffic/endpoints/grpc.ts";
 import { isIdempotent, isSafe } from "../../core/traffic/retry.ts";
 import type { Challenges } from "../acme/account.ts";
@@ -103,7 +104,9 @@ export class HttpProxy implements RequestHandler {
     const { epoch, generation } = backend.table;
     headers.push("x-request-id", requestId, "x-holdfast-edge", this.#context.edge);
     headers.push("x-holdfast-epoch", String(epoch), "x-holdfast-generation", String(generation));
-    const kind = call === null ? "write" : methodKindOf(backend.route.grpc, path);
+    const trafficClass = classOf(backend.route.classes, head);
+    const callKind = call === null ? "write" : methodKindOf(backend.route.grpc, path);
+    const kind = trafficClass.isReadOnly ? "read-only" : callKind;
     const safe = kind === "read-only" || isSafe(method);
     const idempotent = kind !== "write" || isIdempotent(method, head.hasIdempotencyKey);
     const bodyLength = head.contentLength;
@@ -111,7 +114,7 @@ export class HttpProxy implements RequestHandler {
     const upstream = call === null ? httpRequest : { ...httpRequest, isGrpc: true, call: call.body };
     const client = this.listener.networks.clientOf(responder.peer, head.forwardedFor);
     const request = { upstream, host: head.host, requestId, safe, idempotent, client, call, record, span };
-    new Exchange(this.#context, backend, request, responder).proceed();
+    new Exchange(this.#context, backend, request, trafficClass, responder).proceed();
   }
 
   refuse(status: number, because: string, responder: Responder): void {

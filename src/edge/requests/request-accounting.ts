@@ -1,9 +1,9 @@
 /** The accounting of one exchange: response headers, counters, and the entry in the access log. */
 
 import { checkIdPrefix } from "../../core/model/synthetic-check.ts";
-import type { InstantMs } from "../../core/model/time.ts";
-import { requestKindOf } from "../../core/traffic/response-tracker.ts";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import { valuesOf } from "../clients/fields.ts";
 import type { PendingRequest, PendingRequests } from "../telemetry/pending-requests.ts";
 import type { Outcome } from "./access-log.ts";
 import { type ExchangeScope, hasStreamedBody, latencyStartAt } from "./exchange-context.ts";
@@ -16,6 +16,14 @@ const intendedRefusals: ReadonlySet<string> = new Set([
   "HOLDFAST_DEGRADED",
 ]);
 
+/** What the counters need to know of a response. */
+interface Response {
+  readonly region: string;
+  readonly status: number;
+  readonly code: string;
+  readonly tookMs: SpanMs;
+}
+
 export class RequestAccounting implements PendingRequest {
   readonly #scope: ExchangeScope;
   readonly arrivedAt = monotonicNow();
@@ -23,7 +31,14 @@ export class RequestAccounting implements PendingRequest {
   heldMs = 0;
   stalledMs = 0;
   wasHeld = false;
+  /** An operator's order refuses the request, so its outcome does not count against the objectives. */
+  isExcused = false;
+  /** Until when a streamed request body made progress, or waited for the client. */
+  progressAt = Number.POSITIVE_INFINITY;
   slot = 0;
+  /** A `streamed` body may still break off, so its response is counted at its end. An event stream has no end. */
+  #body: "whole" | "streamed" | "events" = "whole";
+  #uncounted: Response | null = null;
   /** Null for a synthetic check, and once the request has a response. */
   #pending: PendingRequests | null = null;
   readonly #isCheck: boolean;
@@ -41,13 +56,13 @@ export class RequestAccounting implements PendingRequest {
     return this.#scope.request.safe;
   }
 
-  get isStreaming(): boolean {
-    return this.#scope.request.call !== null || hasStreamedBody(this.#scope.request);
-  }
-
-  get route(): string {
-    const { method, path } = this.#scope.request.upstream;
-    return requestKindOf(method, path);
+  get waitingSince(): InstantMs {
+    const { request, class: trafficClass } = this.#scope;
+    if (this.isExcused || request.call !== null) return Number.POSITIVE_INFINITY;
+    if (this.wasHeld && this.tries === 0) return this.arrivedAt;
+    if (trafficClass.isLongRunning || isEventStream(request.upstream.headers, "accept"))
+      return Number.POSITIVE_INFINITY;
+    return hasStreamedBody(request) ? this.progressAt : this.arrivedAt;
   }
 
   /** Adds the edge's diagnostic headers to a response. */
@@ -63,29 +78,51 @@ export class RequestAccounting implements PendingRequest {
     if (backend.route.levels !== undefined) headers.push("x-holdfast-level", String(level.current.level));
   }
 
+  /** Called before `count` if the response's body follows its headers. */
+  beginBody(headers: readonly string[]): void {
+    if (this.#scope.request.call !== null) return;
+    this.#body = isEventStream(headers, "content-type") ? "events" : "streamed";
+  }
+
   /**
    * Counts a response. `code`: the edge's error code, a gRPC status name, or empty. `headAt`: when the headers arrived, for a
    * response that is counted on completion.
    */
   count(region: string, status: number, code = "", headAt?: InstantMs): void {
-    const { context, backend, request } = this.#scope;
+    const { backend, request } = this.#scope;
     request.record?.setResponse(region, status);
     request.span?.setResponse(region, status);
-    const { name: service, table } = backend;
-    const { name, latencyTargetMs } = this.#scope.class;
     const now = monotonicNow();
     const tookMs = Math.max(0, (headAt ?? now) - latencyStartAt(request, this.arrivedAt));
-    if (!intendedRefusals.has(code)) backend.sampler.responded(500 <= status, tookMs, now);
+    if (!this.isExcused && !intendedRefusals.has(code)) backend.sampler.responded(500 <= status, tookMs, now);
     if (status < 500) backend.successes++;
     this.#pending?.responded(this, status < 500, now);
-    if (this.#isCheck) context.counters.checkResponded(service, status);
-    const isUpload = request.call === null && hasStreamedBody(request);
-    if (this.#isCheck || isUpload || this.#pending?.isLongPoll(this, now))
-      context.counters.exemptFromLatency(service, tookMs / 1000);
     this.#pending = null;
+    const response = { region, status, code, tookMs };
+    if (this.#body === "streamed" && status < 500) this.#uncounted = response;
+    else this.#addToCounters(response, now);
+  }
+
+  /** The service has stopped in mid-body. */
+  brokeOff(): void {
+    this.setOutcome("broken");
+    this.#uncounted &&= { ...this.#uncounted, status: 502, code: "broken-off" };
+  }
+
+  #addToCounters({ region, status, code, tookMs }: Response, now: InstantMs): void {
+    const { context, backend, request } = this.#scope;
+    const { counters } = context;
+    const { name: service, table } = backend;
+    const { name, latencyTargetMs, isLongRunning } = this.#scope.class;
+    if (this.#isCheck) counters.checkResponded(service, status);
+    else if (this.isExcused) counters.excused(service, status);
+    else counters.clientErrorsOf(service).record(request.client, 500 <= status, now);
+    const isUpload = request.call === null && hasStreamedBody(request);
+    if (this.#isCheck || this.isExcused || isUpload || isLongRunning || this.#body === "events")
+      counters.exemptFromLatency(service, tookMs / 1000);
     const isLate = latencyTargetMs !== undefined && latencyTargetMs < tookMs;
     const labels = { service, region, class: name, generation: table.generation };
-    context.counters.responded(labels, { status, code, seconds: tookMs / 1000, isLate });
+    counters.responded(labels, { status, code, seconds: tookMs / 1000, isLate });
   }
 
   addBytes(bytes: number): void {
@@ -100,8 +137,10 @@ export class RequestAccounting implements PendingRequest {
   }
 
   finish(): void {
-    const { request, backend } = this.#scope;
-    this.#pending?.left(this, monotonicNow());
+    const { context, request, backend } = this.#scope;
+    if (this.#pending?.left(this, monotonicNow()))
+      context.counters.clientErrorsOf(backend.name).record(request.client, true, monotonicNow());
+    if (this.#uncounted !== null) this.#addToCounters(this.#uncounted, monotonicNow());
     request.record?.finish(this.tries, this.heldMs);
     request.span?.finish({
       service: backend.name,
@@ -111,4 +150,8 @@ export class RequestAccounting implements PendingRequest {
       heldMs: this.heldMs,
     });
   }
+}
+
+function isEventStream(headers: readonly string[], field: "accept" | "content-type"): boolean {
+  return valuesOf(headers, field).some((value) => /^text\/event-stream\b/i.test(value));
 }

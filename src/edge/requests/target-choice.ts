@@ -1,5 +1,6 @@
 /** Chooses the instance for the next try of a request, from its user's region, the balancer, and the load of the instances. */
 
+import { asksForShedding } from "../../core/traffic/classes.ts";
 import { requestKindOf } from "../../core/traffic/response-tracker.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
@@ -86,7 +87,7 @@ function awaitsTurnBesidePrimary(
  */
 function isLimitBinding({ scope: { context, backend }, arrival }: ChoiceFacts): boolean {
   const { classes, levels, dataStores } = backend.route;
-  const shedsLoad = classes !== undefined || levels !== undefined || context.hasConcurrencySetting;
+  const shedsLoad = classes?.some(asksForShedding) || levels !== undefined || context.hasConcurrencySetting;
   if (shedsLoad) return true;
   return (
     (backend.hasFailoverBacklog || context.outages.hadOutageSince(dataStores, arrival.arrivedAt)) &&

@@ -240,6 +240,7 @@ export class Tries {
         hasTimedOut &&
         (current.isWrite ? this.isCausedByPrimary(current) : this.#isBlockedByPrimary(current)),
     });
+    this.#accounting.progressAt = current.progressAt;
     switch (decision.kind) {
       case "wait":
       case "doubt":

@@ -270,6 +270,11 @@ export class Try extends Attempt {
     return !this.#hasResponse && route.prefer.regions[0] !== this.#table.services[name]?.prefer?.regions[0];
   }
 
+  /** The latest time at which the body may have made progress: it is sampled once per check. */
+  get progressAt(): InstantMs {
+    return this.#progressAt + progressCheckEveryMs(this.#backend.route.rules);
+  }
+
   get elapsedMs(): SpanMs {
     return monotonicNow() - this.since;
   }

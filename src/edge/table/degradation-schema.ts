@@ -12,6 +12,8 @@ const trafficClass = z.object({
   methods: z.array(z.string()).optional(),
   paths: z.array(z.string().startsWith("/")).optional(),
   header: z.object({ name: z.string().lowercase(), value: z.string().nullable() }).optional(),
+  isLongRunning: z.boolean().optional(),
+  isReadOnly: z.boolean().optional(),
   latencyTargetMs: z.number().positive().optional(),
   divertTo: z.array(z.string()).optional(),
 });

@@ -136,9 +136,13 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_abandoned_total: "Requests whose client gave up waiting for a response.",
   holdfast_edge_check_requests_total:
     "Responses to synthetic checks, which holdfast_edge_requests_total includes.",
+  holdfast_edge_excused_total:
+    "Responses to requests that an ordered degradation level refuses, which holdfast_edge_requests_total includes.",
+  holdfast_edge_one_client_errors_total: "Repeated errors of one client address, while others are served.",
   holdfast_edge_exempt_seconds:
-    "The part of holdfast_edge_request_seconds that no latency objective covers: long polls, uploads and synthetic checks.",
-  holdfast_edge_overdue: "Requests that have waited unusually long, and have no response yet.",
+    "The part of holdfast_edge_request_seconds that no latency objective covers: long-running classes, event streams, uploads, excused requests and synthetic checks.",
+  holdfast_edge_overdue:
+    "Requests that have waited 4 s, while they were held or no similar request succeeded.",
   holdfast_edge_sql_logins_total: "SQL connections by outcome: served, failed or abandoned.",
   holdfast_edge_sql_logins_overdue: "SQL connections that have waited 4 s for their login.",
   holdfast_edge_sql_login_seconds: "Time from a SQL client's startup packet to its login or refusal.",

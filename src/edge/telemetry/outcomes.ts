@@ -2,7 +2,7 @@
 import { type EdgeCounters, latencyBoundsMs, noOutcomes } from "../../core/model/review/outcomes.ts";
 import type { FamilySnapshot, HistogramSnapshot } from "./metrics.ts";
 
-type Count = "served" | "failed" | "abandoned" | "slow" | "waiting";
+type Count = "served" | "failed" | "abandoned" | "slow" | "waiting" | "oneClientErrors";
 type Row = Pick<EdgeCounters, "kind" | "name"> & Record<Count | "sumMs", number> & { slowerThan: number[] };
 
 const byOutcome = (labels: string) => /outcome="(\w+)"/.exec(labels)?.[1] as Count;
@@ -13,6 +13,8 @@ const countOf: Readonly<Record<string, (labels: string) => Count>> = {
   holdfast_edge_overdue: () => "waiting",
   holdfast_edge_sql_logins_total: byOutcome,
   holdfast_edge_check_requests_total: byOutcome,
+  holdfast_edge_excused_total: byOutcome,
+  holdfast_edge_one_client_errors_total: () => "oneClientErrors",
   holdfast_edge_sql_logins_overdue: () => "waiting",
 };
 const latencies = [
@@ -21,14 +23,25 @@ const latencies = [
   "holdfast_edge_exempt_seconds",
 ];
 /** These are parts of the other metrics that do not count. */
-const subtracted = ["holdfast_edge_check_requests_total", "holdfast_edge_exempt_seconds"];
+const subtracted = [
+  "holdfast_edge_check_requests_total",
+  "holdfast_edge_excused_total",
+  "holdfast_edge_exempt_seconds",
+];
 
 export function outcomesIn(families: readonly FamilySnapshot[]): readonly EdgeCounters[] {
   const rows = new Map<string, Row>();
   const rowOf = (labels: string): Row => {
     const [key = "", label, name = ""] = /\b(service|store)="([^"]*)"/.exec(labels) ?? [];
     const kind = label === "store" ? "sql" : "http";
-    const row = rows.get(key) ?? { kind, name, ...noOutcomes, waiting: 0, slowerThan: [] };
+    const row = rows.get(key) ?? {
+      kind,
+      name,
+      ...noOutcomes,
+      waiting: 0,
+      oneClientErrors: 0,
+      slowerThan: [],
+    };
     rows.set(key, row);
     return row;
   };

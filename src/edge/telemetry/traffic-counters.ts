@@ -10,6 +10,7 @@
 
 import type { TryOutcome } from "../../core/traffic/retry.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import { ClientErrors } from "./client-errors.ts";
 import type { Counter, Histogram, Metrics } from "./metrics.ts";
 import { PendingRequests } from "./pending-requests.ts";
 
@@ -59,6 +60,7 @@ export class TrafficCounters {
   /** The group that each service used last, which saves building and hashing a key for most requests. */
   readonly #lastGroups = new Map<string, SeriesGroup>();
   readonly #pending = new Map<string, PendingRequests>();
+  readonly #clientErrors = new Map<string, ClientErrors>();
 
   constructor(metrics: Metrics) {
     this.#metrics = metrics;
@@ -70,6 +72,16 @@ export class TrafficCounters {
     const created = new PendingRequests(this.#metrics.counter("holdfast_edge_abandoned_total", { service }));
     this.#metrics.gauge("holdfast_edge_overdue", { service }, () => created.overdue(monotonicNow()));
     this.#pending.set(service, created);
+    return created;
+  }
+
+  clientErrorsOf(service: string): ClientErrors {
+    const found = this.#clientErrors.get(service);
+    if (found) return found;
+    const created = new ClientErrors(
+      this.#metrics.counter("holdfast_edge_one_client_errors_total", { service }),
+    );
+    this.#clientErrors.set(service, created);
     return created;
   }
 
@@ -143,10 +155,11 @@ export class TrafficCounters {
   }
 
   checkResponded(service: string, status: number): void {
-    this.#metrics.count("holdfast_edge_check_requests_total", {
-      service,
-      outcome: status < 500 ? "served" : "failed",
-    });
+    this.#metrics.count("holdfast_edge_check_requests_total", { service, outcome: outcomeOf(status) });
+  }
+
+  excused(service: string, status: number): void {
+    this.#metrics.count("holdfast_edge_excused_total", { service, outcome: outcomeOf(status) });
   }
 
   exemptFromLatency(service: string, seconds: number): void {
@@ -201,6 +214,8 @@ export class TrafficCounters {
     this.#metrics.count("holdfast_edge_hold_refused_total");
   }
 }
+
+const outcomeOf = (status: number) => (status < 500 ? "served" : "failed");
 
 /** COUNTER-2: a service may return any status. */
 function nameOf(status: number): string {

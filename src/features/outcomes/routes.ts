@@ -21,7 +21,15 @@ export const edgeReading = z.looseObject({
   edge: text,
   boot: text,
   uptimeMs: millis,
-  counters: z.array(outcomeCounts.extend({ kind, name: text, waiting: count, slowerThan: z.array(count) })),
+  counters: z.array(
+    outcomeCounts.extend({
+      kind,
+      name: text,
+      waiting: count,
+      oneClientErrors: count.optional(),
+      slowerThan: z.array(count),
+    }),
+  ),
 });
 
 export const outcomeReport = z.looseObject({

@@ -82,6 +82,10 @@ export function beginRollout(
     return conflict(
       'a latency objective, expectBody, expectHeaders, secretFiles and dependencies other than HTTP need version 0.6.0 of every agent: "holdfast status" shows which to upgrade',
     );
+  if (isTooNew(hasDeclaredRoutes, "declared-routes"))
+    return conflict(
+      'longRunning and readOnly classes need version 0.7.0 of every agent and edge: "holdfast status" shows which to upgrade',
+    );
   const loser = serviceLosingRequests(topology.services, next.services);
   if (loser !== null)
     return conflict(
@@ -121,6 +125,10 @@ function hasSingletons({ dataStores }: Topology): boolean {
 
 function hasMemberTargets({ dataStores }: Topology): boolean {
   return dataStores.some(({ tcpRoutes }) => tcpRoutes?.some((route) => route.memberTargets));
+}
+
+function hasDeclaredRoutes({ services }: Topology): boolean {
+  return services.some(({ classes }) => classes?.some((one) => one.isLongRunning || one.isReadOnly));
 }
 
 function hasInstances({ services }: Topology): boolean {

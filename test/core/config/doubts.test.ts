@@ -289,6 +289,14 @@ test("files that can work as they are raise no doubt", () => {
   assert.deepEqual(doubtsOf(spread.replaceAll(/(http|orders-db): 10\.\d\.0\.5/g, "$1: 0.0.0.0")), []);
 });
 
+test("a synthetic check that a route of its service selects raises no warning", () => {
+  const withRoute = (route: string) =>
+    `${edit(three, journey, `path: /journey\n  routes: [${route}]\n  rules`)}---\napiVersion: holdfast/v1\nkind: Service\nmetadata: { name: stock }\nspec: { objectives: { availability: 0.99, rto: 15s, rpo: 0s }, endpoints: [{ region: eu-west, url: "http://127.0.0.1:8009" }] }\n`;
+  for (const route of ["{ host: shop.example.com }", '{ host: "*.example.com" }', "{ path: / }"])
+    assert.deepEqual(doubtsOf(withRoute(route)), [], route);
+  assert.equal(doubtsOf(withRoute("{ path: /api }")).length, 1);
+});
+
 test("one cause in many places is told at the first, with the lines of the others", () => {
   const [told, ...more] = doubtsOf(three.replaceAll(/\.\/(data|state)/g, "~/$1"));
   assert.deepEqual(more, []);

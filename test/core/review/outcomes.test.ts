@@ -79,13 +79,14 @@ test("a week with errors at half the budget pages no one, at 1 request a minute 
 });
 
 test("a total outage pages within a minute, whether requests fail or hang", () => {
-  for (const step of [{ failed: 1000 }, { failed: 1 }, { waiting: 20 }]) {
+  for (const step of [
+    () => ({ failed: 1000 }),
+    () => ({ failed: 1 }),
+    (index: number) => ({ waiting: 20 + index }),
+  ]) {
     const { run } = simulate();
     run(60 * minuteMs, healthy);
-    assert.notEqual(
-      run(minuteMs, () => step),
-      null,
-    );
+    assert.notEqual(run(minuteMs, step), null);
     run(stepMs, healthy);
     assert.equal(run(30 * minuteMs, healthy), null);
   }

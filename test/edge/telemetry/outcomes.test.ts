@@ -14,24 +14,23 @@ import { edgeConfig, folder, startHere } from "../parts/edges.ts";
 import { startOrigin } from "../parts/origins.ts";
 import { patient, service, signed, table, target } from "../parts/tables.ts";
 
-const read = { arrivedAt: 0, isRead: true, wasHeld: false, isStreaming: false, route: "GET /" };
+const read = { waitingSince: 0, isRead: true, wasHeld: false };
 
-test("a wait counts early if the request is stalled, and never for a long poll or an upload", () => {
+test("a request is overdue, or abandoned early, only if it is stalled", () => {
   const cases: [string, Partial<PendingRequest>, waitMs: number, overdue: number, abandoned: number][] = [
     ["a user navigates away", {}, 2000, 0, 0],
     ["a client times out", {}, 5000, 0, 1],
-    ["one read hangs", {}, 15_000, 1, 1],
+    ["one read hangs", {}, 15_000, 0, 1],
     ["all writes hang", { isRead: false }, 5000, 1, 1],
     ["the edge holds it", { wasHeld: true }, 1000, 0, 1],
-    ["an upload", { isStreaming: true }, 60_000, 0, 0],
-    ["a long poll", { route: "GET /events" }, 60_000, 0, 0],
+    ["a declared long poll", { waitingSince: Number.POSITIVE_INFINITY, isRead: false }, 60_000, 0, 0],
   ];
   for (const [name, change, waitMs, ...expected] of cases) {
     const abandoned = new Counter();
     const pending = new PendingRequests(abandoned);
     const request = { ...read, ...change };
     pending.arrived(request);
-    pending.responded({ ...read, route: "GET /events", arrivedAt: -30_000 }, true, 1);
+    pending.responded({ ...read }, true, 1);
     const overdue = pending.overdue(waitMs);
     pending.left(request, waitMs);
     assert.deepEqual([overdue, abandoned.value], expected, name);
@@ -63,21 +62,6 @@ test("outcomes add up all routing tables of a service, apart from a data store o
     ],
   );
   assert.equal(rows[0]?.slowerThan[latencyBoundsMs.indexOf(1000)], 2);
-});
-
-test("a slow success does not hide a hang, and makes no long poll of a route that was fast", () => {
-  const abandoned = new Counter();
-  const pending = new PendingRequests(abandoned);
-  pending.responded(read, true, 16_000);
-  for (let count = 0; count < 10; count++) {
-    const hung = { ...read, arrivedAt: 17_000 };
-    pending.arrived(hung);
-    pending.left(hung, 27_000);
-  }
-  assert.equal(abandoned.value, 9);
-  for (const at of [30_000, 200_000]) pending.responded({ ...read, arrivedAt: at }, true, at);
-  pending.responded({ ...read, arrivedAt: 200_000 }, true, 216_000);
-  assert.equal(pending.isLongPoll(read, 216_000), false);
 });
 
 test("an edge reports the requests of users, without those of synthetic checks", async (t) => {

@@ -29,13 +29,18 @@ export function assembleRoute(route: {
   return { ...(route.host && { host: route.host }), prefix: route.path.replace(/\/+$/, "") };
 }
 
+/** A host by which these routes select a request for `path`, if they need one. */
+export function routedHost(path: string, routes: readonly HttpRoute[] = []): string | undefined {
+  return routes.find(({ prefix }) => hasPrefix(path, prefix))?.host?.replace("*", "holdfast-check");
+}
+
 /** A synthetic check enters through an edge, so it needs a host that selects its service. */
 export function withRoutedHost(
   step: SyntheticCheckStep,
   routes: readonly HttpRoute[] = [],
 ): SyntheticCheckStep {
-  const name = routes.find((route) => hasPrefix(step.path, route.prefix))?.host;
+  const name = routedHost(step.path, routes);
   if (name === undefined || Object.keys(step.headers).some((key) => key.toLowerCase() === "host"))
     return step;
-  return { ...step, headers: { ...step.headers, host: name.replace("*", "holdfast-check") } };
+  return { ...step, headers: { ...step.headers, host: name } };
 }

@@ -81,6 +81,16 @@ const trafficClass = object({
     "standard",
     "At capacity, an edge refuses `sheddable` requests first, then `standard` ones.",
   ),
+  longRunning: byDefault(
+    flag,
+    "false",
+    "The requests wait on purpose, as long polls and exports do. They never count as [slow, waiting or abandoned](../guide/slos.md#declare-long-running-and-read-only-routes).",
+  ),
+  readOnly: byDefault(
+    flag,
+    "false",
+    "The requests change nothing, whatever their method. Edges retry them like a GET, and do not hold them with the writes.",
+  ),
   latencyTarget: optional(
     duration("300ms"),
     "Edges count responses that take longer, and refuse a request that has waited this long for capacity.",
@@ -290,7 +300,7 @@ export const serviceKind = object({
   classes: byDefault(
     list(trafficClass),
     "[]",
-    "Kinds of requests that differ in importance. The first one that matches decides.",
+    "Kinds of requests that differ in importance or behaviour. The first one that matches decides.",
   ),
   levels: byDefault(
     levels,

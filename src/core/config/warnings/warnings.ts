@@ -3,11 +3,13 @@
  * still accepts such a file, since an upgrade must not stop a running service.
  */
 
+import { compileServiceFinder } from "../../traffic/service.ts";
 import type { Path } from "../decoding/read.ts";
 import { quote } from "../decoding/scalar.ts";
 import { formatAddress, parseOrigin } from "../decoding/units.ts";
 import type { Draft, Drafts, DraftWarning } from "../draft.ts";
 import { lacksAgent } from "../draft.ts";
+import { assembleRoute, routedHost } from "../fields/routes.ts";
 import { addressesIn, findAddressCollisions } from "../validation/listeners.ts";
 import { certificateWarnings } from "./certificates.ts";
 import { hostNameProblem } from "./hosts.ts";
@@ -124,6 +126,13 @@ function availability(draft: Draft<"Service">): readonly DraftWarning[] {
 
 function journeys(drafts: Drafts, draft: Draft<"Service">): readonly DraftWarning[] {
   const found: DraftWarning[] = [];
+  const services = drafts.Service.map(({ name = "", spec }) => ({
+    name,
+    routes: spec.routes?.map((route) =>
+      assembleRoute({ host: route?.host ?? null, path: route?.path ?? "/" }),
+    ),
+  }));
+  const findService = compileServiceFinder(services);
   for (const [index, journey] of (draft.spec.journeys ?? []).entries()) {
     for (const [at, step] of (journey?.steps ?? []).entries()) {
       const path = (field: string): Path => ["spec", "journeys", index, "steps", at, field];
@@ -142,15 +151,17 @@ function journeys(drafts: Drafts, draft: Draft<"Service">): readonly DraftWarnin
           `a final HTTP response never has status ${step.expectStatus}`,
           "expect 200 or above",
         );
-      const host = Object.entries(step?.headers ?? {}).find(([name]) => name.toLowerCase() === "host")?.[1];
-      if (drafts.Service.length < 2 || step?.path === undefined || draft.name === undefined) continue;
-      const isFound = host?.split(".")[0] === draft.name || step.path.split(/[/?#]/)[1] === draft.name;
-      if (!isFound)
-        add(
-          "path",
-          `edges cannot tell that ${step.path} belongs to ${quote(draft.name)}, because there are several services: this synthetic check would fail`,
-          `start the path with /${draft.name}, or add a Host header that starts with ${draft.name}.`,
-        );
+      if (step?.path === undefined || draft.name === undefined) continue;
+      const routes = services.find(({ name }) => name === draft.name)?.routes;
+      const host = Object.entries(step.headers ?? {}).find(([name]) => name.toLowerCase() === "host")?.[1];
+      if (findService(host ?? routedHost(step.path, routes) ?? "", step.path) === draft.name) continue;
+      add(
+        "path",
+        `edges cannot tell that ${step.path} belongs to ${quote(draft.name)}, because ${routes ? "none of its routes selects it" : "there are several services"}: this synthetic check would fail`,
+        routes
+          ? "use a path and a Host header that one of its routes matches"
+          : `start the path with /${draft.name}, or add a Host header that starts with ${draft.name}.`,
+      );
     }
   }
   return found;

@@ -24,6 +24,8 @@ export interface OutcomeCounts {
 export interface EdgeCounters extends OutcomeSubject, OutcomeCounts {
   /** Requests that are overdue now. */
   readonly waiting: number;
+  /** The errors that only one client got, while others were served. Absent before 0.7.0. */
+  readonly oneClientErrors?: number;
   /** For each of `latencyBoundsMs`, the number of responses that took longer. */
   readonly slowerThan: readonly number[];
 }

@@ -20,6 +20,10 @@ export interface TrafficClass {
   readonly paths?: readonly string[];
   /** The name is in lower case. A null `value` matches whenever the header is present. */
   readonly header?: { readonly name: string; readonly value: string | null };
+  /** The requests wait on purpose, so their duration is no sign of a fault. */
+  readonly isLongRunning?: boolean;
+  /** The requests are safe (RFC 9110 section 9.2.1), whatever their method. */
+  readonly isReadOnly?: boolean;
   /** Slower responses are counted as late, and a request waits at most this long for capacity. */
   readonly latencyTargetMs?: SpanMs;
   /** The regions that serve this class under the treatment `divert`. */

@@ -21,7 +21,7 @@ const wording = {
   http: {
     prefix: "service",
     advice:
-      "check for a bad release, a failing dependency or a blocked link; the edges' access logs show the failing routes",
+      "check for a bad release, a failing dependency or a blocked link; the edges' access logs show the failing routes, and long polls need a longRunning class",
   },
   sql: {
     prefix: "sql",

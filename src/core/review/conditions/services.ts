@@ -4,7 +4,7 @@ import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import type { RegionName } from "../../model/id.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { groupBy } from "../../model/primitives/group-by.ts";
-import { healthProblemOf, type StatusView } from "../../model/status.ts";
+import { healthProblemOf, type ServiceView, type StatusView } from "../../model/status.ts";
 import { isSilent, unlessPlanned } from "./condition.ts";
 
 /** More regions are counted. */
@@ -14,15 +14,19 @@ export function serviceConditions(view: StatusView): readonly Diagnostic[] {
   return view.services.flatMap((service) => {
     const { name, isDown, down = [], level, levelName, order: ordered } = service;
     if (isDown && isPaused(view, name)) return [];
+    const degraded = `${name} runs at level ${level} (${levelName})${ordered ? `, ordered by ${ordered.by}` : ""}`;
+    // The edges respond for the service, which may have been stopped for the work.
+    if (isInMaintenance(service)) return [diagnostic("degraded", name, "warning", degraded)];
     const results = isDown ? view.traffic?.clients.find((one) => one.service === name) : undefined;
     if (results && results.failed < results.responses / 2)
       return [
         diagnostic(
           "service-down",
           name,
-          "error",
+          "warning",
           `${name} ${failsEverywhere(1)}, but responds to its users, so routing is based on the results of real requests`,
           `fix the health check, or what it reports: ${healthProblemOf(service, view.region) ?? "its health check path responds in no region"}`,
+          { variant: "serving" },
         ),
       ];
     if (isDown)
@@ -60,17 +64,14 @@ export function serviceConditions(view: StatusView): readonly Diagnostic[] {
           { region },
         ),
       );
-    if (level > 0)
-      found.push(
-        diagnostic(
-          "degraded",
-          name,
-          "warning",
-          `${name} runs at level ${level} (${levelName})${ordered ? `, ordered by ${ordered.by}` : ""}`,
-        ),
-      );
+    if (level > 0) found.push(diagnostic("degraded", name, "warning", degraded));
     return found;
   });
+}
+
+/** Whether an operator has ordered a level at which no request reaches the service. */
+export function isInMaintenance({ order, level, mode }: ServiceView): boolean {
+  return order !== null && 0 < level && mode === "static";
 }
 
 /** Checks that need the database fail during its planned pause. */
@@ -123,6 +124,11 @@ export function syntheticCheckConditions(view: StatusView): readonly Diagnostic[
     const check = `the synthetic check ${first.name} of ${first.service}`;
     const params = { causeKey: `service-failing/${first.service}` };
     const lastedMs = Math.min(...runs.map(({ failingMs }) => failingMs));
+    // An ordered level may refuse a step of the check. Users' requests still page.
+    const isDegraded = view.services.some(
+      ({ name, order, level }) => name === first.service && order && 0 < level,
+    );
+    if (isDegraded) return [];
     if (outcomes && 0 < lastedMs) {
       const severity = checkOutageMs <= lastedMs ? "error" : "warning";
       return diagnostic(

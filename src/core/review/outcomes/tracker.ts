@@ -1,7 +1,8 @@
 /** Follows one service or data store: edges' readings in; its recent outcomes, burn rates and error budget out. */
 
-import type { RegionName, StoreName } from "../../model/id.ts";
+import type { EdgeName, RegionName, StoreName } from "../../model/id.ts";
 import {
+  burnWindows,
   type EdgeCounters,
   type EdgeReading,
   latencyBoundsMs,
@@ -19,7 +20,7 @@ import type { Objectives, Topology } from "../../model/topology.ts";
 import { minuteMs } from "./buckets.ts";
 import { burnsOf } from "./burn.ts";
 import { advance, budgetLeft, type Ledger, noteFailover, prune } from "./ledger.ts";
-import { RecentOutcomes } from "./recent.ts";
+import { failingShare, RecentOutcomes } from "./recent.ts";
 
 export interface TrackedSubject extends OutcomeSubject {
   readonly dataStores: readonly StoreName[];
@@ -56,6 +57,8 @@ export class OutcomeTracker {
   subject: TrackedSubject;
   readonly ledger: Ledger;
   readonly #recent = new Map<RegionName, RecentOutcomes>();
+  /** The last value of each edge's counter. */
+  readonly #oneClientErrors = new Map<EdgeName, number>();
   readonly #epochs = new Map<StoreName, number>();
   #failover: { readonly from: WallMs; readonly seenAt: InstantMs } | null = null;
   #budget: Pick<SubjectOutcomes, "budgetLeft" | "burns"> = { budgetLeft: null, burns: [] };
@@ -80,7 +83,12 @@ export class OutcomeTracker {
     if (!counters) return;
     const recent = this.#recent.get(region) ?? new RecentOutcomes();
     this.#recent.set(region, recent);
-    recent.add({ ...added, at: now.at, edge, waiting: counters.waiting });
+    const { waiting, oneClientErrors: count = 0 } = counters;
+    const oneClientErrors = Math.max(0, count - (this.#oneClientErrors.get(edge) ?? count));
+    this.#oneClientErrors.set(edge, count);
+    // No SQL client waits on purpose.
+    const hasLatencyObjective = latency !== undefined || this.subject.kind === "sql";
+    recent.add({ ...added, at: now.at, edge, waiting, oneClientErrors }, hasLatencyObjective);
   }
 
   /** Changes of primary that follow each other within a minute share one recovery time objective. */
@@ -118,17 +126,27 @@ export class OutcomeTracker {
       .map(([region, recent]) => ({ region, ...recent.view(1 - objectives.availability, isExcused, now.at) }))
       .filter((one) => one.failing || 0 < totalIn(one) + one.waiting)
       .sort((a, b) => (a.region < b.region ? -1 : 1));
-    const allowedPerMs = ((1 - objectives.availability) * totalIn(sumOutcomes(regions))) / recentMs;
-    return { kind, name, regions: regions.map((one) => weighed(one, allowedPerMs)), ...this.#budget };
+    return { kind, name, regions: weighed(regions, 1 - objectives.availability), ...this.#budget };
   }
 }
 
-/** A nearly idle region does not page while its errors fit in the budget of the whole service. Rare ones raise no alert. */
-function weighed(region: RegionOutcomes, allowedPerMs: number): RegionOutcomes {
-  const { failing, ...counts } = region;
-  if (!failing || failing.level === "brief") return region;
-  const badPerMs = (failing.errors + counts.waiting) / failing.forMs;
-  if (allowedPerMs <= badPerMs) return region;
-  if (totalIn(counts) + counts.waiting === 0) return counts;
-  return { ...region, failing: { ...failing, level: badPerMs * recentMs < 1 ? "brief" : "lasting" } };
+/**
+ * Nearly idle regions page only if their errors would burn the whole service's budget at the fastest alerting rate. Errors that
+ * are rare and fit in that budget raise no alert.
+ */
+function weighed(regions: readonly RegionOutcomes[], allowed: number): readonly RegionOutcomes[] {
+  const requestsPerMs = totalIn(sumOutcomes(regions)) / recentMs;
+  const badPerMsOf = ({ failing, waiting }: RegionOutcomes) =>
+    failing && failing.level !== "brief" ? (failing.errors + waiting) / failing.forMs : 0;
+  const allBadPerMs = regions.reduce((sum, region) => sum + badPerMsOf(region), 0);
+  if (Math.min(failingShare, burnWindows[0].factor * allowed) * requestsPerMs <= allBadPerMs) return regions;
+  return regions.map((region) => {
+    const { failing, ...counts } = region;
+    if (!failing || failing.level === "brief") return region;
+    const badPerMs = badPerMsOf(region);
+    const isWithinBudget = badPerMs < allowed * requestsPerMs;
+    if (isWithinBudget && totalIn(counts) + counts.waiting === 0) return counts;
+    const isRare = isWithinBudget && badPerMs * recentMs < 1;
+    return { ...region, failing: { ...failing, level: isRare ? "brief" : "lasting" } };
+  });
 }

@@ -2,6 +2,7 @@
 import { startProbing } from "../../../../src/agent/checks/probing.ts";
 import type { RoutingTable } from "../../../../src/core/model/routing.ts";
 import type { Service } from "../../../../src/core/model/topology.ts";
+import { unclassified } from "../../../../src/core/traffic/classes.ts";
 import { probeEveryMs } from "../../../../src/core/traffic/distance/link-health.ts";
 import { ResponseCache } from "../../../../src/edge/cache/response-cache.ts";
 import type { Responder } from "../../../../src/edge/clients/responder.ts";
@@ -75,13 +76,13 @@ export function startEdges(world: HealthyWorld, instances: readonly Instance[], 
       record: null,
       span: null,
     };
-    new Exchange(context, backends.find("orders", path)!, sent, {
+    new Exchange(context, backends.find("orders", path)!, sent, unclassified, {
       respond,
     } as unknown as Responder).proceed();
   };
 }
 
-function edgeIn(region: string) {
+export function edgeIn(region: string) {
   const metrics = new Metrics();
   const backends = new ServiceBackends(region, metrics, drainMs);
   // Without a table, no gate is probed, and no primary counts as failing.
@@ -105,7 +106,7 @@ function edgeIn(region: string) {
       () => undefined,
     ),
   };
-  return { backends, context: context as ExchangeContext };
+  return { backends, metrics, context: context as ExchangeContext };
 }
 
 function startAgent(
