@@ -3,7 +3,7 @@
  * lease renewal.
  */
 
-import type { ArchiveRecord, RestoreRates, RestoreTestResult } from "../core/model/archive.ts";
+import type { ArchivedUpTo, ArchiveRecord, RestoreRates, RestoreTestResult } from "../core/model/archive.ts";
 import type { Lsn } from "../core/model/database/lsn.ts";
 import type { HostCheck } from "../core/model/host-requirements.ts";
 import type { Epoch, RegionName } from "../core/model/id.ts";
@@ -27,6 +27,13 @@ export interface BackUpOrder extends Order {
   readonly walFrom: Lsn;
   /** The backups in the destination's record. Used when the destination is write-only. */
   readonly before?: ArchiveRecord["backups"];
+}
+
+/** Checks that a base backup and the WAL after it exist, and removes the parts of segments that were replaced. */
+export interface CheckOrder extends Order {
+  readonly kind: "find-loss";
+  readonly backup: string;
+  readonly upTo: ArchivedUpTo;
 }
 
 /** Runs a restore test of the archive. */
@@ -67,11 +74,13 @@ export interface ArchiveOutcome {
   /** The members that could not be backed up, because pages failed their checksum. */
   readonly damaged?: readonly string[];
   readonly proof?: RestoreTestResult;
+  /** What a check found missing, or empty. */
+  readonly loss?: string;
 }
 
 /** Runs one task, and rejects if it fails. `onProgress` receives progress messages for the operator. */
 export type RunArchiveTask = (
-  order: BackUpOrder | RestoreTestOrder | RestoreOrder | DropOrder,
+  order: BackUpOrder | CheckOrder | RestoreTestOrder | RestoreOrder | DropOrder,
   signal: AbortSignal,
   onProgress?: (text: string) => void,
 ) => Promise<ArchiveOutcome>;

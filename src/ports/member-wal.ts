@@ -26,11 +26,6 @@ export interface MemberWal {
    * cannot be read. Completed uploads remain, and the next call continues after them.
    */
   uploadWal(request: ShipRequest, signal: AbortSignal): Promise<WalShipResult>;
-  /**
-   * Describes what is missing from base backup `name`, or from the WAL between it and `upTo`. Returns "" if
-   * nothing is missing or the destination cannot be read.
-   */
-  findLoss(destination: Objects, name: string, upTo: ArchivedUpTo, signal: AbortSignal): Promise<string>;
   /** Records that a base backup found a damaged page. Inspections report it for as long as the data has this incarnation. */
   reportDamage(incarnation: Incarnation): void;
   /** Commits an empty transaction on the primary, and resolves with its id. */

@@ -15,7 +15,6 @@ import { OldPrimaryWatch } from "./adopt/old-primary-watch.ts";
 import { takeOver } from "./adopt/take-over.ts";
 import { ArchiveCatchUp } from "./archive/catch-up.ts";
 import { findArchivedCopy, reachableDestinations } from "./archive/copy-archived.ts";
-import { findLoss } from "./archive/find-loss.ts";
 import { activateStagedRestore, returnRetainedData } from "./archive/restored.ts";
 import { WalShipper } from "./archive/ship.ts";
 import { retainWalFrom } from "./archive/slot.ts";
@@ -102,7 +101,6 @@ export class PostgresMember implements Database {
     const shipper = new WalShipper(server, () => request.clock.wall());
     this.wal = {
       uploadWal: (wanted, signal) => shipper.ship(wanted, signal),
-      findLoss,
       reportDamage: (incarnation) => this.#inspector.reportDamage(incarnation),
       commitMarker: (primary, signal) => markPrimary(server, primary, signal),
       retainWalFrom: (position) => retainWalFrom(server, position),

@@ -7,6 +7,7 @@ import { once } from "node:events";
 import { setPriority } from "node:os";
 import { createInterface } from "node:readline";
 import {
+  checkArchive,
   dropRestored,
   longJobOutagePolicy,
   openDestination,
@@ -173,6 +174,10 @@ async function perform(order: TaskInput["order"], input: TaskInput): Promise<Arc
   switch (order.kind) {
     case "back-up":
       return backUp(order, input.secretsDir);
+    case "find-loss": {
+      const place = openDestination(order.place, order.store.name);
+      return { loss: await checkArchive(place, order.backup, order.upTo, systemClock.wall(), ending.signal) };
+    }
     case "prove":
       return prove(order, input);
     case "restore":

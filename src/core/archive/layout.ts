@@ -6,7 +6,7 @@
  * identifier, the timeline number and the primary's incarnation, because two independent promotions choose
  * the same number.
  * - A complete WAL segment has its PostgreSQL name. Until it is complete, it is stored in parts, each named
- * after its segment and byte range.
+ * after its segment and byte range. Parts overlap, and one that lies within another may be removed.
  * - `backups/NAME.json` and `base/NAME/`: a base backup in the format of `pg_basebackup --format=tar`, in
  * chunks. The former is written once the latter is complete.
  * - `monthly/NAME.json`: marks a base backup that is kept beyond the retention period, with only the first
@@ -53,6 +53,23 @@ export function walName(timeline: number, from: Lsn, to: Lsn, segmentBytes: numb
   return to - from === segmentBytes ? name : `${name}.${hex(from - begin)}-${hex(to - begin)}`;
 }
 
+/** From large to small. Each is 32 times the next, and the smallest holds at most 32 aligned WAL records. */
+const blockSizes = [2 ** 18, 2 ** 13, 2 ** 8];
+
+/**
+ * The range of the next object, for an archive that has the WAL up to `at` of a member that has it up to `end`.
+ *
+ * A segment that is complete is stored whole. A part that completes a block starts at the beginning of that
+ * block, and so replaces the block's earlier parts. However many parts were stored, a restore then reads one
+ * for each 256 KiB, and at most 95 more. The rule has no state, so agents can take turns.
+ */
+export function rangeToStore(at: Lsn, end: Lsn, segmentBytes: number): Pick<WalObject, "from" | "to"> {
+  const begin = at - (at % segmentBytes);
+  if (begin + segmentBytes <= end) return { from: begin, to: begin + segmentBytes };
+  const completed = blockSizes.find((size) => at - (at % size) + size <= end);
+  return { from: completed === undefined ? at : at - (at % completed), to: end };
+}
+
 export interface WalObject {
   readonly name: string;
   readonly timeline: number;
@@ -81,19 +98,34 @@ export function readWalName(name: string, segmentBytes: number): WalObject | nul
  * The objects that together have the WAL from `from` on, as far as it goes without a gap: whole segments where they are there, and the
  * longest parts elsewhere.
  */
-export function withoutGap(objects: readonly WalObject[], from: Lsn): readonly WalObject[] {
-  const found: WalObject[] = [];
+export function withoutGap<T extends WalObject>(objects: readonly T[], from: Lsn): readonly T[] {
+  const found: T[] = [];
   const sorted = objects.toSorted((a, b) => a.from - b.from || b.to - a.to);
   let at = from;
   let index = 0;
   for (;;) {
-    let best: WalObject | null = null;
-    for (; index < sorted.length && (sorted[index] as WalObject).from <= at; index++) {
-      const one = sorted[index] as WalObject;
+    let best: T | null = null;
+    for (; index < sorted.length && (sorted[index] as T).from <= at; index++) {
+      const one = sorted[index] as T;
       if (at < one.to && (best === null || best.to < one.to)) best = one;
     }
     if (best === null) return found;
     found.push(best);
     at = best.to;
   }
+}
+
+/** Leaves out the objects that lie within a longer one. `objects` are those of one timeline, in the order of their names. */
+export function withoutCovered<T extends WalObject>(objects: readonly T[]): readonly T[] {
+  const kept: T[] = [];
+  for (const one of objects) {
+    while (covers(one, kept.at(-1))) kept.pop();
+    if (!covers(kept.at(-1), one)) kept.push(one);
+  }
+  return kept;
+}
+
+function covers(outer: WalObject | undefined, inner: WalObject | undefined): boolean {
+  if (outer === undefined || inner === undefined) return false;
+  return outer.from <= inner.from && inner.to <= outer.to && inner.to - inner.from < outer.to - outer.from;
 }

@@ -32,6 +32,7 @@ const taskAgainMs: SpanMs = 300_000;
 const taskSoonMs: SpanMs = 10_000;
 /** It lists the objects since the last base backup: some requests to a bucket. */
 const findLossEveryMs: SpanMs = 300_000;
+const findLossWithinMs: SpanMs = 150_000;
 const markWithinMs: SpanMs = 5000;
 const probeWithinMs: SpanMs = 5000;
 /** A new primary's host starts no backup or restore test for this long, so that a standby's host can take the turn. */
@@ -162,10 +163,10 @@ export function createTaskRunner(
       case "find-loss": {
         findLossAt = clock.now() + findLossEveryMs;
         const { position } = task.upTo;
-        const within = clock.timeout(shipWithinMs, signal);
+        const within = clock.timeout(findLossWithinMs, signal);
         // If the destination does not respond, shipping WAL reports that.
-        const loss = await wal.findLoss(objects, task.backup, task.upTo, within).catch(() => "");
-        if (loss === "") return;
+        const { loss } = await run({ ...order, ...task }, within).catch(() => ({ loss: "" }));
+        if (!loss) return;
         log("alarm", `the archive of ${store.name} has a gap, and gets a new base backup: ${loss}`);
         return await update(() => ({ gap: { at: now, from: position, to: position }, walFrom: position }));
       }

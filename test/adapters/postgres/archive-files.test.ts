@@ -12,10 +12,10 @@ import { promisify } from "node:util";
 import { DirectoryObjects } from "../../../src/adapters/objects/directory.ts";
 import { PackedObjects } from "../../../src/adapters/objects/packed.ts";
 import { readCatalogue } from "../../../src/adapters/postgres/archive/catalogue.ts";
-import { findLoss } from "../../../src/adapters/postgres/archive/find-loss.ts";
 import { planRestore, type RestorePlan } from "../../../src/adapters/postgres/archive/plan-restore.ts";
 import { pruneArchive } from "../../../src/adapters/postgres/archive/prune.ts";
 import { restoreFromArchive } from "../../../src/adapters/postgres/archive/restore.ts";
+import { checkArchive } from "../../../src/adapters/postgres/archive/routine-check.ts";
 import { readArchived } from "../../../src/adapters/postgres/archive/segments.ts";
 import { WalShipper } from "../../../src/adapters/postgres/archive/ship.ts";
 import { verifyArchive } from "../../../src/adapters/postgres/archive/verify.ts";
@@ -571,7 +571,9 @@ test("parts are removed once their segment is whole, whoever stored them, and no
   for (const end of [first, second])
     ({ upTo } = await new WalShipper(server, () => noon).ship({ ...request, upTo, end }, within()));
   assert.equal((await place.list("wal/", within())).length, 2);
-  await new WalShipper(server, () => noon).ship({ ...request, upTo, end: wal.at }, within());
+  ({ upTo } = await new WalShipper(server, () => noon).ship({ ...request, upTo, end: wal.at }, within()));
+  await addBackup(place, "a", {});
+  await checkArchive(place, "a", upTo, Date.now() + hour, within());
   const stored = (await place.list("wal/", within())).map(({ name }) => name.split("/").at(-1));
   assert.equal(stored.length, 2);
   assert.equal(stored[0], `${walName(1, segment, 2 * segment, segment)}.zst`);
@@ -590,6 +592,7 @@ test("a restore that was planned with the parts of a segment goes on when they h
   await addBackup(place, "a", {});
   const { segments } = await planRestore(place, null, within());
   await shipper.ship({ ...request, upTo, end: wal.at }, within());
+  await checkArchive(place, "a", upTo, Date.now() + hour, within());
   const [last] = segments;
   assert.ok(last);
   const bytes = await readArchived(place, last, segment, within());
@@ -784,7 +787,7 @@ test("a monthly backup stays restorable and intact if a restore in place went ba
 test("the routine check downloads the record of one backup", async (t) => {
   const place = await archiveWith(3, day);
   const get = t.mock.method(place, "get");
-  assert.equal(await findLoss(place, "b2", { timeline: id, position: 4 * segment }, within()), "");
+  assert.equal(await checkArchive(place, "b2", { timeline: id, position: 4 * segment }, noon, within()), "");
   assert.deepEqual(
     get.mock.calls.map((call) => call.arguments[0]),
     [`timelines/${id}.json`, "backups/b2.json"],

@@ -21,7 +21,7 @@ const startedAt = 1_000_000;
 function agentAt(
   position: number,
   meanwhile: () => void = () => undefined,
-  more: object = {},
+  more: { readonly runArchiveTask?: (order: never) => Promise<unknown>; readonly clock?: object } = {},
   loss = "a segment is gone",
   places = ["far"],
 ) {
@@ -53,7 +53,6 @@ function agentAt(
     },
     retainWalFrom: async (from: number | null) => kept.push(from),
     commitMarker: async () => "1",
-    findLoss: async () => loss,
   };
   const store = {
     async compareAndSwap(name: string, expected: number, value: string) {
@@ -71,6 +70,10 @@ function agentAt(
     members: new Map([["pg-west", { database: { wal } }]]),
     openDestination: () => ({ title: "bucket" }),
     ...more,
+    runArchiveTask:
+      more.runArchiveTask &&
+      (async (order: { kind: string }) =>
+        order.kind === "find-loss" ? { loss } : more.runArchiveTask?.(order as never)),
   };
   const ending = new AbortController();
   const runtime = timedRuntime(parts as unknown as Ports, ending.signal);

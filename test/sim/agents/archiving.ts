@@ -30,7 +30,6 @@ export function archiving(stage: Stage): Scenario {
           };
         },
         reportDamage: () => undefined,
-        findLoss: async () => "",
         commitMarker: async () => "1",
         async retainWalFrom(position) {
           if (archived < (position ?? Number.POSITIVE_INFINITY))
@@ -42,6 +41,7 @@ export function archiving(stage: Stage): Scenario {
         },
       },
       async runArchiveTask(order) {
+        if (order.kind === "find-loss") return { loss: "" };
         const { clock } = agent;
         const at = clock.wall();
         await sleep(clock, 3000);

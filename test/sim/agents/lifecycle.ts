@@ -121,7 +121,7 @@ export function lifecycle(stage: Stage, seed: number, completed: Set<string>): S
         ...secrets.effects?.(agent, life),
         certificates,
         async runArchiveTask(order, ...rest) {
-          const effects = order.kind === "back-up" || order.kind === "prove" ? archives : restores;
+          const effects = ["back-up", "find-loss", "prove"].includes(order.kind) ? archives : restores;
           return (await effects?.runArchiveTask?.(order, ...rest)) ?? {};
         },
       };

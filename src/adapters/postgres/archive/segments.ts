@@ -1,11 +1,14 @@
 /** The WAL that leads to a timeline, segment after segment, as PostgreSQL's recovery asks for it. */
-import { plainName, readWalName, segmentName, withoutGap } from "../../../core/archive/layout.ts";
+import { segmentName, withoutCovered, withoutGap } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
+import { groupBy } from "../../../core/model/primitives/group-by.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import type { ArchivedRange } from "./catalogue.ts";
+import { forEachConcurrently } from "./concurrently.ts";
 import { isWalOf } from "./wal-bytes.ts";
+import { listStoredWal, type StoredWal } from "./wal-listing.ts";
 
 export interface Segment {
   /** PostgreSQL's name for it. */
@@ -25,10 +28,18 @@ interface Segments {
    * Describes WAL that is missing after these segments although later WAL exists. Null if there is no gap.
    */
   readonly gap: HoldfastError | null;
+  /** For each timeline that was listed, all of its objects, including those that the segments do not need. */
+  readonly listings: readonly (readonly StoredWal[])[];
 }
 
 /** Agents store some segments at a time, and a later one may be there first. */
 export const settlesWithinMs = 2000;
+
+const partsAtATime = 16;
+/** Only earlier releases have left more parts than this in a segment. */
+const manyParts = 256;
+/** A restore reads its last segment twice: to find where to stop, and to replay it. Many parts take minutes each time. */
+const assembled = new WeakMap<Segment["objects"], Buffer>();
 
 /** The segments from that of `from` on. */
 export async function segmentsFrom(
@@ -40,6 +51,7 @@ export async function segmentsFrom(
 ): Promise<Segments> {
   const startOf = (lsn: Lsn) => lsn - (lsn % segmentBytes);
   const found: Segment[] = [];
+  const listings: (readonly StoredWal[])[] = [];
   let at = startOf(from);
   for (const [index, { id, timeline }] of lineage.entries()) {
     // Each timeline has the segment that it begins in.
@@ -47,20 +59,13 @@ export async function segmentsFrom(
     const until = next ? startOf(next.begin) : Number.POSITIVE_INFINITY;
     if (until <= at) continue;
     const folder = `wal/${id}/`;
-    const listed = await place.list(folder, signal, folder + segmentName(timeline, at, segmentBytes));
-    const parts = new Map<
-      Lsn,
-      { stored: string; from: Lsn; to: Lsn; storedAt: WallMs; name: string; timeline: number }[]
-    >();
-    for (const { name, storedAt } of listed) {
-      const wal = readWalName(plainName(name.slice(folder.length)), segmentBytes);
-      if (wal === null) continue;
-      const begin = startOf(wal.from);
-      parts.set(begin, [...(parts.get(begin) ?? []), { ...wal, stored: name, storedAt }]);
-    }
+    const first = folder + segmentName(timeline, at, segmentBytes);
+    const listed = await listStoredWal(place, folder, segmentBytes, signal, first);
+    listings.push(listed);
+    const longest = withoutCovered(listed);
+    const parts = groupBy(longest, (one) => startOf(one.from));
     for (; at < until; at += segmentBytes) {
-      const all = parts.get(at) ?? [];
-      const used = withoutGap(all, at) as typeof all;
+      const used = withoutGap(parts.get(at) ?? [], at);
       const end = used.at(-1)?.to ?? at;
       if (at < end)
         found.push({
@@ -68,16 +73,17 @@ export async function segmentsFrom(
           begin: at,
           end,
           objects: used,
-          storedAt: Math.max(...used.map(({ storedAt }) => storedAt)),
+          storedAt: used.reduce((latest, { storedAt }) => Math.max(latest, storedAt), 0),
         });
       if (end < at + segmentBytes) {
-        const isLast = next === undefined && ![...parts.keys()].some((begin) => at < begin);
+        const isLast = next === undefined && longest.every(({ to }) => to <= end);
         const what = `${place.title} lacks the WAL from ${formatLsn(end)} on in ${folder}, but has later WAL`;
-        return { segments: found, gap: isLast ? null : new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", what) };
+        const gap = isLast ? null : new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", what);
+        return { segments: found, gap, listings };
       }
     }
   }
-  return { segments: found, gap: null };
+  return { segments: found, gap: null, listings };
 }
 
 /** The whole file, with zeros where nothing is there yet. */
@@ -88,31 +94,52 @@ export async function readArchived(
   signal: AbortSignal,
 ): Promise<Buffer> {
   const { name, begin, end, objects } = segment;
-  const contents = await Promise.all(objects.map(({ stored }) => place.get(stored, signal)));
-  const newer = contents.includes(null) ? await lookAgain(place, segment, segmentBytes, signal) : null;
-  if (newer) return readArchived(place, newer, segmentBytes, signal);
-  const whole = contents.find((content) => content?.length === segmentBytes);
-  const bytes = whole ?? Buffer.alloc(segmentBytes);
-  for (const [index, { stored, from, to }] of objects.entries()) {
-    const content = contents[index];
-    if (content?.length !== to - from)
-      throw new HoldfastError(
-        "HOLDFAST_ARCHIVE_DAMAGED",
-        `${stored} in ${place.title} is ${content ? `${content.length} bytes long instead of ${to - from}` : "missing"}`,
-      );
-    if (content !== whole) content.copy(bytes, from - begin);
-  }
+  const known = assembled.get(objects);
+  // Callers change the bytes.
+  if (known) return Buffer.from(known);
+  const bytes = await assemble(place, segment, segmentBytes, signal);
   if (!isWalOf(bytes.subarray(0, end - begin), begin))
     throw new HoldfastError(
       "HOLDFAST_ARCHIVE_DAMAGED",
       `${name} in ${place.title} has the content of another WAL segment`,
     );
+  if (manyParts < objects.length) assembled.set(objects, Buffer.from(bytes));
   return bytes;
 }
 
+class MissingObject extends HoldfastError {}
+
+async function assemble(
+  place: Objects,
+  segment: Segment,
+  segmentBytes: number,
+  signal: AbortSignal,
+): Promise<Buffer> {
+  let bytes: Buffer | undefined;
+  try {
+    await forEachConcurrently(segment.objects, partsAtATime, signal, async ({ stored, from, to }) => {
+      const content = await place.get(stored, signal);
+      const what = `${stored} in ${place.title} is`;
+      if (content === null) throw new MissingObject("HOLDFAST_ARCHIVE_DAMAGED", `${what} missing`);
+      if (content.length !== to - from)
+        throw new HoldfastError(
+          "HOLDFAST_ARCHIVE_DAMAGED",
+          `${what} ${content.length} bytes long instead of ${to - from}`,
+        );
+      bytes ??= content.length === segmentBytes ? content : Buffer.alloc(segmentBytes);
+      if (content !== bytes) content.copy(bytes, from - segment.begin);
+    });
+  } catch (error) {
+    const newer = error instanceof MissingObject && (await lookAgain(place, segment, segmentBytes, signal));
+    if (!newer) throw error;
+    return assemble(place, newer, segmentBytes, signal);
+  }
+  return bytes ?? Buffer.alloc(segmentBytes);
+}
+
 /**
- * Since a restore was planned, the whole segment may have taken the place of its parts. Returns null if there
- * are no other objects.
+ * Since a restore was planned, a longer part or the whole segment may have replaced its parts. Returns null if
+ * there are no other objects.
  */
 async function lookAgain(
   place: Objects,
@@ -120,16 +147,11 @@ async function lookAgain(
   segmentBytes: number,
   signal: AbortSignal,
 ): Promise<Segment | null> {
-  const known = segment.objects.map(({ stored }) => stored);
-  const folder = (known[0] ?? "").replace(/[^/]*$/, "");
+  const first = segment.objects[0]?.stored ?? "";
   // It may be stored under the name of a later timeline.
-  const all = (
-    await place.list((known[0] ?? "").slice(0, folder.length + segment.name.length), signal)
-  ).flatMap(({ name: stored }) => {
-    const wal = readWalName(plainName(stored.slice(folder.length)), segmentBytes);
-    return wal ? [{ ...wal, stored }] : [];
-  });
-  const objects = withoutGap(all, segment.begin) as typeof all;
-  const isOther = objects.some(({ stored }) => !known.includes(stored));
+  const prefix = first.slice(0, first.lastIndexOf("/") + 1 + segment.name.length);
+  const listed = await listStoredWal(place, prefix, segmentBytes, signal);
+  const objects = withoutGap(withoutCovered(listed), segment.begin);
+  const isOther = objects.some(({ stored }, index) => stored !== segment.objects[index]?.stored);
   return isOther && segment.end <= (objects.at(-1)?.to ?? 0) ? { ...segment, objects } : null;
 }

@@ -16,18 +16,9 @@
 
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
-import {
-  historyFileName,
-  plainName,
-  readWalName,
-  recordName,
-  segmentName,
-  timelineId,
-  timelineOf,
-  walName,
-} from "../../../core/archive/layout.ts";
-import type { ArchivedTimeline, ArchivedUpTo, WalShipResult } from "../../../core/model/archive.ts";
-import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
+import { historyFileName, recordName, timelineId, timelineOf } from "../../../core/archive/layout.ts";
+import type { ArchivedTimeline, WalShipResult } from "../../../core/model/archive.ts";
+import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { WallMs } from "../../../core/model/time.ts";
@@ -39,43 +30,26 @@ import { segmentSize } from "../replication/wal-files.ts";
 import { readControlFile } from "../server/hot-standby-limits.ts";
 import type { Server } from "../server/server.ts";
 import { readTimelines } from "./catalogue.ts";
-import {
-  abandonTimeline,
-  completeSegmentsEnd,
-  concurrentUploads,
-  findChild,
-  lastIn,
-  lossOf,
-  originOf,
-} from "./shipped.ts";
-import { readLocalWal, readWal } from "./wal-bytes.ts";
+import { abandonTimeline, completeSegmentsEnd, findChild, lastIn, lossOf, originOf } from "./shipped.ts";
+import { WalUploader } from "./wal-upload.ts";
 import { unlessWriteOnly } from "./write-only.ts";
 
-/**
- * For a member that does not respond, and may have WAL that no other has. Meanwhile nothing newer is
- * archived.
- */
-const patienceMs = 600_000;
 /** Even an idle cluster archives a mark every hour. */
 const quietMs = 2 * 3_600_000;
-/** Limits each call, so that the position is reported regularly. */
-const bytesPerCall = 64 * 2 ** 20;
-/** How many parts of a segment are removed at once. One part is stored every five seconds. */
-const removedAtATime = 32;
 /** Primaries in a row that may turn out to have had no successor. */
 const lineageMax = 8;
 
 export class WalShipper {
   readonly #server: Server;
   readonly #wall: () => WallMs;
+  readonly #uploader: WalUploader;
   /** The timelines that are known to exist, each with the title of its destination. */
   readonly #begun = new Set<string>();
-  /** By destination title, the position at which shipping waits for an unresponsive member. */
-  readonly #stuck = new Map<string, { readonly position: Lsn; readonly since: WallMs }>();
 
   constructor(server: Server, wall: () => WallMs) {
     this.#server = server;
     this.#wall = wall;
+    this.#uploader = new WalUploader(server, wall);
   }
 
   async ship(request: ShipRequest, signal: AbortSignal): Promise<WalShipResult> {
@@ -112,12 +86,12 @@ export class WalShipper {
       if (request.upTo === null) await unlessWriteOnly(place, this.#requireAlone(place, signal), signal);
       upTo = { timeline: newest, position: startOf(end), lineage: [{ id: newest, begin: last.begin }] };
       await this.#begin(request, last, null, segmentBytes, signal);
-      const shipped = await this.#copy(request, upTo, end, { timeline, segmentBytes }, true, signal);
+      const shipped = await this.#uploader.upload(place, upTo, end, { timeline, segmentBytes }, true, signal);
       return { ...shipped, begins: shipped.begins ?? upTo.position };
     }
     if (upTo.timeline === newest) {
       await this.#begin(request, last, undefined, segmentBytes, signal);
-      return this.#copy(request, upTo, end, { timeline, segmentBytes }, true, signal);
+      return this.#uploader.upload(place, upTo, end, { timeline, segmentBytes }, true, signal);
     }
     const number = timelineOf(upTo.timeline);
     const index = history.findIndex((one) => one.timeline === number);
@@ -136,7 +110,7 @@ export class WalShipper {
         signal,
       );
       const from = { ...upTo, position: Math.min(until, Math.max(upTo.position, had ?? 0)) };
-      return this.#copy(request, from, until, { timeline: number, segmentBytes }, false, signal);
+      return this.#uploader.upload(place, from, until, { timeline: number, segmentBytes }, false, signal);
     }
     const known =
       next === last
@@ -161,8 +135,8 @@ export class WalShipper {
     const timelines = await readTimelines(place, signal);
     const [id, other] = [...timelines].at(-1) ?? [];
     if (id === undefined || other === undefined) return;
-    const newest = (await place.list(`wal/${id}/`, signal)).map(({ storedAt }) => storedAt);
-    const agoMs = this.#wall() - Math.max(other.startedAt, ...newest);
+    const listed = await place.list(`wal/${id}/`, signal);
+    const agoMs = this.#wall() - listed.reduce((at, { storedAt }) => Math.max(at, storedAt), other.startedAt);
     if (agoMs < quietMs)
       throw new HoldfastError(
         "HOLDFAST_ARCHIVE_PLACE",
@@ -213,126 +187,5 @@ export class WalShipper {
     // `differs`: another agent was first, at another time.
     await place.put(name, Buffer.from(`${JSON.stringify(record, null, 2)}\n`), signal);
     this.#begun.add(key);
-  }
-
-  async #copy(
-    { place }: ShipRequest,
-    upTo: ArchivedUpTo,
-    end: Lsn,
-    { timeline, segmentBytes }: { readonly timeline: number; readonly segmentBytes: number },
-    isLast: boolean,
-    signal: AbortSignal,
-  ): Promise<WalShipResult> {
-    const goal = Math.min(end, upTo.position + bytesPerCall);
-    let at = upTo.position;
-    while (at < goal) {
-      // With parallel uploads, a later segment may arrive first and remain after a gap if the host is lost or
-      // the disk is full. Only a backlog justifies that risk.
-      const most = bytesPerCall < end - at ? concurrentUploads : 1;
-      const pieces: { readonly from: Lsn; readonly to: Lsn }[] = [];
-      for (let next = at; next < goal && pieces.length < most; next = pieces.at(-1)?.to as number) {
-        const begin = next - (next % segmentBytes);
-        // A segment that is complete by now is stored whole, whatever parts of it are there.
-        pieces.push(
-          begin + segmentBytes <= end ? { from: begin, to: begin + segmentBytes } : { from: next, to: end },
-        );
-      }
-      // What comes before it is there in parts.
-      const begun = at;
-      const stored = await Promise.all(
-        pieces.map(async ({ from, to }) => {
-          const read = readWal(this.#server, timeline, from, to - from, segmentBytes, signal);
-          const bytes = await read.catch((error: unknown) => {
-            signal.throwIfAborted();
-            if (to - from === segmentBytes && this.#isGivenUp(place, upTo.position)) return null;
-            throw error;
-          });
-          if (bytes === null) return false;
-          await this.#put(place, upTo.timeline, { timeline, from, to, segmentBytes }, bytes, signal);
-          const segment = `wal/${upTo.timeline}/${segmentName(timeline, from, segmentBytes)}`;
-          // Parts that stay do no harm, and leave with their segment.
-          if (from < begun)
-            await this.#removeParts(place, segment, segmentBytes, signal).catch(() => undefined);
-          return true;
-        }),
-      );
-      const missing = stored.indexOf(false);
-      if (missing >= 0) {
-        const lacking = pieces[missing] as (typeof pieces)[number];
-        // The newest WAL is never removed, but a standby may still be receiving it.
-        if (lacking.to - lacking.from < segmentBytes)
-          throw new Error(`no member has written its WAL up to ${formatLsn(lacking.to)} yet`);
-        const from = Math.max(at, lacking.from);
-        const to = await this.#firstKept(timeline, from, end, segmentBytes);
-        return {
-          upTo: { ...upTo, position: to },
-          isComplete: isLast && end <= to,
-          gap: { from, to },
-          begins: to,
-        };
-      }
-      at = pieces.at(-1)?.to as number;
-    }
-    return { upTo: { ...upTo, position: at }, isComplete: isLast && end <= at, gap: null, begins: null };
-  }
-
-  async #put(
-    place: Objects,
-    id: string,
-    wal: { readonly timeline: number; readonly from: Lsn; readonly to: Lsn; readonly segmentBytes: number },
-    bytes: Buffer,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { timeline, from, to, segmentBytes } = wal;
-    const name = `wal/${id}/${walName(timeline, from, to, segmentBytes)}`;
-    const outcome = await place.put(name, bytes, signal);
-    if (outcome === "differs")
-      throw new HoldfastError(
-        "HOLDFAST_ARCHIVE_DAMAGED",
-        `${name} in ${place.title} differs from the WAL of this data store: another cluster may write there, or the object was altered`,
-      );
-  }
-
-  /**
-   * Removes the parts of a segment that is now complete, whichever agent stored them. If one cannot be
-   * removed, neither can the others.
-   */
-  async #removeParts(
-    place: Objects,
-    segment: string,
-    segmentBytes: number,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const folder = segment.slice(0, segment.lastIndexOf("/") + 1);
-    const parts = (await place.list(`${segment}.`, signal)).filter(({ name }) => {
-      const wal = readWalName(plainName(name.slice(folder.length)), segmentBytes);
-      return wal !== null && wal.to - wal.from < segmentBytes;
-    });
-    for (let next = 0; next < parts.length; next += removedAtATime) {
-      const some = parts.slice(next, next + removedAtATime);
-      const removed = await Promise.all(some.map(({ name }) => place.remove(name, signal)));
-      if (removed.includes(false)) return;
-    }
-  }
-
-  /**
-   * Whether members that do not respond were waited for long enough: they may be lost, and with them WAL that
-   * only they had.
-   */
-  #isGivenUp({ title }: Objects, position: Lsn): boolean {
-    const now = this.#wall();
-    const before = this.#stuck.get(title);
-    if (before?.position === position) return patienceMs <= now - before.since;
-    this.#stuck.set(title, { position, since: now });
-    return false;
-  }
-
-  /** The start of the first segment after `from` that the member on this host has. */
-  async #firstKept(timeline: number, from: Lsn, end: Lsn, segmentBytes: number): Promise<Lsn> {
-    const { dataDir } = this.#server;
-    for (let at = from - (from % segmentBytes) + segmentBytes; at < end; at += segmentBytes)
-      if ((await readLocalWal(dataDir, timeline, at, Math.min(8192, end - at), segmentBytes)) !== null)
-        return at;
-    return end - (end % segmentBytes);
   }
 }

@@ -1,11 +1,10 @@
 /** Finds what a destination already has, for a shipper that comes from another history or has no state. */
 
 import {
-  plainName,
-  readWalName,
   recordName,
   segmentName,
   timelineOf,
+  withoutCovered,
   withoutGap,
 } from "../../../core/archive/layout.ts";
 import type { ArchivedTimeline, ArchivedUpTo, WalShipResult } from "../../../core/model/archive.ts";
@@ -15,6 +14,7 @@ import type {} from "../../../ports/member-wal.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { parseHistory, type TimelineRange } from "../replication/local-timeline.ts";
 import { readTimelines } from "./catalogue.ts";
+import { listStoredWal } from "./wal-listing.ts";
 import { unlessWriteOnly } from "./write-only.ts";
 
 /** Each upload is packed by one of the four threads that also do all of the agent's file I/O. */
@@ -133,6 +133,6 @@ export async function findChild(
 
 async function listWal(place: Objects, id: string, from: Lsn, segmentBytes: number, signal: AbortSignal) {
   const folder = `wal/${id}/`;
-  const listed = await place.list(folder, signal, folder + segmentName(timelineOf(id), from, segmentBytes));
-  return listed.flatMap(({ name }) => readWalName(plainName(name.slice(folder.length)), segmentBytes) ?? []);
+  const first = folder + segmentName(timelineOf(id), from, segmentBytes);
+  return withoutCovered(await listStoredWal(place, folder, segmentBytes, signal, first));
 }

@@ -13,7 +13,7 @@ import { planRestore } from "../../../../src/adapters/postgres/archive/plan-rest
 import { restoreFromArchive } from "../../../../src/adapters/postgres/archive/restore.ts";
 import { testArchiveRestore } from "../../../../src/adapters/postgres/archive/restore-test.ts";
 import { verifyArchive } from "../../../../src/adapters/postgres/archive/verify.ts";
-import { plainName, readWalName, withoutGap } from "../../../../src/core/archive/layout.ts";
+import { plainName, readWalName, withoutCovered, withoutGap } from "../../../../src/core/archive/layout.ts";
 import type { ArchivedTimeline, ArchivedUpTo, WalShipResult } from "../../../../src/core/model/archive.ts";
 import type { MemberInspection } from "../../../../src/core/model/inspection.ts";
 import type { Database } from "../../../../src/ports/database.ts";
@@ -132,8 +132,8 @@ for (const { name, binDir } of places)
       `the first timeline is there up to ${reached}, the second begins at ${forkedAt}`,
     );
     assert.equal(withoutGap(inTwo, forkedAt).at(-1)?.to, upTo.position);
-    // Parts are removed once their segment is whole.
-    const parts = inTwo.filter(({ from, to }) => to - from < segmentBytes);
+    // A whole segment replaces its parts.
+    const parts = withoutCovered(inTwo).filter(({ from, to }) => to - from < segmentBytes);
     assert.ok(parts.every(({ from }) => from >= upTo.position - (upTo.position % segmentBytes)));
     // A place that was emptied, or is not mounted, gets nothing.
     rmSync(join(folder, "orders-db"), { recursive: true });

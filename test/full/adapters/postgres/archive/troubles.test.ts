@@ -7,6 +7,7 @@ import { after, test } from "node:test";
 import { openDestination } from "../../../../../src/adapters/objects/open.ts";
 import { planRestore } from "../../../../../src/adapters/postgres/archive/plan-restore.ts";
 import { pruneArchive } from "../../../../../src/adapters/postgres/archive/prune.ts";
+import { checkArchive } from "../../../../../src/adapters/postgres/archive/routine-check.ts";
 import { verifyArchive } from "../../../../../src/adapters/postgres/archive/verify.ts";
 import type { ArchiveDestination } from "../../../../../src/core/model/topology.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
@@ -148,7 +149,7 @@ test("what others remove of the last base backup, or of the WAL after it, is fou
   const { name } = await backUp(lab, place, signal);
   await fill(lab, "pg-a", 5000);
   const upTo = await shipAll(a, place, begun, signal);
-  const loss = () => a.wal?.findLoss(place, name, upTo, signal);
+  const loss = () => checkArchive(place, name, upTo, Date.now(), signal);
   assert.equal(await loss(), "");
   for (const [folder, told] of [
     ["wal/", /lacks the WAL from/],
@@ -156,6 +157,6 @@ test("what others remove of the last base backup, or of the WAL after it, is fou
     ["backups/", /lacks the base backup/],
   ] as const) {
     await place.remove((await place.list(folder, signal)).at(-1)?.name ?? "", signal);
-    assert.match((await loss()) ?? "", told);
+    assert.match(await loss(), told);
   }
 });
