@@ -43,11 +43,15 @@ export function writeInvitation(directory: string, secret: string, invitation: I
   replaceFile(join(directory, `${idOf(secret)}.json`), `${JSON.stringify(invitation)}\n`);
 }
 
-/** Lists the invitations, including used and expired ones. Deletes those past their retention. */
+/**
+ * Lists the invitations, including used and expired ones. Deletes those past their retention. An unreadable one stays: it
+ * belongs to root between its creation and the change of its owner.
+ */
 export function readInvitations(directory: string, now: WallMs): readonly Invitation[] {
   return filesIn(directory).flatMap((file) => {
     const found = jsonIn<Invitation>(join(directory, file));
-    if (found !== null && now < found.until + retentionMs) return [found];
+    if (found === null) return [];
+    if (now < found.until + retentionMs) return [found];
     for (const name of [file, claimFile(file)]) rmSync(join(directory, name), { force: true });
     return [];
   });
