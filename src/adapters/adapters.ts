@@ -8,6 +8,7 @@ import type { RegionName } from "../core/model/id.ts";
 import { etcdAttemptMs } from "../core/model/profile.ts";
 import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
 import type { ThirdPartyRouter, Topology } from "../core/model/topology.ts";
+import { spareEndpointsOf } from "../core/model/voters.ts";
 import { accept } from "../core/traffic/accept.ts";
 import { canonicalJson } from "../core/traffic/canonical.ts";
 import { orderTargets, preferredRegions } from "../core/traffic/choose.ts";
@@ -343,8 +344,10 @@ export async function openMarkedStore(
       // Loaded on demand, because the client takes 10 MB. The status module is loaded with it, since an
       // upgrade may replace this process's files before it is needed.
       const [{ openEtcdStore }] = await Promise.all([import("./etcd/etcd.ts"), import("./etcd/status.ts")]);
+      const spares = recovery === "" ? [] : spareEndpointsOf({ store, regions });
       return openEtcdStore({
-        endpoints: rotatedFrom(store.endpoints, Math.max(0, index)),
+        endpoints: [...rotatedFrom(store.endpoints, Math.max(0, index)), ...spares],
+        spares,
         topology: name,
         recovery,
         access: await openAccess(() => readEtcdSecrets(secretsDir)),
@@ -359,11 +362,12 @@ export async function openMarkedStore(
 }
 
 /** Returns a reader for each member of etcd, and none for another control store. */
-export async function openMemberReaders({ name, store }: Topology, secretsDir: string) {
+export async function openMemberReaders({ name, store, regions }: Topology, secretsDir: string) {
   if (store.kind !== "etcd") return [];
   const { openMemberReader } = await import("./etcd/recovery.ts");
   const access = await openAccess(() => readEtcdSecrets(secretsDir));
-  return store.endpoints.map((endpoint) => openMemberReader(endpoint, name, access));
+  const endpoints = [...store.endpoints, ...spareEndpointsOf({ store, regions })];
+  return endpoints.map((endpoint) => openMemberReader(endpoint, name, access));
 }
 
 /**

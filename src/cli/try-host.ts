@@ -7,7 +7,7 @@ import { availableParallelism } from "node:os";
 import { setTimeout as pause } from "node:timers/promises";
 import { makeId, nearestDirectory } from "../adapters/adapters.ts";
 import type { HostNeeds } from "../agent/process/join/protocol.ts";
-import { localEtcdMember } from "../agent/process/local-etcd-member.ts";
+import { possibleEtcdMember } from "../agent/process/local-etcd-member.ts";
 import { lint } from "../core/config/analysis/lint.ts";
 import { rate, rateBandwidth, rateCores, rateSpace } from "../core/config/analysis/ratings.ts";
 import { type Diagnostic, diagnostic, worstOf } from "../core/model/diagnostic.ts";
@@ -45,7 +45,7 @@ export async function tryHost(text: string, given: HostArguments): Promise<void>
   const topology = requireValid(seen.topology, "the topology of the other host");
   process.stderr.write(`measuring this host as ${region} of ${topology.name}; nothing is changed\n`);
   const isManagedEtcd = seen.hasOwnEtcd !== false;
-  const member = isManagedEtcd ? localEtcdMember(topology, region) : null;
+  const member = isManagedEtcd ? possibleEtcdMember(topology, region) : null;
   const { obstacles, lacks } = await surveyHost(topology, region, member, withUser(given), false, seen);
   // A new host may still lack PostgreSQL and etcd, which the join installs.
   const isInstalledLater = lacks !== "";

@@ -50,6 +50,8 @@ export interface Shape {
    */
   readonly addedHosts?: number;
   readonly survive?: "zone";
+  /** Whether only the first region votes, and each of its hosts runs a member of etcd (VOTER-6). */
+  readonly votesAtHome?: boolean;
   /** Why the second region does not suit the service (CLAIM-4). Omitted if it does. */
   readonly unsuited?: "capacity" | "latency";
 }
@@ -121,6 +123,7 @@ export function topologyOf(shape: Shape): Topology {
     failureDomains: {},
     capacityRps: shape.unsuited === "capacity" && index === 1 ? 50 : 0,
     agent: { host: name, port: 7000 },
+    ...(shape.votesAtHome && index > 0 && { votes: false as const }),
     ...(shape.layout && { hosts: hostsFor(name, shape.layout[index] ?? "") }),
   }));
   const locationOf = (hostName: string) =>

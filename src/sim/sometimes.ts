@@ -1,6 +1,7 @@
 /** Events that must occur in a large enough set of runs. A count of zero fails, because the runs then proved nothing about it. */
 
 import { firstHostSeed } from "./host-plans.ts";
+import { firstTwoRegionSeed } from "./two-regions/plans.ts";
 
 const inEveryLayout: readonly string[] = [
   "promoted",
@@ -43,6 +44,7 @@ export const sometimes: readonly string[] = [
 /** `seldom`: events that occur once in some 2,500 runs. Smaller sets may lack them. */
 const oneHost = { often: sometimes, seldom: ["a reply passed the gate late"] };
 const severalHosts = { often: [...inEveryLayout, "seeded from a neighbour"], seldom: withFewHosts };
+const twoRegions = { often: ["writes resumed in time", "the store's leader changed"], seldom: [] };
 
 /** The smallest set of runs that is checked. */
 const runsMin = 2000;
@@ -54,7 +56,8 @@ export function neverHappened(
   runs: number,
 ): string[] {
   if (runs < runsMin) return [];
-  const { often, seldom } = firstSeed < firstHostSeed ? oneHost : severalHosts;
+  const { often, seldom } =
+    firstSeed < firstHostSeed ? oneHost : firstSeed < firstTwoRegionSeed ? severalHosts : twoRegions;
   const required = runs < runsMinForRareEvents ? often : [...often, ...seldom];
   return required.filter((name) => !counts.has(name));
 }

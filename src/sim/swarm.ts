@@ -11,10 +11,12 @@ import { isFair, noTimingGuarantees, type Plan } from "./plan.ts";
 import { excludedFaults, faultFor } from "./random-faults.ts";
 import { plainShape, type Shape } from "./shapes.ts";
 import { withStorageFaults } from "./storage-plans.ts";
+import { firstTwoRegionSeed, twoRegionPlan } from "./two-regions/plans.ts";
 import type { WorldOptions } from "./world.ts";
 
 /** `profile` overrides the seed's own profile. */
 export function planFor(seed: number, tellStory = false, profile?: ProfileName): Plan {
+  if (firstTwoRegionSeed <= seed) return twoRegionPlan(seed, tellStory);
   if (firstHostSeed <= seed) return hostPlan(seed, tellStory);
   const random = new Random(seed, "plan");
   const ablation = ablationFor(random);

@@ -5,7 +5,7 @@ import type { AgentEvent, AgentEventBody, SharedRecord } from "../core/machine/e
 import type { AgentState } from "../core/machine/state.ts";
 import { hostOf, hostsOf } from "../core/model/hosts.ts";
 import { recordKeys } from "../core/model/record.ts";
-import { votersOf, votingRegions } from "../core/model/voters.ts";
+import { votersOf, votingHosts, votingRegions } from "../core/model/voters.ts";
 import type { Ablation } from "./ablation.ts";
 import { Agent, type AgentOptions } from "./agent.ts";
 import { Client, type Write } from "./clients.ts";
@@ -87,7 +87,9 @@ export class World {
       kernel,
       network: this.network,
       kind: options.store,
-      regions: votingRegions(this.topology).map(({ name }) => name),
+      regions: (options.shape.votesAtHome ? votingHosts : votingRegions)(this.topology).map(
+        ({ name }) => name,
+      ),
       isUp: (region) => this.sites.get(region)?.host.up ?? true,
       asText: options.asText ?? false,
       onApplied: (key, before, after) => this.#onStored(key, before, after),

@@ -23,6 +23,8 @@ import { logIn } from "./login.ts";
 export interface EndpointsOptions {
   /** Such as `https://10.0.0.1:2379`; at least one. */
   readonly endpoints: readonly string[];
+  /** Those of the `endpoints` that never count as absent. */
+  readonly spares?: readonly string[];
   /** Read for each new connection and each login. If omitted, neither certificates nor a user are used. */
   readonly access?: AccessSource;
   /** Deadline of one attempt; the round trip to the endpoint is added. */
@@ -113,7 +115,8 @@ export class Endpoints {
       this.#missedChecks.set(url, isPresent ? 0 : (this.#missedChecks.get(url) ?? 0) + 1);
       if (this.#missedChecks.get(url) === ABSENT_AFTER) void this.#pollUntilPresent(url);
     };
-    await Promise.all(this.#options.endpoints.map(check));
+    const { endpoints, spares = [] } = this.#options;
+    await Promise.all(endpoints.filter((url) => !spares.includes(url)).map(check));
   }
 
   /**

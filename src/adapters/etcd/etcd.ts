@@ -30,6 +30,8 @@ const SCHEMA = "1";
 export interface EtcdStoreOptions {
   /** URLs of its members, such as `https://10.0.0.1:2379`; at least one, the nearest first. */
   readonly endpoints: readonly string[];
+  /** Those of the `endpoints` at which a member need not run. */
+  readonly spares?: readonly string[];
   /** Its records are under `holdfast/TOPOLOGY/`: several topologies can share a cluster. */
   readonly topology: string;
   /**
@@ -69,10 +71,11 @@ class EtcdStore implements Store {
 
   constructor(options: EtcdStoreOptions) {
     this.#options = options;
-    const { endpoints, access, topology, recovery } = options;
+    const { endpoints, spares = [], access, topology, recovery } = options;
     const callTimeoutMs = () => this.#callTimeoutMs;
     this.#endpoints = new Endpoints({
       endpoints,
+      spares,
       ...(access && { access }),
       ...(recovery !== undefined && { checkCluster: onlyClusterOf(topology, recovery) }),
       get callTimeoutMs() {

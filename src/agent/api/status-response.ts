@@ -20,7 +20,7 @@ const takeover = z.looseObject({
     .describe("regions that take over instead if their standby has more WAL"),
   member: text.optional(),
   lossMaxMs: millis.optional().describe("how much of the latest writes that member may lack"),
-  needs: openEnum("nothing", "approval", "repair"),
+  needs: openEnum("nothing", "approval", "recovery", "repair"),
   text,
 });
 
@@ -178,6 +178,7 @@ const region = z.looseObject({
   agent: text.optional().describe("URL of its agent; absent: it has none"),
   state: openEnum("active", "standby", "draining", "drained", "forbidden", "fenced", "unknown"),
   hasAgent: z.boolean().optional().describe("false: the region serves without an agent, and has no vote"),
+  votes: z.boolean().optional().describe("false: the region has agents, but no vote"),
   agentAlive: z.boolean(),
   isWitness: z.boolean().optional().describe("the region serves no requests, and only votes"),
   isHidden: z

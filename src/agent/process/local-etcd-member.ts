@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { urlOf } from "../../core/model/address.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { spareEndpointsOf } from "../../core/model/voters.ts";
 import { managedEtcdFile } from "../../host/witness-secrets.ts";
 
 export interface LocalEtcdMember {
@@ -30,6 +31,18 @@ export function localEtcdMember({ store, regions }: Topology, hostName: string):
     return { name: hostName, client: endpoint, peer };
   }
   return null;
+}
+
+/** The member that a host without a vote runs after it has recovered the control store. Null for other hosts. */
+export function spareEtcdMember(topology: Topology, hostName: string): LocalEtcdMember | null {
+  if (localEtcdMember(topology, hostName)) return null;
+  const store = { kind: "etcd", endpoints: spareEndpointsOf(topology) } as const;
+  return localEtcdMember({ ...topology, store }, hostName);
+}
+
+/** The member that a host runs, or must be ready to run. */
+export function possibleEtcdMember(topology: Topology, hostName: string): LocalEtcdMember | null {
+  return localEtcdMember(topology, hostName) ?? spareEtcdMember(topology, hostName);
 }
 
 /**

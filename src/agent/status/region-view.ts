@@ -84,6 +84,7 @@ function viewHost(
     agentAlive,
     ...(name !== state.self && seen?.record.isExcluded && { isExcluded: true }),
     ...(region.role === "witness" && { isWitness: true }),
+    ...(region.votes === false && { votes: false }),
     ...(agent ? { agent: urlOf(agent) } : { hasAgent: false }),
     ...(agentAlive && lastSeen(state, name, now) && { isLate: true }),
     ...(!agentAlive && storeLostFor(state, now) !== null && wasSeenAlive(state, name) && { isHidden: true }),

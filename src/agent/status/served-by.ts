@@ -224,6 +224,15 @@ function standbyTakeoverOf(
       `${noSuccessorText}: ${refused[0] ?? "the standbys with every acknowledged write are damaged, or their disks are full"}`,
     );
   const { region } = successor;
+  // VOTER-6
+  if (votes === 0 && regions.some((one) => one.name === region && one.votes === false)) {
+    const lossMaxMs = isAsynchronous ? dataStore.rpoMs : 0;
+    const loss = isAsynchronous
+      ? `, and loses at most the writes of the last ${describeSpan(lossMaxMs)}`
+      : "";
+    const text = `${region} takes over once an operator runs "holdfast server store recover" there${loss}`;
+    return { region, member: successor.name, lossMaxMs, needs: "recovery", text };
+  }
   if (votes < quorum)
     return none(`no member can take over: only ${votes} of the other regions can vote, ${quorum} are needed`);
   // The decision compares positions, so a published standby competes whether or not it was last reported as streaming.

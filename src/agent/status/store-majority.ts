@@ -14,6 +14,7 @@ export function withStoreQuorumCheck(
   lost: readonly HostName[],
   silent: readonly string[],
 ): TakeoverView {
+  if (takeover.needs === "recovery") return takeover;
   if (takeover.region === null || store.kind !== "etcd" || silent.length === 0) return takeover;
   const addresses = new Set(lost.map((name) => hostNamed({ regions }, name)?.agent.host));
   const responding = store.endpoints.filter((url) => !silent.includes(url));

@@ -60,7 +60,7 @@ function summary(
       "region",
       regions.map((region) => ({
         name: region.name,
-        text: `, ${region.role}, in ${region.jurisdiction}${hasAgent(region) ? "" : ", no vote"}`,
+        text: `, ${region.role}, in ${region.jurisdiction}${hasAgent(region) && region.votes !== false ? "" : ", no vote"}`,
       })),
     ),
     ...dataStores.map(

@@ -9,7 +9,11 @@ import {
   queryEtcdEndpoints,
   systemClock,
 } from "../../adapters/adapters.ts";
-import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
+import {
+  hasManagedEtcd,
+  localEtcdMember,
+  possibleEtcdMember,
+} from "../../agent/process/local-etcd-member.ts";
 import { findRecoveries, readMembership } from "../../agent/process/recovery/membership.ts";
 import { saveSnapshot, snapshotFile } from "../../agent/process/recovery/snapshots.ts";
 import { urlOf } from "../../core/model/address.ts";
@@ -70,7 +74,7 @@ export async function recoverStore(options: RecoverOptions): Promise<void> {
   if (!off.every((host) => others.includes(host)))
     fail(`--confirm-off takes the names of other hosts: ${others.join(", ")}`, exit.usage);
   const isManaged = hasManagedEtcd(files.secrets);
-  const own = isManaged ? localEtcdMember(topology, name) : null;
+  const own = isManaged ? possibleEtcdMember(topology, name) : null;
   if (isManaged && own === null)
     fail(
       `${name} has no member of etcd: run this command on a host that store.endpoints names`,
@@ -122,8 +126,9 @@ export async function recoverStore(options: RecoverOptions): Promise<void> {
       `start ${describeNames(lost)} only with a working link to the etcd of ${name}: without it, the old cluster may accept writes again`,
     );
   const joining = others.filter((other) => lost.includes(other) || (own && localEtcdMember(topology, other)));
+  const finish = own && !localEtcdMember(topology, name) ? `, and then on ${name}` : "";
   if (joining.length > 0 && !isContainer(local))
-    printStep("next", `to restore redundancy, run "holdfast join" on ${describeNames(joining)}`);
+    printStep("next", `to restore redundancy, run "holdfast join" on ${describeNames(joining)}${finish}`);
 }
 
 const isContainer = ({ stateDir }: HostDirectories) => existsSync(join(stateDir, "container.lock"));
@@ -141,7 +146,7 @@ async function findSilent({ topology, configDir }: LocalHost, self: HostName): P
   const others = hostsOf(topology).filter(({ name }) => name !== self);
   const responses = await Promise.all(
     others.map(({ name, agent }) => {
-      const etcd = hasManagedEtcd(secrets) && localEtcdMember(topology, name);
+      const etcd = hasManagedEtcd(secrets) && possibleEtcdMember(topology, name);
       return Promise.all([
         speaksHttp(agent),
         ...topology.edges.filter((edge) => hostOf(edge) === name).map(({ admin }) => speaksHttp(admin)),

@@ -11,7 +11,7 @@ import { replaceFile } from "../../host/files/atomic-file.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { poll } from "../../host/poll.ts";
 import { unitDirectory } from "../systemd-units.ts";
-import type { HostDirectories } from "./host.ts";
+import { filesIn, type HostDirectories } from "./host.ts";
 import { etcdPauseFile } from "./processes.ts";
 import { serviceManagerOf, systemctl } from "./start.ts";
 import { reconcileEveryMs } from "./supervisor.ts";
@@ -37,6 +37,15 @@ export async function replaceEtcdData(
   if (kept !== null) renameSync(member, kept);
   if (replacement !== undefined) renameSync(replacement, member);
   await syncDirectory(join(host.stateDir, "etcd"));
+  return kept;
+}
+
+/** Stops etcd for good, and removes its settings. Returns where its data is, if there was any. */
+export async function removeEtcd(host: HostDirectories, own: LocalEtcdMember): Promise<string | null> {
+  const kept = await replaceEtcdData(host, own);
+  if (hasUnit(host)) systemctl("disable", unit);
+  rmSync(filesIn(host.configDir).etcd);
+  resumeEtcd(host);
   return kept;
 }
 

@@ -151,11 +151,11 @@ export function isMemberRunning(
   });
 }
 
-function otherEndpoints({ store }: Topology, own: LocalEtcdMember): readonly string[] {
+export function otherEndpoints({ store }: Topology, own: LocalEtcdMember): readonly string[] {
   return store.kind === "etcd" ? store.endpoints.filter((one) => one !== own.client) : [];
 }
 
-async function withCluster<T>(
+export async function withCluster<T>(
   configDir: string,
   endpoints: readonly string[],
   act: (cluster: EtcdCluster) => Promise<T>,

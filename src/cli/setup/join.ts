@@ -9,6 +9,7 @@ import {
   hasManagedEtcd,
   type LocalEtcdMember,
   localEtcdMember,
+  possibleEtcdMember,
 } from "../../agent/process/local-etcd-member.ts";
 import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
@@ -43,6 +44,7 @@ import { previousInstallationProblem, setEarlierWalAside } from "./previous-inst
 import { printStep } from "./print-step.ts";
 import { closedPorts } from "./reachability.ts";
 import { type ExistingInstallation, reportUnmet } from "./requirements.ts";
+import { retireSpareMember } from "./spare-member.ts";
 import { startHost } from "./start.ts";
 import { readToken, type Token, wrongToken } from "./token.ts";
 
@@ -79,6 +81,7 @@ export async function join(text: string | undefined, given: JoinArguments): Prom
   await makeEtcdCertificate(files.secrets, topology, region);
   const current = await joinRecovery(options, topology, region);
   if (member !== null) await addMember(options, current, member);
+  else if (hasManagedEtcd(files.secrets)) await retireSpareMember(options, topology, current, region);
   chownToServiceUser(options);
   await reportUnmet(topology, region, host, member !== null, options);
   if (!options.start) {
@@ -156,7 +159,7 @@ async function knownHost(token: Token | undefined, given: JoinArguments): Promis
   printStep("kept", `${files.topology}: this host is ${region} of ${topology.name} already`);
   // The topology may have given it a member of etcd or PostgreSQL since.
   const requirements = (await statusOf(topology, files.token))?.requirements;
-  const member = hasManagedEtcd(files.secrets) ? localEtcdMember(topology, region) : null;
+  const member = hasManagedEtcd(files.secrets) ? possibleEtcdMember(topology, region) : null;
   if (given.install) await surveyAndInstall(topology, region, member, given, { requirements });
   return { topology, region, requirements };
 }
@@ -175,7 +178,7 @@ async function acceptInvitation(token: Token, given: JoinArguments): Promise<Kno
   if (seen.version !== version)
     process.stderr.write(`warning: this is Holdfast ${version}, and the other host has ${seen.version}\n`);
   const isOurEtcd = seen.hasOwnEtcd !== false;
-  const member = isOurEtcd ? localEtcdMember(topology, region) : null;
+  const member = isOurEtcd ? possibleEtcdMember(topology, region) : null;
   const usedBefore = previousInstallationProblem(given, topology, region, member);
   if (usedBefore !== null)
     fail(`${usedBefore}. Nothing was changed, and the invitation is still valid.`, exit.refused);

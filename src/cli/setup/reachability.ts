@@ -1,6 +1,6 @@
 /** Finds firewalls between a new host and those that run, before anything is set up: etcd and agents would only be silent later. */
 import { probeListener } from "../../adapters/adapters.ts";
-import { localEtcdMember } from "../../agent/process/local-etcd-member.ts";
+import { possibleEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
 import { parseOrigin } from "../../core/config/decoding/units.ts";
 import { hostNamed, hostOf, hostsOf } from "../../core/model/hosts.ts";
@@ -70,7 +70,7 @@ function neededIn(
   hasOwnEtcd: boolean,
 ): readonly Address[] {
   const agent = hostNamed(topology, other)?.agent;
-  const etcd = localEtcdMember(topology, other);
+  const etcd = possibleEtcdMember(topology, other);
   const members = membersIn(topology, hostName).length === 0 ? [] : membersIn(topology, other);
   return [
     ...(agent ? [agent] : []),

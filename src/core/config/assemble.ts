@@ -102,7 +102,7 @@ function controlStore(store: SpecOf<"Topology">["store"], baseDir: string): Cont
 }
 
 function region(draft: Draft<"Region">): Region {
-  const { jurisdiction, role, failureDomains, capacity, standby, pricePerMonth, hosts } = whole(draft);
+  const { jurisdiction, role, failureDomains, capacity, standby, pricePerMonth, hosts, votes } = whole(draft);
   const agent = hosts?.[0]?.agent ?? whole(draft).agent;
   return {
     name: nameOf(draft),
@@ -120,6 +120,7 @@ function region(draft: Draft<"Region">): Region {
     ...(pricePerMonth !== null && { pricePerMonth }),
     ...(agent && { agent }),
     ...(hosts && { hosts }),
+    ...(!votes && { votes }),
   };
 }
 

@@ -65,7 +65,7 @@ const topology = object({
       etcd: object({
         endpoints: required(
           list(origin("http://10.1.0.5:2379"), 1),
-          "Client URLs of an etcd cluster with members in three or more sites.",
+          "Client URLs of an etcd cluster with members in three or more sites, or in three zones of the only voting region.",
         ),
       }),
     }),
@@ -218,6 +218,11 @@ const regionKind = object({
     "Where its agent listens: API, metrics, peers. A region without an agent can serve, but has no vote and no member of a data store.",
   ),
   hosts: hostsField,
+  votes: byDefault(
+    flag,
+    "true",
+    "`false`: its agents have no vote, and its loss stops nothing. For the remote one of exactly two regions.",
+  ),
 });
 
 const dataStoreKind = object({

@@ -10,7 +10,7 @@ import { type InstantMs, NEVER } from "../model/time.ts";
 import type { Topology } from "../model/topology.ts";
 import { type LevelRecord, requestedLevel } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
-import { votersByRegionOf, votersOf } from "../model/voters.ts";
+import { vantageGroupsOf, votersOf } from "../model/voters.ts";
 import type { Digest } from "../traffic/accept.ts";
 import { isSameJson } from "../traffic/canonical.ts";
 import { compileTable, type RoutingFacts, type StoreFact } from "../traffic/compile.ts";
@@ -275,8 +275,7 @@ function factsOf(context: TransitionContext): RoutingFacts {
           holdMs,
         };
   }
-  const vantagePoints = votersByRegionOf(topology).flatMap((hosts) => {
-    // One host reports for each region, so that a large region cannot outvote the others (VOTER-5).
+  const vantagePoints = vantageGroupsOf(topology).flatMap((hosts) => {
     const all = hosts.map((name) => vantagePointOf(context, name));
     return credibleVantagePoints(all)[0] ?? all.slice(0, 1);
   });

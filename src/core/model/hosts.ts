@@ -8,7 +8,7 @@ import { type DataStore, type Host, type HostLocation, membersAndWalCopy, type R
 
 /** The part of a topology that names its hosts. */
 export interface Regions {
-  readonly regions: readonly Pick<Region, "name" | "agent" | "hosts">[];
+  readonly regions: readonly Pick<Region, "name" | "agent" | "hosts" | "votes">[];
 }
 
 /** The state machine calls `hostsOf` several times per event, and a topology is immutable. */

@@ -52,7 +52,9 @@ function votingBlockers(
   offline: ReadonlySet<Scope>,
   maintenanceText: string,
 ): readonly ShutdownBlocker[] {
-  const hosts = hostViews(view).map((host) => ({ ...host, hostName: host.name }));
+  const hosts = hostViews(view)
+    .filter((host) => host.votes !== false)
+    .map((host) => ({ ...host, hostName: host.name }));
   const voters = [...groupBy(hosts, ({ region }) => region).values()].map((group) => group.map(hostOf));
   const count = (votingHosts: typeof hosts) =>
     countVotes(voters, (name) => votingHosts.some((host) => host.name === name));

@@ -280,8 +280,8 @@ export interface TakeoverView {
   readonly region: RegionName | null;
   /** Regions that take over instead if their standby has more WAL at the failure. */
   readonly alternatives?: readonly RegionName[];
-  /** What must happen before the failover. */
-  readonly needs: "nothing" | "approval" | "repair";
+  /** What must happen before the failover. `recovery`: an operator recovers the control store in a region without a vote. */
+  readonly needs: "nothing" | "approval" | "recovery" | "repair";
   /** "eu-central takes over (pg-central and pg-north together hold every acknowledged write)" */
   readonly text: string;
 }
@@ -332,6 +332,8 @@ export interface RegionView {
    * agent.
    */
   readonly hasAgent?: boolean;
+  /** Present if the region has agents, but no vote. */
+  readonly votes?: false;
   /** Whether the agent was alive until the control store, which carries heartbeats, became unreachable. */
   readonly isHidden?: boolean;
   /** The agent's last reported version, or null if it never reported. */

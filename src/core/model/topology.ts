@@ -111,6 +111,8 @@ export interface Region {
    * the region is a single host.
    */
   readonly hosts?: readonly Omit<Host, "region">[];
+  /** Present if the region's agents have no vote (VOTER-6). */
+  readonly votes?: false;
 }
 
 export interface Host {

@@ -16,8 +16,12 @@
  * VOTER-5. A region counts once, however many hosts it has. It votes when at least half of its hosts do, and promises when
  *   more than half do. So the region that two majorities share (VOTER-1) has a host in both, even if it is partitioned
  *   internally.
+ * VOTER-6. A region with `votes: false` is in no majority. Of two regions, one can so fail over among its own hosts (VOTER-5),
+ *   and no cut gives the other a lease. A lease lists its hosts only after a recovery or a change of the topology, and then
+ *   until the declared voters are back.
  */
 
+import { urlOf } from "./address.ts";
 import type { Regions } from "./hosts.ts";
 import { hostNamed, hostOf, hostsOf } from "./hosts.ts";
 import type { HostName } from "./id.ts";
@@ -25,7 +29,7 @@ import { groupBy } from "./primitives/group-by.ts";
 import type { LeaseRecord } from "./record.ts";
 import type { DataStore, Edge, Host, Region, Topology } from "./topology.ts";
 
-type Voter = Pick<Region, "name" | "agent">;
+type Voter = Pick<Region, "name" | "agent" | "votes">;
 
 export type VotingRegion<R extends Voter = Region> = R & Required<Pick<Voter, "agent">>;
 
@@ -35,14 +39,25 @@ export function votingRegions<R extends Voter>({
 }: {
   readonly regions: readonly R[];
 }): readonly VotingRegion<R>[] {
-  return regions.filter(hasAgent);
+  return regions.filter(hasAgent).filter(({ votes }) => votes !== false);
+}
+
+export function hasNonVotingRegion({ regions }: Regions): boolean {
+  return regions.some(({ votes }) => votes === false);
+}
+
+/** VOTER-6. */
+export function votingHosts(topology: Regions): readonly Host[] {
+  if (!hasNonVotingRegion(topology)) return hostsOf(topology);
+  const voting = votingRegions(topology).map(({ name }) => name);
+  return hostsOf(topology).filter(({ region }) => voting.includes(region));
 }
 
 export function hasAgent<R extends Voter>(region: R): region is VotingRegion<R> {
   return region.agent !== undefined;
 }
 
-/** The hosts that have an agent. Count them with `isVoteQuorum`, not by their number. */
+/** The hosts that have an agent, including those without a vote. Count votes with `isVoteQuorum`. */
 export function votersOf(topology: Regions): readonly HostName[] {
   return hostsOf(topology).map(({ name }) => name);
 }
@@ -57,10 +72,11 @@ function voterIdOf({ name, region }: Host): VoterId {
   return name === region ? name : `${region}/${name}`;
 }
 
-export function voterIdsOf(topology: Regions, hosts: readonly HostName[]): readonly VoterId[] {
-  return hostsOf(topology)
-    .filter(({ name }) => hosts.includes(name))
-    .map(voterIdOf);
+/** The voters among the survivors of a recovery. If none has a vote, they all get one (VOTER-6). */
+export function voterIdsOf(topology: Regions, survivors: readonly HostName[]): readonly VoterId[] {
+  const isSurvivor = ({ name }: Host) => survivors.includes(name);
+  const voting = votingHosts(topology).filter(isSurvivor);
+  return (voting.length > 0 ? voting : hostsOf(topology).filter(isSurvivor)).map(voterIdOf);
 }
 
 const hostOfVoter = (voterId: VoterId): HostName => voterId.slice(voterId.indexOf("/") + 1);
@@ -75,7 +91,18 @@ function groupVotersByRegion(voterIds: readonly VoterId[]): VotersByRegion {
 }
 
 export function votersByRegionOf(topology: Regions): VotersByRegion {
-  return groupVotersByRegion(hostsOf(topology).map(voterIdOf));
+  return groupVotersByRegion(votingHosts(topology).map(voterIdOf));
+}
+
+/**
+ * The groups of hosts that each judge a service's health once. A large region must not outvote the others (VOTER-5), but the
+ * only voting region must reach a verdict by itself, so each of its hosts counts.
+ */
+export function vantageGroupsOf(topology: Regions): VotersByRegion {
+  const groups = groupVotersByRegion(hostsOf(topology).map(voterIdOf));
+  const [home = [], ...others] = votersByRegionOf(topology);
+  if (others.length > 0 || !hasNonVotingRegion(topology)) return groups;
+  return groups.flatMap((hosts) => (hosts[0] === home[0] ? hosts.map((host) => [host]) : [hosts]));
 }
 
 /** VOTER-2. A lease written by 0.1.0 lists no voters, so all regions of this agent's topology vote. */
@@ -117,12 +144,33 @@ export function votersNext(
   topology: Regions,
   isAlive: (host: HostName) => boolean,
 ): readonly VoterId[] {
-  const all = hostsOf(topology).map(voterIdOf);
+  const all = votingHosts(topology).map(voterIdOf);
   const listed = currentLease?.voters;
   if (listed === undefined || listed.join() === all.join()) return all;
   if (!isVoteQuorum(groupVotersByRegion(listed), (host) => hostNamed(topology, host) !== undefined))
     return all;
-  return all.filter((voterId) => listed.includes(voterId) || isAlive(hostOfVoter(voterId)));
+  const next = all.filter((voterId) => listed.includes(voterId) || isAlive(hostOfVoter(voterId)));
+  if (isPromiseQuorum(groupVotersByRegion(all), (host) => next.map(hostOfVoter).includes(host))) return next;
+  // VOTER-6
+  const declared = hostsOf(topology).map(voterIdOf);
+  const kept = listed.filter((voterId) => declared.includes(voterId));
+  return kept.every((voterId) => all.includes(voterId)) ? next : kept;
+}
+
+/**
+ * A region without a vote runs no etcd, but must be able to recover the control store (VOTER-6). Each of its hosts therefore has
+ * an endpoint, with the scheme and port of the first one, at which a member runs only after a recovery there. Returning hosts look
+ * for the recovery at these endpoints too (RECOVERY-2).
+ */
+export function spareEndpointsOf(topology: Pick<Topology, "store" | "regions">): readonly string[] {
+  const { store } = topology;
+  if (store.kind !== "etcd") return [];
+  const [, scheme = "http", port = "2379"] = /^(\w+):.*?(?::(\d+))?\/?$/.exec(store.endpoints[0] ?? "") ?? [];
+  const voting = votingHosts(topology);
+  const spares = hostsOf(topology)
+    .filter((host) => !voting.includes(host))
+    .map(({ agent }) => urlOf({ host: agent.host, port: Number(port) }).replace(/^http/, scheme));
+  return [...new Set(spares)].filter((url) => !store.endpoints.includes(url));
 }
 
 /** The edges to which this host's agent sends tables: its own, and those of regions without an agent. */

@@ -159,7 +159,7 @@ function placeOf({ regions, dataStores, edges }: Topology, region: string): Regi
     urlOf({ host, port }).replace("http://", "");
   return {
     region,
-    hasVote: agent !== undefined,
+    hasVote: votingRegions({ regions }).some(({ name }) => name === region),
     parts: [
       ...(agent ? [`agent ${at(agent)}`] : []),
       ...dataStores.flatMap(({ name: store, members }) =>

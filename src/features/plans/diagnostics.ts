@@ -12,7 +12,7 @@ import { isAlive } from "../../core/model/shutdown-blockers.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { votingRegions } from "../../core/model/voters.ts";
+import { hasAgent } from "../../core/model/voters.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { updateRecord } from "../../runtime/writes.ts";
@@ -68,7 +68,8 @@ export function startDailyChecks(
   const collect = async (): Promise<readonly PlanProblem[]> => {
     const { records } = await store.list(recordKeys.planChecks(""), clock.timeout(5000));
     const status = view();
-    const alive = votingRegions(topology)
+    const alive = topology.regions
+      .filter(hasAgent)
       .map(({ name }) => name)
       .filter((name) => isAlive(status, name));
     const reports = records

@@ -11,7 +11,7 @@ import { checkJson } from "../../../src/core/model/diagnostic-json.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { type Demand, shortage } from "../../../src/core/model/traffic/capacity.ts";
 import { topologyArb } from "./arbitrary.ts";
-import { dropDocument, edit, exampleNames, exampleText, topologyOf } from "./text.ts";
+import { dropDocument, edit, exampleNames, exampleText, topologyOf, twoRegionsText } from "./text.ts";
 
 const three = exampleText("three-regions.yaml");
 const two = exampleText("two-regions-and-witness.yaml");
@@ -355,6 +355,13 @@ check(
     sentence: /one vote/,
   },
 );
+test("three voting hosts in one of two regions are no error, unless etcd depends on the other region", () => {
+  const summary = (text: string) => findings(text).map(({ code, severity }) => `${severity} ${code}`);
+  assert.deepEqual(summary(twoRegionsText), ["info voters-one-region"]);
+  const stretched = edit(twoRegionsText, "10.1.3.5:2379", "[2001:db8::5]:2379");
+  assert.ok(summary(stretched).includes("warning store-outside-voters"));
+  assert.ok(summary(edit(stretched, '"https://10.1.2.5:2379", ', "")).includes("error store-outside-voters"));
+});
 
 const asynchronous = edit(
   three,

@@ -45,3 +45,26 @@ export function dropDocument(text: string, name: string): string {
   if (left.length !== documents.length - 1) throw new Error(`not one document in the text: ${name}`);
   return left.join("---\n");
 }
+
+/** Three voting hosts in west, and east without a vote. */
+export const twoRegionsText = `apiVersion: holdfast/v1
+kind: Topology
+metadata: { name: shop }
+spec:
+  store: { etcd: { endpoints: ["https://10.1.1.5:2379", "https://10.1.2.5:2379", "https://10.1.3.5:2379"] } }
+---
+apiVersion: holdfast/v1
+kind: Region
+metadata: { name: west }
+spec:
+  jurisdiction: eu
+  hosts:
+    - { name: west, zone: a, agent: "10.1.1.5:7400" }
+    - { name: west-b, zone: b, agent: "10.1.2.5:7400" }
+    - { name: west-c, zone: c, agent: "10.1.3.5:7400" }
+---
+apiVersion: holdfast/v1
+kind: Region
+metadata: { name: east }
+spec: { jurisdiction: eu, votes: false, agent: "[2001:db8::5]:7400" }
+`;

@@ -8,10 +8,13 @@ import {
   isPromiseQuorum,
   isVoteQuorum,
   majorityOf,
+  voterIdsOf,
+  votersNext,
   votersOf,
   votersOn,
 } from "../../../src/core/model/voters.ts";
 import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";
+import { twoRegionShape } from "../../../src/sim/two-regions/plans.ts";
 
 const names = ["a", "b", "c", "d", "e", "f", "g"];
 const some = fc.subarray(names, { minLength: 1 });
@@ -91,4 +94,42 @@ test("VOTER-5: the survivor of two hosts votes for its region, and many hosts ar
   const voters = votersOn({ voters: ["a", "a/a2", "a/a3", "a/a4", "b/b1", "b/b2", "c"] }, fileOf([]));
   assert.ok(isVoteQuorum(voters, (host) => host === "b2" || host === "c"));
   assert.ok(!isVoteQuorum(voters, (host) => host.startsWith("a")));
+});
+
+const twoRegions = topologyOf(twoRegionShape("ab"));
+const homeVoters = ["west", "west/west-2", "west/west-3"];
+
+test("VOTER-6: two of the three hosts at home are a quorum, and the remote hosts add nothing", () => {
+  const voters = votersOn({}, twoRegions);
+  fc.assert(
+    fc.property(fc.subarray([...votersOf(twoRegions)]), (side) => {
+      const isQuorum = 2 <= side.filter((host) => host.startsWith("west")).length;
+      assert.equal(
+        isVoteQuorum(voters, (host) => side.includes(host)),
+        isQuorum,
+      );
+      assert.equal(
+        isPromiseQuorum(voters, (host) => side.includes(host)),
+        isQuorum,
+      );
+    }),
+  );
+});
+
+test("VOTER-6: the survivors of a recovery keep their votes until most hosts at home are back", () => {
+  assert.deepEqual(voterIdsOf(twoRegions, ["west-3", "central"]), ["west/west-3"]);
+  const voters = voterIdsOf(twoRegions, ["central", "central-2"]);
+  assert.deepEqual(voters, ["central", "central/central-2"]);
+  for (const [returned, expected] of [
+    [[], voters],
+    [["west-2"], voters],
+    [["west", "west-2"], homeVoters.slice(0, 2)],
+    [["west", "west-2", "west-3"], homeVoters],
+  ] as const) {
+    const alive: readonly string[] = ["central", "central-2", ...returned];
+    assert.deepEqual(
+      votersNext({ voters }, twoRegions, (host) => alive.includes(host)),
+      expected,
+    );
+  }
 });

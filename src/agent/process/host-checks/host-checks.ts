@@ -3,7 +3,7 @@ import { listInstallations } from "../../../adapters/adapters.ts";
 import type { HostProblem, Requirement } from "../../../core/model/host-requirements.ts";
 import type { CheckHost } from "../../../features/host-checks/controller.ts";
 import { membersIn } from "../../units.ts";
-import { hasManagedEtcd, localEtcdMember } from "../local-etcd-member.ts";
+import { hasManagedEtcd, possibleEtcdMember } from "../local-etcd-member.ts";
 import type { AgentSetup } from "../setup.ts";
 import { checkEtcdSize } from "./etcd-size.ts";
 import { checkExpiry } from "./expiry.ts";
@@ -14,7 +14,7 @@ const slowChecksEveryMs = 60_000;
 
 export function createHostCheck(setup: AgentSetup, commandsFile: string): CheckHost {
   const { topology, region: host, secretsDir, stateDir, pgBin, trust } = setup;
-  const runsEtcd = hasManagedEtcd(secretsDir) && localEtcdMember(topology, host) !== null;
+  const runsEtcd = hasManagedEtcd(secretsDir) && possibleEtcdMember(topology, host) !== null;
   let slow = { nextAt: 0, problems: [] as readonly HostProblem[] };
   return async (data) => {
     if (slow.nextAt <= performance.now()) {

@@ -26,6 +26,8 @@ export const findingCodes = {
   "shared-domain-majority": "Regions that fail together hold the majority of votes.",
   "shared-domain-data": "Regions that fail together hold every member that may become primary.",
   "voters-one": "There is only one vote: without it no failover is possible.",
+  "voters-one-region": "The hosts of one region hold all votes, so its loss needs an operator.",
+  "store-outside-voters": "A region without a vote runs members of etcd.",
   "voters-two": "There are only two votes: the loss of either stops automatic failover.",
   "voters-even": "An even number of votes survives no more losses than one vote less.",
   "rpo-exceeded": "A data store may lose more writes than the RPO of a service allows.",

@@ -7,7 +7,7 @@ import { groupBy } from "../../model/primitives/group-by.ts";
 import { costText, hasMultiHostRegion, standbyRole } from "../../model/survival.ts";
 import type { DataStore, HostLocation, Member, Topology } from "../../model/topology.ts";
 import { membersAndWalCopy } from "../../model/topology.ts";
-import { isVoteQuorum, votersByRegionOf } from "../../model/voters.ts";
+import { hasNonVotingRegion, isVoteQuorum, votersByRegionOf } from "../../model/voters.ts";
 import { finding } from "./finding.ts";
 import { type Assumptions, recoveryFrom } from "./recovery.ts";
 
@@ -34,6 +34,14 @@ export function hostLossFindings(
           ? "the primary"
           : `a primary on ${group.map(({ primary }) => hostOf(primary)).join(" or ")}`;
       const lost = `the loss of the ${scope} of ${whose}`;
+      if (heir === null && scope === "region" && hasNonVotingRegion(topology))
+        return finding(
+          "region-loss",
+          subject,
+          "info",
+          `${lost} stops writes until an operator runs "holdfast server store recover" in another region`,
+          "",
+        );
       if (heir === null)
         return finding(
           `${scope}-loss`,

@@ -2,12 +2,18 @@
 
 import { writersOf } from "../../model/database/active-active.ts";
 import { bySeverity, type Diagnostic, type Severity } from "../../model/diagnostic.ts";
-import { hostOf, hostsOf } from "../../model/hosts.ts";
+import { hostOf, hostsIn, hostsOf } from "../../model/hosts.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { inspectEveryMs, leaseProfiles, type ProfileName } from "../../model/profile.ts";
 import { hasMultiHostRegion, standbyRole } from "../../model/survival.ts";
-import { type DataStore, membersAndWalCopy, type Service, type Topology } from "../../model/topology.ts";
-import { hasAgent, majorityOf, votingRegions } from "../../model/voters.ts";
+import {
+  type DataStore,
+  type Host,
+  membersAndWalCopy,
+  type Service,
+  type Topology,
+} from "../../model/topology.ts";
+import { hasAgent, hasNonVotingRegion, majorityOf, votingHosts, votingRegions } from "../../model/voters.ts";
 import { hostKey, parseOrigin } from "../decoding/units.ts";
 import { dnsFindings } from "./dns-losses.ts";
 import { type FindingCode, finding } from "./finding.ts";
@@ -25,6 +31,7 @@ export function lint(topology: Topology, assumptions: Assumptions): readonly Dia
     ...topology.dataStores.flatMap((store) => publishing(store, assumptions)),
     ...topology.dataStores.flatMap((store) => hostLossFindings(topology, store, assumptions)),
     ...voters(topology),
+    ...storeOutsideVoters(topology),
     ...lossFindings(topology),
     ...dnsFindings(topology),
     ...topology.dataStores.flatMap((store) => stack(topology, store)),
@@ -251,6 +258,11 @@ function voters(topology: Topology): readonly Diagnostic[] {
   const subject = `Topology/${name}`;
   const severity = mode === "observe" ? "warning" : "error";
   const advice = "add a region with role: witness, which needs only an agent";
+  const [home] = voting;
+  if (home && count === 1 && hasNonVotingRegion(topology) && 3 <= hostsIn(topology, home.name).length) {
+    const sentence = `${home.name} holds all votes: its hosts fail over among themselves, but after its loss, writes wait for "holdfast server store recover"`;
+    return [finding("voters-one-region", subject, "info", sentence, advice, numbers)];
+  }
   if (count === 1) {
     const sentence = "there is only one vote: without it no failover is possible";
     return [finding("voters-one", subject, severity, sentence, advice, numbers)];
@@ -263,6 +275,29 @@ function voters(topology: Topology): readonly Diagnostic[] {
   if (count % 2 === 1) return [];
   const sentence = `${count} votes survive the loss of ${count - quorum}, no more than ${count - 1} votes would`;
   return [finding("voters-even", subject, "info", sentence, advice, numbers)];
+}
+
+/** VOTER-6. This is no violation, because etcd spans both regions while the votes move from one to the other. */
+function storeOutsideVoters(topology: Topology): readonly Diagnostic[] {
+  const { store, name } = topology;
+  if (store.kind !== "etcd") return [];
+  const isOn = (hosts: readonly Host[], url: string) =>
+    hosts.some(({ agent }) => hostKey(agent.host) === hostKey(parseOrigin(url)?.host ?? ""));
+  const outside = store.endpoints.filter(
+    (url) => isOn(hostsOf(topology), url) && !isOn(votingHosts(topology), url),
+  ).length;
+  if (outside === 0) return [];
+  const isNeeded = store.endpoints.length - outside < majorityOf(store.endpoints);
+  return [
+    finding(
+      "store-outside-voters",
+      `Topology/${name}`,
+      isNeeded ? "error" : "warning",
+      `a region without a vote runs ${outside} of ${store.endpoints.length} members of etcd, so its loss ${isNeeded ? "stops" : "endangers"} failovers`,
+      "run etcd only in regions that vote",
+      { endpoints: store.endpoints.length, outside },
+    ),
+  ];
 }
 
 /** GitHub, October 2018: the database moved where the application could not follow, and 43 s became 24 h. */

@@ -10,6 +10,7 @@ import { writtenHost } from "../fields/hosts.ts";
 export function hostViolations(drafts: Drafts): readonly Violation[] {
   const namingViolations = [
     ...hostListViolations(drafts),
+    ...voteViolations(drafts),
     ...placementsOf(drafts).flatMap((placement) => unknownHostViolations(drafts, placement)),
   ];
   return namingViolations.length > 0
@@ -39,6 +40,18 @@ function hostListViolations({ Region }: Drafts): readonly Violation[] {
   });
   return [...agentAndHosts, ...duplicateNames];
 }
+
+/** VOTER-6. */
+function voteViolations({ Region }: Drafts): readonly Violation[] {
+  const hasVoter = Region.some(({ spec }) => hasVote(spec));
+  return Region.filter(({ spec }) => spec.votes === false).flatMap((draft) => {
+    const violation = (message: string, hint: string) => ({ draft, path: ["spec", "votes"], message, hint });
+    if (draft.spec.role === "witness") return violation("a witness must vote", 'remove "votes"');
+    return hasVoter ? [] : violation("no region votes", 'remove "votes" from the region that runs etcd');
+  });
+}
+
+const hasVote = (spec: Draft<"Region">["spec"]) => !lacksAgent(spec) && spec.votes !== false;
 
 /** An object with the fields `region` and `host`. */
 interface Placement extends Pick<Violation, "draft" | "path"> {
@@ -126,11 +139,10 @@ function memberHostViolations({ DataStore, Region, Edge }: Drafts): readonly Vio
   return violations;
 }
 
-/** Recognizes the members of etcd by the addresses of agents. With fewer than three regions, no placement survives the loss of each. */
+/** Recognizes the members of etcd by the addresses of agents. With fewer than three voting regions, no placement survives the loss of each. */
 function etcdPlacementViolations({ Topology: [draft], Region }: Drafts): readonly Violation[] {
   const store = draft?.spec.store;
-  if (!draft || store?.kind !== "etcd" || Region.filter(({ spec }) => !lacksAgent(spec)).length < 3)
-    return [];
+  if (!draft || store?.kind !== "etcd" || Region.filter(({ spec }) => hasVote(spec)).length < 3) return [];
   const hosts = draftHosts(Region);
   const regions = [...new Set(store.endpoints)].map((url) => {
     const address = hostKey(parseOrigin(url ?? "")?.host ?? "");

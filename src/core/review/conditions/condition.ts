@@ -15,7 +15,9 @@ export function unlessPlanned({ regions }: StatusView, region: RegionName, sever
 
 /** A region that reaches no majority may itself be isolated, while the others keep serving. */
 export function reachesMajority({ regions }: StatusView): boolean {
-  const voters = regions.filter(({ hasAgent, isExcluded }) => hasAgent !== false && !isExcluded);
+  const voters = regions.filter(
+    ({ hasAgent, votes, isExcluded }) => hasAgent !== false && votes !== false && !isExcluded,
+  );
   return voters.length === 0 || majorityOf(voters) <= voters.filter(({ agentAlive }) => agentAlive).length;
 }
 
