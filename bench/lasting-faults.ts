@@ -11,7 +11,7 @@
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { regionNames } from "../src/lab/layout.ts";
-import { faults, roundTripMs } from "./lasting-parts/faults.ts";
+import { faults, rateMbitOf, roundTripMs } from "./lasting-parts/faults.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
 import { writeResults } from "./parts/results.ts";
 import { holdfast } from "./peers-parts/holdfast.ts";
@@ -38,6 +38,7 @@ const systems: Readonly<Record<string, System>> = {
   members: holdfast(defaults),
   witness: holdfast({ ...defaults, witness: true }),
   patroni: patroni({ pace: "default", mode: "synchronous" }),
+  "patroni-async": patroni({ pace: "default", mode: "asynchronous" }),
 };
 const requestsPerSecond = 8;
 /** Agents measure the distances meanwhile, which decide where requests are served. */
@@ -57,10 +58,11 @@ const names =
   Object.entries(published).flatMap(([where, list]) => list.split(" ").map((fault) => `${where}/${fault}`));
 const cases = names.map((name) => {
   const [system = "", place = "", fault = ""] = name.split("/");
-  if (!["primary", "standby", system].includes(place)) refuse(`${name}: ${system} has no such place`);
+  if (!["primary", "standby", "all", system].includes(place)) refuse(`${name}: ${system} has no such place`);
   return {
     name,
     place,
+    rateMbit: rateMbitOf[fault],
     system: systems[system] ?? refuse(`${name}: the systems are ${Object.keys(systems).join(", ")}`),
     fault: faults[fault] ?? refuse(`${name}: the faults are ${Object.keys(faults).join(", ")}`),
   };
@@ -117,9 +119,9 @@ async function readFromPrimary(system: RunningSystem): Promise<void> {
 async function measure(system: RunningSystem, { name, place, fault }: (typeof cases)[number]) {
   const primaryQuery = "SELECT member FROM holdfast.epoch ORDER BY epoch DESC LIMIT 1";
   const { member: primary } = await untilRow(system.regions[0]?.writerUrl ?? "", primaryQuery, signal);
-  const member = system.regions.find((one) => (one.member === primary) === (place === "primary"));
+  const member = system.regions.find((one) => (one.member === primary) === (place !== "standby"));
   const region = place === "witness" ? regionNames[2] : (member?.name ?? "");
-  const healthy = system.regions.filter((one) => one.name !== region);
+  const healthy = system.regions.filter((one) => place === "all" || one.name !== region);
   const urls = healthy.map(({ httpUrl }) => httpUrl);
   await readFromPrimary(system);
   await load(urls, warmUpSeconds);
@@ -151,7 +153,8 @@ async function measure(system: RunningSystem, { name, place, fault }: (typeof ca
 
 const results = [];
 for (const one of cases) {
-  const system = await one.system.start({ roundTripMs, reportProgress: () => undefined, signal });
+  const { rateMbit } = one;
+  const system = await one.system.start({ roundTripMs, rateMbit, reportProgress: () => undefined, signal });
   try {
     results.push(await measure(system, one));
     console.log(JSON.stringify(results.at(-1)));

@@ -1,5 +1,6 @@
 /** The faults of `lasting-faults`. None is undone, because each gets a deployment of its own. */
 
+import pg from "pg";
 import { findTree } from "../../src/adapters/adapters.ts";
 import { signalTo } from "../../src/host/signal.ts";
 import type { Role } from "../../src/lab/process.ts";
@@ -8,6 +9,10 @@ import { etcdLeader, moveEtcdLeader } from "../../src/lab/scenarios/etcd-leader.
 import type { RunningSystem } from "../peers-parts/system.ts";
 
 export const roundTripMs = 70;
+/** The rate of the links in the cases that limit it. */
+export const rateMbitOf: Readonly<Record<string, number>> = { "bulk-write": 40 };
+/** About 100 MB of WAL. */
+const bulkWrite = "CREATE TABLE bulk AS SELECT i, repeat(md5(i::text), 30) FROM generate_series(1, 100000) i";
 
 interface Target {
   readonly system: RunningSystem;
@@ -82,6 +87,16 @@ export const faults: Readonly<Record<string, Fault>> = {
   "edge-down": down("edge"),
   "agent-frozen": frozen("agent"),
   "etcd-frozen": frozen("etcd"),
+  "etcd-down": (target) => {
+    for (const { name } of target.system.network.regions) down("etcd")({ ...target, region: name });
+  },
+  async "bulk-write"(target) {
+    const client = new pg.Client({ connectionString: memberIn(target).writerUrl });
+    client.on("error", () => undefined);
+    await client.connect();
+    client.query(bulkWrite).catch((error: Error) => console.error(`the bulk write failed: ${error.message}`));
+    return () => void client.end();
+  },
   "application-frozen": frozen("service"),
   "postgres-frozen"(target) {
     const { dataDir } = memberIn(target);

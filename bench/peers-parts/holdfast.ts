@@ -37,13 +37,13 @@ export function holdfast(settings: HoldfastSettings): System {
 
 async function start(
   { profile, replication, withDefaults = false, witness = false, seedMegabytesPerSecond }: HoldfastSettings,
-  { reportProgress, signal, roundTripMs = 0 }: Surroundings,
+  { reportProgress, signal, roundTripMs = 0, rateMbit }: Surroundings,
 ): Promise<RunningSystem> {
   // The PostgreSQL of the peers, or its speed would be compared as well.
   process.env.HOLDFAST_PG_BIN = postgresPrograms;
   const lab = await startLab({
     topology: { profile, witness, replication, rpo: asynchronousRpoMs },
-    links: linksWithRoundTrip(roundTripMs),
+    links: linksWithRoundTrip(roundTripMs, rateMbit),
     installed: { withDefaults },
     seedMegabytesPerSecond,
     disks: null,

@@ -39,12 +39,12 @@ export function patroni(settings: PatroniSettings): System {
 
 async function start(
   settings: PatroniSettings,
-  { reportProgress, signal, roundTripMs = 0 }: Surroundings,
+  { reportProgress, signal, roundTripMs = 0, rateMbit }: Surroundings,
 ): Promise<RunningSystem> {
   const { pace, mode } = settings;
   const lab = new PeerLab();
   try {
-    await lab.connect(roundTripMs);
+    await lab.connect(roundTripMs, rateMbit);
     for (const region of lab.regions) addEtcd(lab, region).start();
     const [first] = lab.regions;
     if (!first) throw new Error("there is no region");

@@ -70,9 +70,9 @@ export class PeerLab {
     this.#reaper = startReaper(this.#stateFile, this.root, this.#stateFile);
   }
 
-  async connect(roundTripMs: number): Promise<void> {
+  async connect(roundTripMs: number, rateMbit?: number): Promise<void> {
     if (roundTripMs === 0) return makeNetwork(this.network);
-    const links = linksWithRoundTrip(roundTripMs);
+    const links = linksWithRoundTrip(roundTripMs, rateMbit);
     this.#hub = await makeDistantNetwork(this.network, links, join(this.root, "hub.json"));
   }
 

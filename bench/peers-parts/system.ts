@@ -21,6 +21,8 @@ export interface System {
 export interface Surroundings {
   /** Between any two regions, and between the clients and each region. Default: 0. */
   readonly roundTripMs?: number;
+  /** The rate of each link between distant regions. Default: no limit. */
+  readonly rateMbit?: number | undefined;
   readonly reportProgress: (text: string) => void;
   readonly signal: AbortSignal;
 }

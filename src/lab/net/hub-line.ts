@@ -8,6 +8,8 @@ export interface LineQuality {
   readonly lossPercent: number;
   /** 0: no limit. */
   readonly rateMbit: number;
+  /** A packet that would wait longer for the line is dropped. Default: only `bufferMaxBytes` limits the queue. */
+  readonly queueMs?: SpanMs | undefined;
 }
 
 /** Buffer size, beyond which packets are dropped, as in a router: 8 MiB are a second at 67 Mbit/s, and little memory for a lab. */
@@ -34,6 +36,7 @@ export function enter(
 ): InstantMs | null {
   if (chance.loss * 100 < quality.lossPercent) return null;
   if (line.keptBytes + packet.bytes > bufferMaxBytes) return null;
+  if (quality.queueMs !== undefined && packet.now + quality.queueMs < line.busyUntil) return null;
   const occupiesMs = quality.rateMbit > 0 ? (packet.bytes * 8) / (quality.rateMbit * 1000) : 0;
   line.busyUntil = Math.max(line.busyUntil, packet.now) + occupiesMs;
   const leavesAt = line.busyUntil + quality.delayMs + chance.jitter * quality.jitterMs;

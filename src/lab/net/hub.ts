@@ -19,6 +19,8 @@ import { findTool, runTool } from "./tool.ts";
 const main = programFile("src/lab/net/hub-main.ts");
 /** The hub carries some 20 MB/s in total. With this limit two simultaneous clones leave most of it to the leases. */
 export const seedThroughHubMegabytesPerSecond = 2;
+/** Routers commonly buffer about one long round trip. */
+const routerQueueMs = 100;
 const startWithinMs = 20_000;
 /** One thread per device for its reads, and a few for the rest of Node. */
 const threads = 12;
@@ -45,10 +47,13 @@ export interface Links {
   readonly lossPercent: number;
   /** For each place and direction. Use 0 for no limit. */
   readonly rateMbit: number;
+  /** How long a packet may wait for a link with a limited rate before it is dropped. */
+  readonly queueMs?: SpanMs;
 }
 
-export function linksWithRoundTrip(roundTripMs: SpanMs): Links {
-  return { delay: roundTripMs / 2, jitter: 0, lossPercent: 0, rateMbit: 0 };
+export function linksWithRoundTrip(roundTripMs: SpanMs, rateMbit = 0): Links {
+  const queue = rateMbit > 0 && { queueMs: routerQueueMs };
+  return { delay: roundTripMs / 2, jitter: 0, lossPercent: 0, rateMbit, ...queue };
 }
 
 export function areLinksPlain(links: Links): boolean {
@@ -71,6 +76,7 @@ export async function makeDistantNetwork(
       jitterMs: links.jitter,
       lossPercent: links.lossPercent,
       rateMbit: links.rateMbit,
+      queueMs: links.queueMs,
     },
     addresses: [machineAddress(slot), ...places.map(({ address }) => address)],
   };
