@@ -20,6 +20,8 @@ export interface Upstream {
   readonly epoch: Epoch;
   /** The upstream's values, if known, of settings that must be at least as high on a standby. */
   readonly coupled?: Readonly<Record<string, number>>;
+  /** The last epoch whose failover may have lost acknowledged writes, if any. */
+  readonly lossAt?: Epoch;
 }
 
 /** Writes of a former primary that the new primary does not have. */

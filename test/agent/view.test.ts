@@ -41,7 +41,8 @@ function stateWith(
       ...reports[region],
     });
     const key = recordKeys.agent(region);
-    const written = agentRecord(region, { members: { [`pg-${region}`]: report } });
+    const member = topology.dataStores[0]?.walCopy?.region === region ? `wal-${region}` : `pg-${region}`;
+    const written = agentRecord(region, { members: { [member]: report } });
     const decoded = decodeRecord(key, JSON.stringify(written));
     assert.ok(decoded.kind === "decoded");
     tell({ kind: "record-changed", key, revision: 7, record: decoded.record }, 1005);
@@ -521,6 +522,15 @@ test("writes that were set aside are named if somebody may have been told that t
   const [loss, away] = lossesIn(accepted) ?? [];
   assert.match(away?.text ?? "", /^writes of orders-db may be lost: .* when pg-west is back$/);
   const back = { west: { floor: 4 } };
+  const withWitness = stateWith({ ...back, east: { aside } }, accepted, {
+    members: 2,
+    witnesses: 1,
+    hasWalCopy: true,
+  });
+  assert.deepEqual(
+    viewStatus(withWitness, 1010).dataStores[0]?.losses?.map(({ member }) => member),
+    ["wal-east"],
+  );
   assert.equal(
     viewStatus(stateWith(back, accepted), 1010).dataStores[0]?.losses,
     undefined,

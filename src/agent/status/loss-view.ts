@@ -7,7 +7,7 @@ import type { MemberName, StoreName } from "../../core/model/id.ts";
 import { describeNames, describeSpan } from "../../core/model/primitives/describe.ts";
 import type { LeaseRecord, MemberReport } from "../../core/model/record.ts";
 import type { DataStoreView } from "../../core/model/status.ts";
-import type { DataStore, Member } from "../../core/model/topology.ts";
+import { type DataStore, type Member, membersAndWalCopy } from "../../core/model/topology.ts";
 import { wasSeenAlive } from "./served-by.ts";
 
 /**
@@ -16,14 +16,20 @@ import { wasSeenAlive } from "./served-by.ts";
  */
 export function lossesOf(
   state: AgentState,
-  { name: dataStore, replication, members }: DataStore,
+  store: DataStore,
   reports: ReadonlyMap<MemberName, MemberReport | undefined>,
   lease: LeaseRecord | undefined,
 ): Pick<DataStoreView, "losses"> {
-  const losses = members.flatMap(({ name, region }) =>
-    (reports.get(name)?.aside ?? [])
+  const { name: dataStore, replication, members } = store;
+  const losses = membersAndWalCopy(store).flatMap(({ name, ...place }) =>
+    ((reports.get(name) ?? state.agents[hostOf(place)]?.record.members[name])?.aside ?? [])
       .filter(({ early, epoch }) => replication === "asynchronous" || early || epoch < (lease?.lossAt ?? 0))
-      .map((aside) => ({ ...aside, member: name, region, text: lossText(dataStore, name, aside) })),
+      .map((aside) => ({
+        ...aside,
+        member: name,
+        region: place.region,
+        text: lossText(dataStore, name, aside),
+      })),
   );
   // A live standby has no divergent history, and a claim may still be abandoned.
   const gone = members.filter(

@@ -197,4 +197,6 @@ export interface Upstream {
   readonly epoch: Epoch;
   /** The upstream's values of the settings that a standby must match or exceed, if known. */
   readonly coupled?: Readonly<Record<string, number>>;
+  /** The last epoch whose failover may have lost acknowledged writes, if any. */
+  readonly lossAt?: Epoch;
 }

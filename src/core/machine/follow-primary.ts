@@ -254,11 +254,17 @@ export function expectPrimary(context: TransitionContext, draft: DataStoreDraft,
 function upstreamOf(
   context: TransitionContext,
   { dataStore }: DataStoreDraft,
-  { holder, epoch }: LeaseRecord,
+  { holder, epoch, lossAt }: LeaseRecord,
 ): Upstream | null {
   const primary = dataStore.members.find((candidate) => candidate.name === holder);
   if (!primary) return null;
   const { name, address } = primary;
   const minimumSettings = reportOf(context, hostOf(primary), name)?.coupled?.has;
-  return { member: name, address, epoch, ...(minimumSettings && { coupled: minimumSettings }) };
+  return {
+    member: name,
+    address,
+    epoch,
+    ...(minimumSettings && { coupled: minimumSettings }),
+    ...(lossAt && { lossAt }),
+  };
 }

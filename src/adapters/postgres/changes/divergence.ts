@@ -58,19 +58,30 @@ export async function saveDivergedWal(request: {
     if (divergedSegments.has(name) || name.endsWith(".history"))
       await copyDurably(join(walDir, name), join(directory, name));
   const divergence: Divergence = { forkedAt, endedAt, keptIn: directory, transactions };
-  const manifest = {
-    ...divergence,
-    forkedAt: formatLsn(forkedAt),
-    endedAt: formatLsn(endedAt),
-    epoch,
-    tables: lost.tables,
-    rows: lost.rows,
-    early: lost.hasAsyncCommits,
-  };
-  await writeDurable(join(directory, "transactions.json"), `${JSON.stringify(manifest, null, 2)}\n`, account);
+  await writeDurable(join(directory, manifestName), manifestOf(divergence, epoch, lost), account);
   await syncDirectory(directory);
   await syncDirectory(dirname(directory));
   return divergence;
+}
+
+/** The list of the diverged transactions. It is written last. */
+export const manifestName = "transactions.json";
+
+export function manifestOf(
+  divergence: Divergence,
+  epoch: Epoch,
+  { tables, rows, hasAsyncCommits }: Omit<LostWrites, "transactions">,
+): string {
+  const manifest = {
+    ...divergence,
+    forkedAt: formatLsn(divergence.forkedAt),
+    endedAt: formatLsn(divergence.endedAt),
+    epoch,
+    tables,
+    rows,
+    early: hasAsyncCommits,
+  };
+  return `${JSON.stringify(manifest, null, 2)}\n`;
 }
 
 /** How long a search may run before it yields to other tasks of the process, such as lease renewals. */

@@ -9,6 +9,7 @@ import {
   isHoldfastMessage,
   readChangedPage,
   type WalRecord,
+  type WalSource,
 } from "../replication/wal-reader.ts";
 import { asyncCommitsQuery } from "../server/checks/async-commits.ts";
 import type { Server } from "../server/server.ts";
@@ -44,10 +45,44 @@ export async function readLostWrites(
   history: readonly TimelineRange[],
   { from, to, directory }: { readonly from: Lsn; readonly to: Lsn; readonly directory: string },
 ): Promise<LostWrites> {
-  const files = new Map<string, ChangedFile>();
+  const scan = await scanWal(openWalSource(join(server.dataDir, "pg_wal"), history), from, to);
+  const { files, filesByXid } = scan;
+  // Records with transaction ID 0 are cleanup, and write no rows.
+  const writingXids = [...filesByXid.keys()].filter((xid) => xid !== 0);
+  // Table names and rows are a convenience for operators. The WAL is saved even if reading them fails.
+  const found = await resolveTablesAndSaveRows(server, [...files.values()], writingXids, directory).catch(
+    () => null,
+  );
+  const tables = found?.tables ?? new Map<string, Table>();
+  const asyncCommitSettings = await server.query(asyncCommitsQuery, [], queryTimeoutMs).catch(() => []);
+  const names = [...tables.values()].flatMap((table) => (table.isOwn ? [] : table.name));
+  return {
+    transactions: markInternal(scan, tables),
+    tables: names.sort().slice(0, tablesMax),
+    rows: found?.rows ?? [],
+    hasAsyncCommits: asyncCommitSettings.length > 0,
+  };
+}
+
+/** Lists the commits in a range of WAL, without a server that could resolve table names. */
+export async function listLostCommits(
+  source: WalSource,
+  from: Lsn,
+  to: Lsn,
+): Promise<readonly LostTransaction[]> {
+  return markInternal(await scanWal(source, from, to), new Map());
+}
+
+interface WalScan {
+  readonly transactions: readonly LostTransaction[];
+  readonly files: ReadonlyMap<string, ChangedFile>;
   /** Transaction ID -> the relation files that it changed. */
+  readonly filesByXid: ReadonlyMap<number, ReadonlySet<string>>;
+}
+
+async function scanWal(source: WalSource, from: Lsn, to: Lsn): Promise<WalScan> {
+  const files = new Map<string, ChangedFile>();
   const filesByXid = new Map<number, Set<string>>();
-  const source = openWalSource(join(server.dataDir, "pg_wal"), history);
   const transactions = await listCommits(source, from, to, (record) => {
     const page = readChangedPage(record);
     if (page === null && !isHoldfastMessage(record)) return;
@@ -61,24 +96,17 @@ export async function readLostWrites(
     }
     filesByXid.set(record.xid, (filesByXid.get(record.xid) ?? new Set()).add(key));
   });
-  // Records with transaction ID 0 are cleanup, and write no rows.
-  const writingXids = [...filesByXid.keys()].filter((xid) => xid !== 0);
-  // Table names and rows are a convenience for operators. The WAL is saved even if reading them fails.
-  const found = await resolveTablesAndSaveRows(server, [...files.values()], writingXids, directory).catch(
-    () => null,
-  );
-  const tables = found?.tables ?? new Map<string, Table>();
+  return { transactions, files, filesByXid };
+}
+
+function markInternal(
+  { transactions, filesByXid }: WalScan,
+  tables: ReadonlyMap<string, Table>,
+): readonly LostTransaction[] {
   const isInternal = ({ xid }: LostTransaction) =>
     filesByXid.has(xid) &&
     [...(filesByXid.get(xid) ?? [])].every((key) => key === "" || tables.get(key)?.isOwn === true);
-  const asyncCommitSettings = await server.query(asyncCommitsQuery, [], queryTimeoutMs).catch(() => []);
-  const names = [...tables.values()].flatMap((table) => (table.isOwn ? [] : table.name));
-  return {
-    transactions: transactions.map((each) => (isInternal(each) ? { ...each, isOwn: true } : each)),
-    tables: names.sort().slice(0, tablesMax),
-    rows: found?.rows ?? [],
-    hasAsyncCommits: asyncCommitSettings.length > 0,
-  };
+  return transactions.map((each) => (isInternal(each) ? { ...each, isOwn: true } : each));
 }
 
 /** The file nodes of `pg_statistic`, `pg_statistic_ext_data` and their TOAST tables. */

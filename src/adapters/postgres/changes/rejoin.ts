@@ -6,6 +6,7 @@ import type { Epoch } from "../../../core/model/id.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Divergence, Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
+import { hasWalAt } from "../replication/local-timeline.ts";
 import { openUpstream } from "../replication/open-upstream.ts";
 import { RecoveryStuck } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
@@ -22,7 +23,7 @@ import { rewindMember } from "./rewind.ts";
 import { startSealedStandby, walEndOfStandby } from "./sealed.ts";
 import { type ArchivedBaseBackup, seedMember } from "./seed.ts";
 import type { SeedBackoff } from "./seed-backoff.ts";
-import { compareWithUpstream, type HistoryRelation, type WalTail } from "./upstream.ts";
+import { compareWithUpstream, findCollision, type HistoryRelation, type WalTail } from "./upstream.ts";
 
 export interface RejoinDeps {
   readonly server: Server;
@@ -133,17 +134,24 @@ export async function rejoinMember(
       );
       return { how: start.kind === "running" ? "followed" : "started", divergence: null };
     }
-    onProgress(relation.because);
-    if (relation.kind === "wal-removed") return await seed(deps, request, null, signal);
-    if (relation.kind === "foreign") {
+    const mayHaveLostWrites = lastEpoch < (upstream.lossAt ?? 0);
+    const found =
+      (relation.kind === "wal-removed" && mayHaveLostWrites && findCollision(relation)) || relation;
+    onProgress(found.because);
+    if (found.kind === "wal-removed") return await seed(deps, request, null, signal);
+    // Once PostgreSQL has recycled diverged WAL, the data files are the last copy of its commits.
+    if (
+      found.kind === "foreign" ||
+      (mayHaveLostWrites && !hasWalAt(server.dataDir, found.localHistory, found.forkedAt))
+    ) {
       await server.stopFast(signal);
       return await seed(deps, request, await moveDataAside(deps, lastEpoch), signal);
     }
     const directory = await divergedDirectory(deps, lastEpoch);
-    const { localHistory, forkedAt: from } = relation;
+    const { localHistory, forkedAt: from } = found;
     const lost = await readLostWrites(server, localHistory, { from, to: start.end, directory });
     await server.stopFast(signal);
-    const tail = { ...relation, endedAt: start.end, lastEpoch, lost, directory };
+    const tail = { ...found, endedAt: start.end, lastEpoch, lost, directory };
     return await rejoinDiverged(deps, request, tail, signal);
   } finally {
     connection.close();
@@ -339,7 +347,7 @@ async function divergedDirectory(deps: RejoinDeps, epoch: Epoch): Promise<string
   return join(parent, `${epoch}-${at}`);
 }
 
-/** Renames a data directory that PostgreSQL cannot use, and keeps it for an operator. */
+/** Renames a data directory that the member cannot continue with, and keeps it for an operator. */
 async function moveDataAside(deps: RejoinDeps, epoch: Epoch): Promise<Divergence> {
   const { server, file } = deps;
   const directory = await divergedDirectory(deps, epoch);

@@ -8,6 +8,7 @@ import type { MemberDiagnostic } from "../../../core/model/member-diagnostic.ts"
 import type { LostTransaction } from "../../../ports/database.ts";
 import { BackgroundTask } from "../background-task.ts";
 import { retainedDirectoryName, retainedVersionPrefix } from "../server/storage/directory-checks.ts";
+import { manifestName } from "./divergence.ts";
 
 const everyMs = 10_000;
 /** The limit on reported divergences, which bounds the agent's status record. Older ones appear once newer ones are removed. */
@@ -20,7 +21,7 @@ export class RetainedData {
   /** The parsed transaction list of each directory; null if there is nothing to report. */
   readonly #writesByDirectory = new Map<string, DivergedWrites | null>();
   divergedWrites: readonly DivergedWrites[] = [];
-  /** A message about data directories that were set aside because PostgreSQL could not start; empty if none is left. */
+  /** A message about data directories that a rejoin has set aside; empty if none is left. */
   unreadableDataMessage = "";
   /** The diagnostic for data that a restore has set aside; null if there is none. */
   restoreDiagnostic: MemberDiagnostic | null = null;
@@ -65,7 +66,7 @@ export class RetainedData {
     this.unreadableDataMessage =
       unreadable.length === 0
         ? ""
-        : `its former data, with which PostgreSQL did not start, is kept in ${unreadable.join(" and ")}: remove it once it is no longer needed, because it is a full data directory`;
+        : `its former data, which may have writes that the primary lacks, is kept in ${unreadable.join(" and ")}: remove it once it is no longer needed, because it is a full data directory`;
   }
 }
 
@@ -102,7 +103,7 @@ async function preRestoreDiagnostic(directories: readonly string[]): Promise<Mem
  * undefined if the list, which is written last, does not exist yet.
  */
 async function readDivergedWrites(directory: string, id: string): Promise<DivergedWrites | null | undefined> {
-  const text = await readFile(join(directory, "transactions.json"), "utf8").catch(() => undefined);
+  const text = await readFile(join(directory, manifestName), "utf8").catch(() => undefined);
   if (text === undefined) return undefined;
   const { transactions = [], tables, rows = [], epoch, early: hasAsyncCommits } = JSON.parse(text);
   const times = (transactions as readonly LostTransaction[])

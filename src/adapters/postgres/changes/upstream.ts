@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import {
   compareHistories,
+  hasWalAt,
   parseHistory,
   readLocalHistory,
   type TimelineRange,
@@ -28,6 +29,7 @@ export type HistoryRelation =
       readonly kind: "wal-removed";
       readonly target: CatchUpTarget;
       readonly tail: WalTail;
+      readonly localHistory: readonly TimelineRange[];
       readonly because: string;
     }
   | {
@@ -68,21 +70,48 @@ export async function compareWithUpstream(
   );
   const localHistory = readLocalHistory(dataDir, localEnd);
   const { common, forkedAt } = compareHistories(localHistory, upstreamHistory);
-  if (forkedAt !== null) {
-    const because = `diverged: the histories differ from ${formatLsn(forkedAt)} on, and its own ends at ${formatLsn(localEnd)}`;
-    return { kind: "diverged", forkedAt, localHistory, hasTimelineCollision: false, because };
-  }
   const target = { timeline: identity.timeline, position: identity.position };
-  if (common === null) return { kind: "can-stream", target };
-  if (identity.position < localEnd)
-    return {
-      kind: "diverged",
-      forkedAt: identity.position,
-      localHistory,
-      hasTimelineCollision: true,
-      because: `diverged: its own WAL ends at ${formatLsn(localEnd)}, ahead of the upstream's ${formatLsn(identity.position)}`,
-    };
-  return compareBytes(dataDir, connection, common, localHistory, target);
+  const bytesTo = (end: Lsn): Promise<HistoryRelation> | HistoryRelation =>
+    common === null
+      ? { kind: "can-stream", target }
+      : compareBytes(dataDir, connection, { ...common, end }, localHistory, target);
+  if (forkedAt === null && (common === null || localEnd <= identity.position)) return bytesTo(localEnd);
+  const end = Math.min(forkedAt ?? localEnd, identity.position);
+  // Even the WAL before that point may differ.
+  const before = hasWalAt(dataDir, truncateHistory(localHistory, end), end - 1) ? await bytesTo(end) : null;
+  if (before?.kind === "diverged") return before;
+  const hasTimelineCollision = end !== forkedAt;
+  const because = hasTimelineCollision
+    ? `diverged: its own WAL ends at ${formatLsn(localEnd)}, ahead of the upstream's ${formatLsn(end)}`
+    : `diverged: the histories differ from ${formatLsn(end)} on, and its own ends at ${formatLsn(localEnd)}`;
+  return { kind: "diverged", forkedAt: end, localHistory, hasTimelineCollision, because };
+}
+
+/**
+ * For a member that has missed a failover, and whose last WAL the upstream has removed. If it is on the upstream's timeline
+ * nevertheless, another promotion has chosen the same number.
+ */
+export function findCollision({
+  localHistory,
+  target,
+}: HistoryRelation & { readonly kind: "wal-removed" }):
+  | (HistoryRelation & { readonly kind: "diverged" })
+  | null {
+  const last = localHistory.at(-1);
+  return last?.timeline === target.timeline ? collisionOn(last, localHistory) : null;
+}
+
+function collisionOn(
+  { timeline, begin }: TimelineRange,
+  localHistory: readonly TimelineRange[],
+): HistoryRelation & { readonly kind: "diverged" } {
+  return {
+    kind: "diverged",
+    forkedAt: begin,
+    localHistory,
+    hasTimelineCollision: true,
+    because: `diverged: its timeline ${timeline} differs from the upstream's timeline of that number, at or after ${formatLsn(begin)}`,
+  };
 }
 
 /**
@@ -114,16 +143,12 @@ async function compareBytes(
         kind: "wal-removed",
         target,
         tail: { from, bytes: localBytes },
+        localHistory,
         because: `the upstream: ${message}`,
       };
     throw error;
   }
-  if (localBytes.equals(upstreamBytes)) return { kind: "can-stream", target };
-  return {
-    kind: "diverged",
-    forkedAt: common.begin,
-    localHistory,
-    hasTimelineCollision: true,
-    because: `diverged: its timeline ${timeline} differs from the upstream's timeline of that number, at or after ${formatLsn(common.begin)}`,
-  };
+  return localBytes.equals(upstreamBytes)
+    ? { kind: "can-stream", target }
+    : collisionOn(common, localHistory);
 }

@@ -1,5 +1,5 @@
 /** Reads a member's own timeline history and WAL from its files, and finds where the histories of two members diverge. */
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { historyFileName, segmentName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
@@ -139,6 +139,13 @@ export function openWalSource(walDir: string, history: readonly TimelineRange[])
       return loaded.bytes.subarray(lsn - begin, lsn - begin + length);
     },
   };
+}
+
+/** Whether `pg_wal` has the segment of `position`. */
+export function hasWalAt(dataDir: string, history: readonly TimelineRange[], position: Lsn): boolean {
+  const walDir = join(dataDir, "pg_wal");
+  const { timeline = 1 } = history.findLast(({ begin }) => begin <= position) ?? {};
+  return 0 <= position && existsSync(join(walDir, segmentName(timeline, position, segmentSize(walDir))));
 }
 
 /**

@@ -3,7 +3,7 @@
  * supports nothing that needs a database.
  *
  * - WALCOPY-2. It resumes at its end if the primary has that WAL too. WAL that only a lost primary had is
- *   truncated. If there is a gap, it starts empty as a new incarnation.
+ *   truncated, after its commits were saved. If there is a gap, it starts empty as a new incarnation.
  * - WALCOPY-4. WAL of another cluster, such as an earlier installation on this host, is set aside and never
  *   removed, because it may be the last copy. That cluster's epochs do not apply to this one.
  */
@@ -22,17 +22,19 @@ import type { WalCopy } from "../../../core/model/topology.ts";
 import { replaceFileAsync } from "../../../host/files/atomic-file.ts";
 import { readTextIfAny } from "../../../host/files/text-file.ts";
 import type { LiveTrust } from "../../../host/trust/live-trust.ts";
-import type { Database, Outcome, Upstream } from "../../../ports/database.ts";
+import type { Database, Divergence, Outcome, Upstream } from "../../../ports/database.ts";
 import type { WalChunk } from "../../../ports/wal-tail.ts";
+import { RetainedData } from "../changes/retained-data.ts";
 import { DatabaseError } from "../database-error.ts";
 import { Operations } from "../operations.ts";
-import { compareHistories, parseHistory, truncateHistory } from "../replication/local-timeline.ts";
+import { parseHistory } from "../replication/local-timeline.ts";
 import { type Follower, openUpstream } from "../replication/open-upstream.ts";
 import { ReplicationConnection } from "../replication/replication.ts";
 import { StallDetector } from "../server/process/starting.ts";
 import { standbyName } from "../server/settings/settings.ts";
 import { DiskSpace } from "../server/storage/disk-health.ts";
 import { until } from "../until.ts";
+import { divergedDirectoryIn, findCommonWal, saveDivergedCommits } from "./diverged-wal.ts";
 import { WalReceiver } from "./receive.ts";
 import { WalDirectory } from "./wal-directory.ts";
 
@@ -41,10 +43,12 @@ const connectWithinMs: SpanMs = 3000;
 const reconnectAfterMs: SpanMs = 300;
 const stallTimeoutMs: SpanMs = 10_000;
 const pruneEveryMs: SpanMs = 10_000;
-/**
- * The amount compared at the end of the common WAL. Commit records differ by their microsecond timestamps.
- */
-const comparedBytes = 16 * 1024;
+
+interface Attachment {
+  /** True if the copy resumed at its end, and false if it started empty. */
+  readonly resumes: boolean;
+  readonly divergence: Divergence | null;
+}
 
 interface PersistentState {
   readonly schema: 1;
@@ -99,6 +103,7 @@ class WalCopyDatabase implements Database {
   readonly #follower: Follower;
   readonly #operations = new Operations(async () => undefined);
   readonly #space: DiskSpace;
+  readonly #retained: RetainedData;
   #state: PersistentState;
   #directory: WalDirectory;
   #running: { readonly control: AbortController; readonly ended: Promise<void> } | null = null;
@@ -119,6 +124,7 @@ class WalCopyDatabase implements Database {
     this.#state = state;
     this.#directory = directory;
     this.#space = new DiskSpace(path);
+    this.#retained = new RetainedData(divergedDirectoryIn(path), path);
     const { secrets, trust } = request;
     let accepted = secrets.replicator;
     const files = {
@@ -139,6 +145,8 @@ class WalCopyDatabase implements Database {
   inspect(): Promise<MemberInspection> {
     const { incarnation, epoch, floor, publication, sealedBasis, sealedPosition, timeline } = this.#state;
     this.#prune();
+    this.#retained.refresh();
+    const { divergedWrites: aside } = this.#retained;
     const streaming = this.#receiver?.isLive === true && (this.#receiver.hasHeard || !this.#receivedNothing);
     const { digest: passwords } = this.#request.secrets;
     return Promise.resolve({
@@ -149,6 +157,7 @@ class WalCopyDatabase implements Database {
       timeline,
       streaming,
       ...(passwords && { passwords }),
+      ...(0 < aside.length && { aside }),
       state: incarnation === null ? "absent" : this.#isUp ? "standby" : "stopped",
       position: this.#directory.end,
       ...(this.#isUp ? { sealedBasis, sealedPosition } : { sealedBasis: 0, sealedPosition: 0 }),
@@ -175,10 +184,8 @@ class WalCopyDatabase implements Database {
 
   rejoin({ upstream }: Parameters<Database["rejoin"]>[0], signal: AbortSignal) {
     return this.#operations.run("rejoin", signal, async (operationSignal) => {
-      const how = (await this.#attach(upstream, operationSignal))
-        ? ("followed" as const)
-        : ("seeded" as const);
-      return { how, divergence: null };
+      const { resumes, divergence } = await this.#attach(upstream, operationSignal);
+      return { how: resumes ? ("followed" as const) : ("seeded" as const), divergence };
     });
   }
 
@@ -189,10 +196,9 @@ class WalCopyDatabase implements Database {
     });
   }
 
-  /** Returns true if the copy resumed at its end, and false if it started empty. */
-  async #attach(upstream: Upstream, signal: AbortSignal): Promise<boolean> {
+  async #attach(upstream: Upstream, signal: AbortSignal): Promise<Attachment> {
     const connection = await openUpstream(this.#follower, upstream, signal);
-    let resumes = false;
+    let attachment: Attachment;
     let goal: Lsn;
     try {
       const isOtherCluster = await this.#isOtherCluster(upstream, connection);
@@ -202,13 +208,16 @@ class WalCopyDatabase implements Database {
       const { systemId, timeline, position } = await connection.identify();
       const history = await connection.timelineHistory(timeline);
       goal = position;
-      const primary = { systemId, timeline, history, position };
-      resumes = await this.#truncateToCommonWal(primary, connection);
+      const { epoch } = upstream;
+      attachment = await this.#truncateToCommonWal(
+        { systemId, timeline, history, position, epoch },
+        connection,
+      );
+      const { resumes } = attachment;
       const [row] = await connection
         .sql("select setting from pg_settings where name = 'wal_segment_size'")
         .catch(() => []);
       const segmentBytes = Number(row?.setting ?? this.#state.segmentBytes);
-      const { epoch } = upstream;
       const following = {
         epoch,
         sealedBasis: 0,
@@ -246,7 +255,7 @@ class WalCopyDatabase implements Database {
       5,
       signal,
     );
-    return resumes;
+    return attachment;
   }
 
   /** Checks whether the local WAL belongs to another cluster than `upstream` (WALCOPY-4). */
@@ -275,39 +284,31 @@ class WalCopyDatabase implements Database {
     );
   }
 
-  /** WALCOPY-2. Returns false if none of the local WAL is usable. */
+  /** WALCOPY-2. `resumes` is false if none of the local WAL is usable. */
   async #truncateToCommonWal(
-    primary: Pick<PersistentState, "systemId" | "timeline" | "history"> & { readonly position: Lsn },
+    primary: Pick<PersistentState, "systemId" | "timeline" | "history" | "epoch"> & {
+      readonly position: Lsn;
+    },
     connection: ReplicationConnection,
-  ): Promise<boolean> {
-    const { incarnation, systemId, timeline, history } = this.#state;
-    const directory = this.#directory;
-    if (incarnation === null || systemId !== primary.systemId) return false;
-    const own = truncateHistory(parseHistory(timeline, history), directory.end);
-    const other = truncateHistory(
-      parseHistory(primary.timeline, primary.history),
-      Math.max(primary.position, directory.end),
-    );
-    const { forkedAt } = compareHistories(own, other);
-    const end = Math.min(forkedAt ?? directory.end, primary.position);
-    if (end <= directory.begins) return false;
-    await directory.cutTo(end);
-    const from = Math.max(
-      directory.begins,
-      end - (end % directory.segmentBytes || directory.segmentBytes),
-      end - comparedBytes,
-    );
-    const localWal = directory.read(from, end - from);
-    const on = other.find((each) => each.begin < end && end <= each.end) ?? other.at(-1);
-    try {
-      return localWal.equals(
-        await connection.readWal(on?.timeline ?? primary.timeline, from, localWal.length),
+  ): Promise<Attachment> {
+    const { incarnation, systemId, floor } = this.#state;
+    if (incarnation === null || systemId !== primary.systemId) return { resumes: false, divergence: null };
+    const history = parseHistory(this.#state.timeline, this.#state.history);
+    const { end, canResume } = await findCommonWal(this.#directory, history, {
+      connection,
+      history: parseHistory(primary.timeline, primary.history),
+      position: primary.position,
+      isNew: floor < primary.epoch,
+    });
+    const divergence = await saveDivergedCommits(this.#directory, history, end, floor);
+    if (divergence) {
+      this.#request.note(
+        `kept ${divergence.transactions.length} diverged transactions in ${divergence.keptIn}`,
       );
-    } catch (error) {
-      // The primary has removed that WAL.
-      if ((error as { readonly code?: unknown }).code === "58P01") return false;
-      throw error;
+      await this.#retained.scan();
     }
+    if (canResume) await this.#directory.cutTo(end);
+    return { resumes: canResume, divergence };
   }
 
   /** Receives until the signal aborts, and reconnects like a standby. */

@@ -99,7 +99,7 @@ export class WalDirectory {
 
   /** Where its last whole record ends. */
   endOfRecords(): Lsn {
-    const source = this.#source();
+    const source = this.source();
     for (let span = 8 * pageBytes; ; span *= 8) {
       const page = Math.max(this.begins, this.end - (this.end % pageBytes) - span);
       const first = findFirstRecord(source, page);
@@ -117,7 +117,7 @@ export class WalDirectory {
     const offset = from % this.segmentBytes;
     const wanted = Math.min(length, this.end - from, this.segmentBytes - offset);
     const bytes = Buffer.alloc(wanted);
-    const file = openSync(join(this.path, fileName(from - offset)), "r");
+    const file = openSync(this.pathOf(from - offset), "r");
     try {
       return bytes.subarray(0, readSync(file, bytes, 0, wanted, offset));
     } finally {
@@ -125,7 +125,12 @@ export class WalDirectory {
     }
   }
 
-  #source(): WalSource {
+  /** The file of the segment that starts at `begin`. */
+  pathOf(begin: Lsn): string {
+    return join(this.path, fileName(begin));
+  }
+
+  source(): WalSource {
     let page: { readonly at: Lsn; readonly bytes: Buffer } = { at: -1, bytes: Buffer.alloc(0) };
     return {
       segmentBytes: this.segmentBytes,
