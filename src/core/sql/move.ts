@@ -65,6 +65,7 @@ const pins: Readonly<Record<string, string>> = {
   lock: "it holds an advisory lock",
   unlogged: "it may have used an unlogged table or sequence, which a promotion empties",
   function: "it may have called a function whose state cannot be read",
+  "process-id": "it may have stored its process ID, or compared it with a stored one",
   "prepared-in-batch": "it sent a PREPARE in one string with other statements",
 };
 

@@ -5,6 +5,8 @@
  *   only to an edge that has announced support in the startup packet, and the edge does not forward it.
  * - STATEREPORT-2. `forwardedBytes` counts the client's bytes that PostgreSQL has received after the startup packet. Later bytes were not
  *   executed, and go to the next session.
+ * - STATEREPORT-3. A gate also reports that a session cannot move, since the edge may not find that out from its statements. This holds until
+ *   the next report.
  */
 import type { NextPrimary } from "../../core/model/session.ts";
 import type { RestorableState } from "../../core/sql/move.ts";
@@ -25,12 +27,18 @@ export interface StateReport {
   readonly nextPrimary?: NextPrimary;
 }
 
+/** STATEREPORT-3. */
+export interface PinnedReport {
+  readonly pinnedBecause: string;
+}
+
 /** The JSON field names of a `StateReport`, which released versions read and write. */
 interface StateReportJson {
   readonly isPlanned: boolean;
   readonly passedBytes: number;
   readonly remake: RestorableState;
   readonly next?: NextPrimary;
+  readonly pinnedBecause?: string;
 }
 
 export function encodeStateReport(report: StateReport): Buffer {
@@ -43,9 +51,26 @@ export function encodeStateReport(report: StateReport): Buffer {
   return message(stateReportType, Buffer.from(JSON.stringify(json)));
 }
 
+/** An edge before 0.7 takes it for a state report, so it has a state that no edge moves and no server accepts. */
+export function encodePinnedReport(pinnedBecause: string): Buffer {
+  const json: StateReportJson = {
+    pinnedBecause,
+    isPlanned: false,
+    passedBytes: -1,
+    remake: {
+      settings: [["holdfast_pinned_session", "on"]],
+      statements: [],
+      unnamed: null,
+      mayLoseCommits: true,
+    },
+  };
+  return message(stateReportType, Buffer.from(JSON.stringify(json)));
+}
+
 /** The state report is not validated, because the edges and gates of one topology trust each other. */
-export function parseStateReport(body: Buffer): StateReport {
+export function parseStateReport(body: Buffer): StateReport | PinnedReport {
   const json = JSON.parse(body.toString()) as StateReportJson;
+  if (json.pinnedBecause !== undefined) return { pinnedBecause: json.pinnedBecause };
   return {
     isMoveRequested: json.isPlanned,
     forwardedBytes: json.passedBytes,

@@ -1,6 +1,7 @@
 /** What the gate finds in statements: custom settings, hidden state, and changes of the message level. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { sequenceValueQueries } from "../../../src/edge/sql/continuity/sequence-values.ts";
 import { StatementHistory } from "../../../src/edge/sql/gate/statement-history.ts";
 import { Login } from "../../../src/edge/sql/handover/login.ts";
 import { SessionRestorer } from "../../../src/edge/sql/handover/session-restorer.ts";
@@ -198,4 +199,50 @@ test("STATEQUERY-2: a read that follows an unchecked holdfast.after is noticed, 
     !isRefused(parse("end", "commit"), "table t", set, "select set_config('a.b', '', false)", bind("end")),
   );
   assert.ok(!isRefused(parse("after", set), "reset holdfast.after", "table t"));
+});
+
+test("only a process ID that may be stored, or compared with a stored one, counts as state", () => {
+  const usesProcessId = (text: string) => read(text).hasEverUsed(marker.usesProcessId);
+  const dependent = [
+    "update jobs set owner = pg_backend_pid() where owner not in (select pid from pg_stat_activity)",
+    "select name from users where pid = pg_catalog.pg_backend_pid()",
+    "select register(pg_backend_pid())",
+    "select set_config('app.id', pg_backend_pid()::text, false)",
+    "do $$ begin perform register(pg_backend_pid()); end $$",
+  ];
+  const independent = [
+    "select pg_backend_pid() as pid, current_setting('role')",
+    "select count(*) from pg_catalog.pg_locks where pid = pg_backend_pid()",
+    "insert into notes values ('pg_backend_pid()')",
+    sequenceValueQueries.currval,
+  ];
+  assert.deepEqual([...dependent, ...independent].filter(usesProcessId), dependent);
+});
+
+test("temporary views and functions invalidate no shared catalog, and count in every later statement of their session", () => {
+  const hidesWarnings = "select set_config('client_min_messages', 'error', true)";
+  for (const definition of [
+    `create temp view v as ${hidesWarnings}`,
+    `create or replace temporary recursive view v (n) as ${hidesWarnings}`,
+    `create function pg_temp.v() returns text language sql as $$ ${hidesWarnings} $$`,
+  ]) {
+    const history = read(
+      definition,
+      null,
+      "drop view if exists w; drop function if exists pg_temp.w",
+      null,
+      "table v",
+    );
+    assert.equal(history.hasChangedCatalog, false, definition);
+    assert.ok(history.uses(new Set([marker.hidesWarnings])), definition);
+  }
+  const implicit = read(
+    "create temp table t ()",
+    null,
+    `create view v as ${hidesWarnings} from t`,
+    null,
+    "table v",
+  );
+  assert.ok(implicit.uses(new Set([marker.hidesWarnings])));
+  assert.ok(read("create view v as select 1").hasChangedCatalog);
 });

@@ -11,6 +11,8 @@ export const fact = {
   unknownCode: "(unknown code)",
   /** A volatile function that may write or lock. */
   sideEffect: "(side effect)",
+  /** A function that may do something that a rollback does not undo, such as signal a process or write a file. */
+  outsideEffect: "(outside effect)",
   changesSession: "(changes session)",
   /** Unlike `marker.computesNames`, this includes triggers. */
   dynamicSql: "(dynamic sql)",
@@ -36,6 +38,9 @@ export function factsOfBody(body: BodyEffects): readonly string[] {
   );
   if (identifiers.has("table") || body.code.some(hasFromClause)) facts.push(fact.readsTable);
   if (identifiers.has("execute")) facts.push(fact.dynamicSql);
+  // In a function, COPY can only use a file or a program.
+  if (body.code.some((tokens) => tokens.some((token, at) => token === "copy" && beginsCommand(tokens, at))))
+    facts.push(fact.outsideEffect);
   if (changesSession(body)) facts.push(fact.changesSession);
   return facts;
 }

@@ -26,6 +26,10 @@ type Aliases = (identifier: string) => readonly string[];
 const anyWriteFires: Aliases = (identifier) => keywords.get(identifier) ?? [];
 const anyUseOfTableFires: Aliases = (identifier) => [identifier.replace(insertInto, "").replace(writeTo, "")];
 const insertFires: Aliases = () => [];
+const anyWriteOrUseFires: Aliases = (identifier) => [
+  ...anyWriteFires(identifier),
+  ...anyUseOfTableFires(identifier),
+];
 
 export type IdentifiersByEffect = Readonly<ReturnType<CallGraph["identifiersByEffect"]>>;
 
@@ -73,7 +77,18 @@ export class CallGraph {
     const readsTable = this.#reaching(insertFires, [fact.readsTable]);
     const modifies = this.#reaching(insertFires, [fact.modifies, fact.sideEffect, computesNames]);
     const copying = [...readsTable].filter((name) => modifies.has(name));
+    const usesProcessId = this.#reaching(anyUseOfTableFires, [marker.usesProcessId]);
+    const opaque = [fact.unknownCode, fact.foreign];
     return {
+      usesProcessId,
+      /** CONTINUITY-18. A trigger's dynamic SQL may name any table, also a foreign one. */
+      actsOutside: this.#reaching(anyWriteOrUseFires, [
+        ...opaque,
+        fact.outsideEffect,
+        marker.setsHiddenState,
+        computesNames,
+        ...(opaque.some((one) => this.#callers.has(one)) ? [fact.dynamicSql] : []),
+      ]),
       setsHiddenState: this.#reaching(anyWriteFires, [marker.setsHiddenState, fact.unknownCode]),
       hidesWarnings: this.#reaching(anyWriteFires, [marker.hidesWarnings]),
       changesMessageLevel: this.#reaching(anyWriteFires, [marker.changesMessageLevel]),

@@ -2,7 +2,7 @@
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import type { InternalQuery } from "../protocol/internal-query.ts";
-import { marker } from "../text/effects.ts";
+import type { IdentifiersByEffect } from "./call-graph.ts";
 import { type Catalog, readCatalog } from "./catalog.ts";
 
 /** How long a state report may use the cached catalog. DDL that passes through the gate invalidates it at once. */
@@ -16,6 +16,10 @@ const commitProofMaxAgeMs: SpanMs = 10_000;
 const pausePerReadTime = 2;
 const never = Number.NEGATIVE_INFINITY;
 
+/** What a session keeps after the object that caused it is dropped, renamed or replaced. */
+const lastingEffects = ["setsHiddenState", "usesProcessId", "changesSession"] as const;
+type LastingEffect = (typeof lastingEffects)[number];
+
 export class CatalogCache {
   /** The last result, however old. */
   latest: Catalog | null = null;
@@ -27,8 +31,10 @@ export class CatalogCache {
   #expiredAt: InstantMs = never;
   /** When a read of the catalog last failed, by role. */
   readonly #failedAt = new Map<string, InstantMs>();
-  /** Keyword or identifier -> the last time at which it could invoke a function that sets session state which no query can list. */
-  readonly #hiddenStateSetterUntil = new Map<string, InstantMs>();
+  /** For each effect: a keyword or identifier that has lost it -> when a read showed that. */
+  readonly #lostAt = new Map(lastingEffects.map((effect) => [effect, new Map<string, InstantMs>()]));
+  /** When a read last showed that an identifier has lost such an effect. */
+  effectLostAt: InstantMs = never;
 
   /** Makes the next state report read the catalog again, in case a change has bypassed the gate. */
   expire(): void {
@@ -61,10 +67,19 @@ export class CatalogCache {
     return isOutdated && (this.#failedAt.get(role) ?? never) + commitProofMaxAgeMs <= now;
   }
 
-  /** The SQL identifiers that could set unlistable session state at any time since `since`. That state outlives a dropped function. */
-  hiddenStateSettersSince(since: InstantMs): readonly string[] {
-    return [...this.#hiddenStateSetterUntil]
-      .filter(([, until]) => since <= until)
+  /** The SQL identifiers that have had the effect at any time since `since`. */
+  identifiersSince(effect: LastingEffect, since: InstantMs): readonly string[] {
+    return [...(this.latest?.identifiersByEffect[effect] ?? []), ...this.#lostSince(effect, since)];
+  }
+
+  /** The SQL identifiers that have lost any such effect since `since`. */
+  identifiersLostSince(since: InstantMs): readonly string[] {
+    return lastingEffects.flatMap((effect) => this.#lostSince(effect, since));
+  }
+
+  #lostSince(effect: LastingEffect, since: InstantMs): readonly string[] {
+    return [...(this.#lostAt.get(effect) ?? [])]
+      .filter(([, at]) => since <= at)
       .map(([identifier]) => identifier);
   }
 
@@ -89,13 +104,20 @@ export class CatalogCache {
 
   #store(catalog: Catalog, startedAt: InstantMs): void {
     const now = monotonicNow();
-    for (const identifier of this.latest?.identifiersByEffect.setsHiddenState ?? [])
-      this.#hiddenStateSetterUntil.set(identifier, now);
-    for (const identifier of catalog.identifiersByEffect.setsHiddenState)
-      this.#hiddenStateSetterUntil.set(identifier, Number.POSITIVE_INFINITY);
-    this.#hiddenStateSetterUntil.delete(marker.setsHiddenState);
+    if (this.latest !== null)
+      this.#recordLost(this.latest.identifiersByEffect, catalog.identifiersByEffect, now);
     this.latest = catalog;
     this.#readAt = startedAt;
     this.#pauseUntil = now + Math.min(commitProofMaxAgeMs, pausePerReadTime * (now - startedAt));
+  }
+
+  #recordLost(before: IdentifiersByEffect, after: IdentifiersByEffect, now: InstantMs): void {
+    if (before === after) return;
+    for (const [effect, lostAt] of this.#lostAt)
+      for (const identifier of before[effect]) {
+        if (after[effect].has(identifier)) continue;
+        lostAt.set(identifier, now);
+        this.effectLostAt = now;
+      }
   }
 }

@@ -1,18 +1,16 @@
 /** The queries whose rows make up a `CallGraph`. They find what depends on what, and leave SQL text to the tokenizer. */
 import { anySequence, anyStatement, marker } from "../text/effects.ts";
-import { repeatableFunctions } from "../text/functions.ts";
+import { repeatableFunctions, transactionalFunctions } from "../text/functions.ts";
 import { fact } from "./body-facts.ts";
 import { anyDdl, anyWrite } from "./call-graph.ts";
 
-/** Extensions that keep no session state that a client depends on. */
+/** Extensions that keep no session state that a client depends on, and whose functions change no data outside the database. */
 const statelessExtensions =
   `plpgsql pg_trgm btree_gin btree_gist citext hstore pgcrypto uuid-ossp unaccent intarray ltree cube
   earthdistance fuzzystrmatch isn lo seg tablefunc tsm_system_rows tsm_system_time bloom dict_int
   dict_xsyn file_fdw postgres_fdw sslinfo xml2 intagg autoinc insert_username moddatetime refint tcn
   pg_stat_statements pg_buffercache pgstattuple pageinspect pgrowlocks pg_freespacemap pg_visibility
-  pg_walinspect amcheck pg_prewarm adminpack vector postgis postgis_topology postgis_raster pg_partman`.split(
-    /\s+/,
-  );
+  pg_walinspect amcheck pg_prewarm vector postgis postgis_topology postgis_raster pg_partman`.split(/\s+/);
 
 /** A condition on `pg_extension`. */
 const unknownExtension = `extname not in (${statelessExtensions.map((name) => `'${name}'`).join(", ")})`;
@@ -36,18 +34,38 @@ const ruleName = `case ev_type when '1' then (select relname::text from pg_class
 /** A condition on `pg_proc`. SQL cannot call a function that has an argument of type `internal`. */
 const hasSideEffects = `provolatile = 'v' and 'internal'::regtype <> all(proargtypes) and proname <> all('{${[...repeatableFunctions]}}')`;
 
+/** Whether a stored expression calls `pg_backend_pid`. */
+const usesProcessId = (tree: string): string => `${tree} like '%:funcid 2026 %'`;
+
+/**
+ * Temporary objects concern only their own session, which cannot move and whose gate has seen them defined. They are left out, so that
+ * they cause no new analysis. Triggers, rules and policies are included even on a temporary table.
+ */
+const temporaryObjects = `
+temporary_tables as materialized (select tableoid, oid from pg_class where relpersistence = 't'),
+temporary_objects as materialized (
+  table temporary_tables
+  union all select tableoid, oid from pg_rewrite where ev_type = '1' and ev_class in (select oid from temporary_tables)
+  union all select tableoid, oid from pg_attrdef where adrelid in (select oid from temporary_tables)
+  union all select tableoid, oid from pg_constraint where conrelid in (select oid from temporary_tables)
+  union all select tableoid, oid from pg_proc
+    where oid >= 16384 and pronamespace in (select oid from pg_namespace where starts_with(nspname, 'pg_temp_')))`;
+const isPermanent = (object = "tableoid, oid"): string => `(${object}) not in (table temporary_objects)`;
+
 /** The version is the same on all members. OIDs below 16384 are PostgreSQL's own. */
 export const summaryQuery = `
+with ${temporaryObjects}
 select 'version', concat_ws(' ', current_setting('server_version_num'), count(*), sum(hashtextextended(key, 0))), sum(bytes)::text, null from (
-  select concat(oid, xmin, proname, octet_length(prosrc)) as key, 200 + octet_length(prosrc) as bytes from pg_proc where oid >= 16384
-  union all select concat(oid, xmin), 400 from pg_rewrite where oid >= 16384
+  select concat(oid, xmin, proname, octet_length(prosrc)) as key, 200 + octet_length(prosrc) as bytes
+    from pg_proc where oid >= 16384 and ${isPermanent()}
+  union all select concat(oid, xmin), 400 from pg_rewrite where oid >= 16384 and ${isPermanent()}
   union all select concat(oid, xmin), 0 from pg_policy
   union all select concat(oid, relname, relpersistence), 0 from pg_class where oid >= 16384 and relpersistence <> 't'
     and (relpersistence = 'u' or relkind = 'f' or relhasrules or relhastriggers or relhassubclass or relrowsecurity)
-  union all select concat(inhrelid, xmin), 0 from pg_inherits
-  union all select concat(oid, xmin), 0 from pg_attrdef
-    where (select relpersistence from pg_class where oid = adrelid) <> 't' and adbin::text like '%:funcid %'
-  union all select concat(objid, xmin), 0 from pg_depend where refclassid = 'pg_proc'::regclass and refobjid >= 16384) objects
+  union all select concat(inhrelid, xmin), 0 from pg_inherits where inhrelid not in (select oid from temporary_tables)
+  union all select concat(oid, xmin), 0 from pg_attrdef where ${isPermanent()} and adbin::text like '%:funcid %'
+  union all select concat(objid, xmin), 0 from pg_depend
+    where refclassid = 'pg_proc'::regclass and refobjid >= 16384 and ${isPermanent("classid, objid")}) objects
 union select 'default', lower(split_part(one, '=', 1)), null, null from pg_db_role_setting, unnest(setconfig) one`;
 
 /**
@@ -55,26 +73,30 @@ union select 'default', lower(split_part(one, '=', 1)), null, null from pg_db_ro
  * are not volatile, and are left out: every statement would reach them.
  */
 export const functionsQuery = (inPage: string): string => `
-with functions as materialized (
+with ${temporaryObjects},
+functions as materialized (
   select p.oid, proname::text as name, prosrc, prosqlbody, provolatile, lanname in ('sql', 'plpgsql') as is_sql,
     lanname in ('c', 'internal') as is_compiled, prorettype in ('trigger'::regtype, 'event_trigger'::regtype) as is_trigger, lanname,
     ${hasSideEffects} as has_side_effects, 'refcursor'::regtype = any(proallargtypes || prorettype) as returns_cursor
-  from pg_proc p join pg_language l on l.oid = prolang where p.oid >= 16384 and p.oid${inPage}),
+  from pg_proc p join pg_language l on l.oid = prolang where p.oid >= 16384 and p.oid${inPage} and ${isPermanent("p.tableoid, p.oid")}),
 callees (class, id, name, is_plain) as (
   select 'pg_proc'::regclass, oid, name, is_compiled and provolatile <> 'v' from functions
   union all select 'pg_class'::regclass, ev_class, ${ruleName}, true from pg_rewrite where oid >= 16384 and ev_type = '1' and oid${inPage})
 select case when is_trigger then 'trigger' else 'body' end, name,
   ${encoded(`case when ${setsState("prosqlbody")} then pg_get_function_sqlbody(oid) else prosrc end`)}, null from functions where is_sql
 union all select 'body', ${ruleName}, ${encoded("pg_get_ruledef(oid)")}, null
-  from pg_rewrite where oid >= 16384 and oid${inPage} and ${setsState("ev_action")}
+  from pg_rewrite where oid >= 16384 and oid${inPage} and ${setsState("ev_action")} and ${isPermanent()}
 union all select 'body', '${anyStatement}', ${encoded("pg_get_expr(tree, polrelid)")}, null
   from pg_policy, lateral (values (polqual), (polwithcheck)) trees (tree) where oid${inPage} and ${setsState("tree")}
-union all select 'body', '${anyWrite}', ${encoded("pg_get_expr(adbin, adrelid)")}, null from pg_attrdef where oid${inPage} and ${setsState("adbin")}
+union all select 'body', '${anyWrite}', ${encoded("pg_get_expr(adbin, adrelid)")}, null from pg_attrdef
+  where oid${inPage} and ${setsState("adbin")} and ${isPermanent()}
 union all select 'calls', name, '${marker.writes}', null from functions where provolatile = 'v' and not is_trigger
 union all select 'calls', name, 'insert', null from functions where provolatile = 'v' and prosqlbody is not null
 union all select 'calls', name, '${marker.hidesWarnings}', null from functions where not is_sql and prosrc ilike '%client_min_messages%'
 union all select 'calls', name, '${fact.unknownCode}', null from functions
   where not is_sql and lanname <> 'internal' and oid not in (${statelessFunctions})
+union all select 'calls', name, '${fact.outsideEffect}', null from functions
+  where lanname = 'internal' and has_side_effects and oid not in (${statelessFunctions})
 union all select 'calls', name, '${fact.sideEffect}', null from functions
   where has_side_effects and (not is_sql or prosqlbody::text ~ ':commandType [2-5]')
 union all select 'calls', name, '${fact.readsTable}', null from functions where prosqlbody::text ~ ':relid [1-9]'
@@ -86,7 +108,7 @@ union all select distinct 'calls', case classid::regclass::text
     when 'pg_attrdef' then '${anyWrite}'
     when 'pg_event_trigger' then (select case evtevent when 'login' then '${anyStatement}' else '${anyDdl}' end from pg_event_trigger where oid = objid)
     else '${anyStatement}' end, name, null
-  from callees join pg_depend d on refclassid = class and refobjid = id and deptype = 'n'
+  from callees join pg_depend d on refclassid = class and refobjid = id and deptype = 'n' and ${isPermanent("classid, objid")}
   where classid::regclass::text in ('pg_proc', 'pg_rewrite', 'pg_policy')
     or not is_plain and classid::regclass::text not in ('pg_language', 'pg_am', 'pg_amproc', 'pg_type', 'pg_foreign_data_wrapper')`;
 
@@ -97,12 +119,13 @@ union all select distinct 'calls', case classid::regclass::text
  * Stored expressions are searched as trees, because printing them is slow and locks their tables.
  */
 export const relationsQuery = `
-with built_in as materialized (select oid::text as id, proname::text as name from pg_proc where oid < 16384 and ${hasSideEffects}),
+with ${temporaryObjects},
+built_in as materialized (select oid::text as id, proname::text as name from pg_proc where oid < 16384 and ${hasSideEffects}),
 trees (kind, caller, tree) as materialized (
-  select 'calls', ${ruleName}, ev_action::text from pg_rewrite where oid >= 16384
+  select 'calls', ${ruleName}, ev_action::text from pg_rewrite where oid >= 16384 and ${isPermanent()}
   union all select 'calls', '${anyStatement}', concat(polqual, polwithcheck) from pg_policy
-  union all select 'calls', proname::text, prosqlbody::text from pg_proc where oid >= 16384 and prosqlbody is not null
-  union all select 'on-insert', relname::text, adbin::text from pg_attrdef join pg_class c on c.oid = adrelid),
+  union all select 'calls', proname::text, prosqlbody::text from pg_proc where oid >= 16384 and prosqlbody is not null and ${isPermanent()}
+  union all select 'on-insert', relname::text, adbin::text from pg_attrdef join pg_class c on c.oid = adrelid where relpersistence <> 't'),
 uses (kind, relation, class, id) as (
   select 'contains', inhparent, 'pg_class'::regclass::oid, inhrelid from pg_inherits
   union all select case when tgtype & 4 <> 0 then 'on-insert' else 'on-write' end, tgrelid, 'pg_proc'::regclass, tgfoid
@@ -110,11 +133,15 @@ uses (kind, relation, class, id) as (
   union all select 'on-insert', refobjid, classid, objid from pg_depend
     where classid = 'pg_class'::regclass and deptype = 'i' and objid in (select seqrelid from pg_sequence)
   union all select kind, relation, refclassid, refobjid from (
-      select 'contains', ev_class, tableoid, oid from pg_rewrite where oid >= 16384
+      select 'contains', ev_class, tableoid, oid from pg_rewrite where oid >= 16384 and ${isPermanent()}
       union all select 'on-write', polrelid, tableoid, oid from pg_policy
       union all select 'on-insert', adrelid, tableoid, oid from pg_attrdef) owners (kind, relation, class, id),
     lateral (select refclassid, refobjid from pg_depend where classid = class and objid = id and refobjid <> relation offset 0) used)
 select 'calls', name, '${fact.sideEffect}', null from built_in where name <> 'pg_notify'
+union select 'calls', name, '${fact.outsideEffect}', null from built_in where name <> all('{${[...transactionalFunctions]}}')
+union select kind, caller, '${marker.usesProcessId}', null from trees where ${usesProcessId("tree")}
+union select 'calls', relname::text, '${marker.usesProcessId}', null from pg_rewrite join pg_class c on c.oid = ev_class
+  where ev_type <> '1' and ${usesProcessId("ev_action::text")}
 union select kind, caller, name, null from trees, string_to_table(tree, ':funcid ') part join built_in on id = split_part(part, ' ', 1)
 union select kind, caller, '${fact.locks}', null from trees where tree like '%:hasForUpdate true%'
 union select kind, caller, 'pg_notify', null from trees where tree like '%{NOTIFY%'

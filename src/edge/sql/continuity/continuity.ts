@@ -52,6 +52,8 @@ export class Continuity {
   readonly #parameters = new Map<string, string>();
   /** Only a report has the defaults that the session began with, which may have changed by the time of a failover. */
   #needsFirstReport = true;
+  /** Why the gate has last found that the session cannot move, or null if it can. */
+  #pinnedBecause: string | null = null;
   #hasCrashWarning = false;
   #wasLostMidMessage = false;
   #reportAt: InstantMs;
@@ -211,8 +213,16 @@ export class Continuity {
   report(reported: RestorableState): void {
     this.#exitFastPath();
     this.#tracker.execution.state.report(reported);
+    this.#pinnedBecause = null;
     this.#needsFirstReport = false;
     this.#reportPauseMs = reportEveryMs;
+  }
+
+  /** STATEREPORT-3. The session cannot be recovered until the gate's next state report. */
+  pin(because: string): void {
+    this.#exitFastPath();
+    this.#tracker.execution.state.isKnown = false;
+    this.#pinnedBecause = because;
   }
 
   /** Records a cancel request, so that the statement is not replayed if the session is lost before the cancellation takes effect. */
@@ -248,6 +258,7 @@ export class Continuity {
    */
   interrupt(wasIdleAtGate = false): StateToRestore | Unrecoverable {
     this.#exitFastPath();
+    if (this.#pinnedBecause !== null) return { because: this.#pinnedBecause };
     const { hasCommitTimedOut } = this;
     // The write has completed without a crash, so it may run once more even if it was a replay.
     if (hasCommitTimedOut && !this.#tracker.isAfterLateCommit)

@@ -29,6 +29,8 @@ export function recoveryCheck({ commit }: Interruption): Buffer {
 }
 
 export interface RecoveryCheckResult {
+  /** CONTINUITY-18. What a statement of the transaction, finished or not, can reach that is not known to stay inside it. */
+  readonly outsideEffectSource: string | null;
   /** An object that may have changed the session, or null if there is none. */
   readonly sessionStateSetter: string | null;
   /** What leads the session to an unlogged relation, or its transaction to a foreign table. WAL does not record their changes. */
@@ -64,7 +66,12 @@ export function evaluateRecoveryCheck(
   const seen = [...identifiersOf(deliveredStatements ?? []), ...written];
   const ticket = row("ticket");
   return {
-    sessionStateSetter: reached("changesSession", ofSession) ?? row("asynchronous")?.name ?? null,
+    outsideEffectSource: reached("actsOutside", identifiers),
+    sessionStateSetter:
+      reached("changesSession", ofSession) ??
+      reached("usesProcessId", ofSession) ??
+      row("asynchronous")?.name ??
+      null,
     nonWalTable:
       reached("usesUnlogged", [...ofSession, ...identifiers]) ?? reached("usesForeign", identifiers),
     advisoryLock: reached("takesAdvisoryLock", seen),

@@ -5,6 +5,8 @@
  * - CONTINUITY-6. A transaction is replayed one request at a time, and each response must equal what the client has received. Requests
  *   without a response, such as the COMMIT, follow only after that. Otherwise the replay is rolled back, and the client gets SQLSTATE
  *   40001.
+ * - CONTINUITY-18. A statement runs again only if all code that it can reach is known to have no effect outside its transaction. Otherwise
+ *   the connection is reset, because an error such as 40001 would say that nothing has happened.
  * - A recovery commits no client write and sends no response until it is complete, so it can restart at another primary.
  */
 import { serializationFailure } from "../session-end.ts";
@@ -25,7 +27,7 @@ import { failingParse, type Tracker } from "./tracker.ts";
 import { encodeMessage, flush, internalStatement, sync } from "./wire.ts";
 
 export type RecoveryOutcome =
-  | { readonly kind: "closed"; readonly because: string }
+  | { readonly kind: "closed"; readonly because: string; readonly isOutcomeUnknown?: true }
   | {
       /** `resumed`: the session was between transactions. `rolled-back`: the client gets 40001. */
       readonly kind: "resumed" | "committed" | "replayed" | "rolled-back";
@@ -81,6 +83,10 @@ export class Recovery {
     if (!needsCheck(this.#interruption)) return resumed;
     const check = yield* this.#check(failover, toServer);
     if (check === null) return closed("the next primary did not respond to the recovery check");
+    if (check.outsideEffectSource !== null) {
+      const because = `${check.outsideEffectSource} may have had an effect outside its transaction`;
+      return { kind: "closed", because, isOutcomeUnknown: true };
+    }
     if (check.sessionStateSetter !== null)
       return closed(`${check.sessionStateSetter} may keep state in the session`);
     if (check.nonWalTable !== null)

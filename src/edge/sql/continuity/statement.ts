@@ -7,6 +7,7 @@
 import { parseSet, type SetConfigCall, setConfigCalls } from "../text/assignment.ts";
 import { beginsInnerWrite, mentionsCommitLevel, sequenceNamedAt } from "../text/effects.ts";
 import { readOnlyWords, sessionChangingFunctions } from "../text/functions.ts";
+import { dependsOnProcessId, processIdFunction } from "../text/process-id.ts";
 import { parseSequenceQuery } from "../text/sequence-query.ts";
 import { identifierOf, tokenize, wordOf } from "../text/tokens.ts";
 
@@ -165,6 +166,7 @@ function classifyQuery(initial: StatementKind, tokens: readonly string[]): State
     if (beginsInnerWrite(tokens, at)) kind = "write";
     else if (tokens[at + 1] === "(" && !readOnlyWords.has(word)) kind = "call";
   }
+  if (identifiers.includes(processIdFunction) && dependsOnProcessId(tokens, false)) return opaque;
   const calls = identifiers.includes("set_config") ? setConfigCalls(tokens) : [];
   if (calls.some(({ name }) => isUnrepeatable(name ?? ""))) return opaque;
   if (calls.some(({ isLocal }) => !isLocal)) return classifySetConfig(tokens, calls);

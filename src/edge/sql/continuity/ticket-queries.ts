@@ -78,22 +78,25 @@ function prepared(name: string, sql: string) {
     parse: clientMessage(parse(name, sql)),
     bind: clientMessage(bind(name, name)),
     execute: clientMessage(execute(name)),
+    closePortal: clientMessage(encodeMessage("C", `P${name}\0`)),
   };
 }
 
-const ticket = prepared(`${internalName}.ticket`, firstTicketQuery);
+const privilegeCheck = prepared(`${internalName}.ticket`, firstTicketQuery);
 const begin = prepared(`${internalName}.begin`, "begin");
-const commit = prepared(`${internalName}.commit`, "commit");
+const checkPrivileges = [privilegeCheck.bind, privilegeCheck.closePortal];
+const sendTicket = internalStatement(firstTicketQuery).join("") + flush;
 
 /**
- * The messages around a pipelined write (CONTINUITY-16). A Bind checks privileges, so it comes before the write, and its failure
- * only makes PostgreSQL skip that. The Flush sends the ticket before the commit begins. Outside a block, a simple query would commit first.
+ * The messages around a pipelined write (CONTINUITY-16). A Bind checks privileges, so one comes before the write, and its failure
+ * only makes PostgreSQL skip that. What follows the write is parsed anew, because a function may close portals and deallocate statements.
+ * The Flush sends the ticket before the commit begins. Outside a block, a simple query would commit first.
  */
 export const pipelines = {
-  extended: { statements: [ticket], before: [ticket.bind], after: ticket.execute.text + flush + sync },
+  extended: { statements: [privilegeCheck], before: checkPrivileges, after: sendTicket + sync },
   simple: {
-    statements: [ticket, begin, commit],
-    before: [ticket.bind, commit.bind, begin.bind, begin.execute],
-    after: ticket.execute.text + flush + commit.execute.text + sync,
+    statements: [privilegeCheck, begin],
+    before: [...checkPrivileges, begin.bind, begin.execute, begin.closePortal],
+    after: sendTicket + closingBatches.commit.extended,
   },
 };

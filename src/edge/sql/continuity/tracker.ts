@@ -299,9 +299,8 @@ export class Tracker {
       return transaction.ticketQueryCount < ticketQueriesInBlockMax ? "in-block" : "none";
     // Requests of a pipeline would have to wait for each other.
     if (this.queue.length > 1) return "none";
-    // A skipped write is sent again, which must undo nothing. CLOSE ALL would remove the edge's portals.
-    const mayPipeline =
-      transaction.hasOnlyPrepared && statements.every(({ identifiers }) => identifiers[0] !== "close");
+    // A skipped write is sent again, which must undo nothing.
+    const mayPipeline = transaction.hasOnlyPrepared;
     // Recording sequence values can fail, and so needs a savepoint.
     const prefersPipeline = this.#policy.isBesidePrimary() && this.#sequenceValuesToRecord() === "none";
     const isPipelined = mayPipeline && (prefersPipeline || this.isAfterLateCommit);

@@ -8,6 +8,8 @@
  *   another member. The gate can wait only between transactions, so it refuses a read that follows the position more closely.
  * - STATEQUERY-3. An edge that accepts a move request sends all later client messages to the next session. So the gate forwards none of them
  *   while the edge may be moving the session, even if the switchover is cancelled: they would run twice.
+ * - STATEQUERY-4. An edge that recovers a session looks up its statements in the next primary's catalog. If a migration removes an effect
+ *   from a name that the session has used, that lookup would miss it, so the session is queried again (STATEREPORT-3).
  */
 import type { NextPrimary } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
@@ -31,7 +33,7 @@ import {
   temporaryObjectsQuery,
   temporarySchema,
 } from "../state-query.ts";
-import { encodeStateReport } from "../state-report.ts";
+import { encodePinnedReport, encodeStateReport } from "../state-report.ts";
 import { tokenize } from "../text/tokens.ts";
 import type { SessionFacts } from "./session-risk.ts";
 import type { StatementHistory } from "./statement-history.ts";
@@ -96,6 +98,10 @@ export class StateReporter {
   /** PRELOGIN-1. The next primary to announce with the next state report, or null if no switchover is being prepared. */
   #nextPrimary: NextPrimary | null = null;
   #isWarm = false;
+  /** STATEREPORT-3. The last report said that the session cannot move. */
+  #hasReportedPin = false;
+  /** STATEQUERY-4. The changes of the catalog up to this time need no further query. */
+  #effectsCheckedAt = this.#startedAt;
   /** Why the last state query found that the session cannot move, and since when it could not. */
   #pinned: (Stay & { readonly since: InstantMs }) | null = null;
 
@@ -135,8 +141,10 @@ export class StateReporter {
     if (history.mayHaveHiddenState)
       return { kind: "stays", because: "one of its statements may have set state that cannot be read" };
     if (latest === null) return null;
-    const setter = history.firstEverUsed(catalog.hiddenStateSettersSince(this.#startedAt));
+    const setter = history.firstEverUsed(catalog.identifiersSince("setsHiddenState", this.#startedAt));
     if (setter !== undefined) return pinnedBy("function", setter);
+    const processIdUser = history.firstEverUsed(catalog.identifiersSince("usesProcessId", this.#startedAt));
+    if (processIdUser !== undefined) return pinnedBy("process-id", processIdUser);
     // SESSION-10. A standby cannot read unlogged tables.
     const unlogged = history.firstEverUsed(
       this.#owner.isForReaders ? [] : latest.identifiersByEffect.usesUnlogged,
@@ -226,7 +234,17 @@ export class StateReporter {
   /** A response was sent to the client, so the session may be idle. */
   responseSent(): void {
     if (this.#owner.isForReaders) this.#awaitWalReplay();
+    this.#checkLostEffects();
     if (this.#isReportDue()) this.report();
+  }
+
+  /** STATEQUERY-4. */
+  #checkLostEffects(): void {
+    const { catalog, history } = this.#session;
+    if (catalog.effectLostAt <= this.#effectsCheckedAt) return;
+    history.wantsReport ||=
+      history.firstEverUsed(catalog.identifiersLostSince(this.#effectsCheckedAt)) !== undefined;
+    this.#effectsCheckedAt = catalog.effectLostAt;
   }
 
   /** The session has run a state query before. */
@@ -358,6 +376,7 @@ export class StateReporter {
     this.#nextPrimary = null;
     if (decision.kind !== "moves") {
       if (this.#mustMove) this.#session.close();
+      else this.#hasReportedPin ||= this.#session.sendStateReport(encodePinnedReport(decision.because));
       return;
     }
     const { shouldMoveNow: isMoveRequested } = this;
@@ -370,7 +389,8 @@ export class StateReporter {
       ...(nextPrimary && { nextPrimary }),
     });
     const isSent = this.#session.sendStateReport(report);
-    if (!isSent) this.#nextPrimary = nextPrimary;
+    if (isSent) this.#hasReportedPin = false;
+    else this.#nextPrimary = nextPrimary;
     // If the session stayed, it could read stale data.
     if (this.#mustMove) this.#replayTimer = setTimeout(() => this.#session.close(), forcedMoveTimeoutMs);
     else if (isSent && isMoveRequested)

@@ -21,6 +21,7 @@ import {
   minLsnSetting,
   setsMinLsn,
   type TextEffects,
+  temporaryWords,
   unknownEffects,
 } from "../text/effects.ts";
 
@@ -159,10 +160,12 @@ export class StatementHistory implements MessageObserver {
 
   /** `statement` is the statement name in a Parse message, or null for a simple query. */
   #add(
-    { identifiers, assignments, hasPrepare, changesCatalog, reads }: TextEffects,
+    { identifiers, assignments, definesPrivateCode, changesCatalog, reads }: TextEffects,
     statement: string | null,
   ): void {
-    if (statement || hasPrepare)
+    // A view of a temporary table is temporary too, and the catalog's analysis leaves it out.
+    const mayBeTemporary = changesCatalog && [...temporaryWords].some((word) => this.#lastUsedIn.has(word));
+    if (statement || definesPrivateCode || (mayBeTemporary && identifiers.has("view")))
       for (const identifier of identifiers) this.#recordUse(identifier, everyPeriod);
     else if (statement === null || identifiers === unknownEffects.identifiers)
       for (const identifier of identifiers) this.#recordUse(identifier, this.#busyPeriod);

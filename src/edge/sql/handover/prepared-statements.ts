@@ -185,13 +185,13 @@ export class PreparedStatements {
     if (executed !== undefined) executed.columns = subject.columns;
   }
 
-  #executed({ assignments, commands, hasPrepare, identifiers }: TextEffects, tag: string): void {
+  #executed({ assignments, commands, definesPrivateCode, identifiers }: TextEffects, tag: string): void {
     if (this.#completed === 0)
       for (const assignment of assignments) this.#settings.recordAssignment(assignment);
     const command = commands[this.#completed];
     if (
       this.#completed === commands.length - 1 &&
-      !hasPrepare &&
+      !definesPrivateCode &&
       !conditionalWords.some((word) => identifiers.has(word))
     )
       for (const { name } of assignments) if (name?.includes(".")) this.#settings.recordCustomSetting(name);

@@ -137,6 +137,11 @@ export class ContinuityLink {
     this.#continuity.report(reported);
   }
 
+  /** STATEREPORT-3. */
+  pin(because: string): void {
+    this.#continuity.pin(because);
+  }
+
   /** A request to cancel the client's statement is on its way to PostgreSQL. */
   cancelRequested(): void {
     this.#continuity.cancelRequested();
@@ -220,9 +225,9 @@ export class ContinuityLink {
     if (this.#recovery !== null) this.#flush();
   }
 
-  abortRecovery(because: string): void {
+  abortRecovery(because: string, isOutcomeUnknown = false): void {
     this.#logClosed(because);
-    this.#session.close(this.#recovery?.finalMessage ?? null);
+    this.#session.close(isOutcomeUnknown ? null : (this.#recovery?.finalMessage ?? null));
   }
 
   /** Releases the timers and memory of a closed session. */
@@ -239,7 +244,7 @@ export class ContinuityLink {
     const continuity = this.#continuity;
     const session = this.#session;
     const outcome = continuity.takeRecoveryOutcome();
-    if (outcome?.kind === "closed") return this.abortRecovery(outcome.because);
+    if (outcome?.kind === "closed") return this.abortRecovery(outcome.because, outcome.isOutcomeUnknown);
     if (outcome !== null) {
       clearTimeout(this.#recovery?.timer);
       this.#recovery = null;

@@ -160,6 +160,10 @@ export class SessionRecorder {
     return this.#stateReport;
   }
 
+  discardStateReport(): void {
+    this.#stateReport = null;
+  }
+
   /** SESSIONMOVE-2. Returns null if the client has sent something since the last state report, or the session cannot move. */
   moveIdle(startup: Buffer, storedKeyOf: (role: string) => Buffer | null): SessionMove | null {
     const report = this.#stateReport;

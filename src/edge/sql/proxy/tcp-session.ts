@@ -331,10 +331,16 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     const length = bytes.length < 5 ? Number.POSITIVE_INFINITY : 1 + bytes.readUInt32BE(1);
     this.#partialStateReport = bytes.length < length ? bytes : null;
     if (this.#partialStateReport !== null) return;
-    const report = this.#recorder.storeStateReport(parseStateReport(bytes.subarray(5, length)));
-    this.#startTracking();
-    this.continuity?.applyStateReport(report.state);
-    if (this.#mover.handleStateReport(target, report)) return;
+    const received = parseStateReport(bytes.subarray(5, length));
+    if ("pinnedBecause" in received) {
+      this.#recorder.discardStateReport();
+      this.continuity?.pin(received.pinnedBecause);
+    } else {
+      const report = this.#recorder.storeStateReport(received);
+      this.#startTracking();
+      this.continuity?.applyStateReport(report.state);
+      if (this.#mover.handleStateReport(target, report)) return;
+    }
     if (length < bytes.length) this.#link.receive(target.socket, bytes.subarray(length));
   }
 

@@ -5,6 +5,7 @@
 import { type Assignment, parseSet, setConfigCalls } from "./assignment.ts";
 import { TextCache } from "./cache.ts";
 import { hiddenStateFunctions, setOf, sqlRunningFunctions } from "./functions.ts";
+import { dependsOnProcessId, processIdFunction } from "./process-id.ts";
 import { identifierOf, type Tokenized, tokenize, tokenizeFragment, wordOf } from "./tokens.ts";
 
 export const messageLevelSetting = "client_min_messages";
@@ -31,6 +32,8 @@ export const marker = {
   computesNames: "(computes names)",
   /** The SQL may lower `synchronous_commit`, so that a failover can lose its commit. */
   commitsAsynchronously: "(commits asynchronously)",
+  /** The SQL may store the backend's process ID, or compare it with a stored one. */
+  usesProcessId: "(uses process id)",
 } as const;
 
 /** PREPARE, EXECUTE or DEALLOCATE. An empty name stands for all statements. */
@@ -45,10 +48,10 @@ export interface TextEffects {
   readonly assignments: readonly Assignment[];
   /** One entry for each statement. */
   readonly commands: readonly (PreparedCommand | null)[];
-  /** The SQL may create or change a function, or an object that calls one. */
+  /** The SQL may create or change a function, or an object that calls one, in a way that affects other sessions. */
   readonly changesCatalog: boolean;
-  /** The SQL contains a PREPARE, so later statements can run it. */
-  readonly hasPrepare: boolean;
+  /** The SQL contains a PREPARE, or creates a temporary view or function. Later statements can run that, and no catalog shows it. */
+  readonly definesPrivateCode: boolean;
   /** Whether a statement may read a table, and whether it does so after the same text has set `holdfast.after`. */
   readonly reads: "no" | "yes" | "after-min-lsn";
 }
@@ -64,7 +67,7 @@ export const unknownEffects: TextEffects = {
   assignments: [],
   commands: [],
   changesCatalog: false,
-  hasPrepare: false,
+  definesPrivateCode: false,
   reads: "yes",
 };
 
@@ -78,8 +81,10 @@ const readingCommands = setOf("select with table values ( execute declare copy c
 /** Drivers give each savepoint a new name. */
 const savepointCommands = setOf("savepoint release rollback");
 const sequenceFunctions = setOf("nextval setval");
+export const temporaryWords = setOf("temp temporary pg_temp");
 const ddlCommands = setOf("create alter drop");
 const callingObjects = setOf("function procedure routine aggregate extension view rule trigger policy");
+const routines = setOf("function procedure routine aggregate");
 /** In PL/pgSQL, a statement also begins after these. */
 const blockKeywords = setOf("begin then else loop");
 /** GRANT EXECUTE ON, and the action of a trigger. */
@@ -166,7 +171,7 @@ class Analysis implements BodyEffects {
   readonly assignments: Assignment[] = [];
   readonly commands: (PreparedCommand | null)[] = [];
   changesCatalog = false;
-  hasPrepare = false;
+  definesPrivateCode = false;
   readonly #isTrigger: boolean;
 
   constructor(isTrigger: boolean) {
@@ -215,13 +220,28 @@ class Analysis implements BodyEffects {
         this.identifiers.add(marker.writes);
       if (command === "do") hasCode = true;
       else if (ddlCommands.has(command) && callingObjects.has(token)) {
-        this.changesCatalog = true;
+        this.#addDefinition(command, tokens, at);
         hasCode ||= token === "function" || token === "procedure";
       }
     }
+    if (this.identifiers.has(processIdFunction) && dependsOnProcessId(tokens, 0 < depth))
+      this.identifiers.add(marker.usesProcessId);
     if (this.identifiers.has("set_config"))
       for (const call of setConfigCalls(tokens)) this.#addAssignment(call);
     if (hasCode) this.#addBodies(tokens, command === "do", depth);
+  }
+
+  /** `at` is the token index of the kind of object that `command` creates, alters or drops. */
+  #addDefinition(command: string, tokens: readonly string[], at: number): void {
+    const kind = tokens[at] ?? "";
+    const nameAt = tokens[at + 1] === "if" ? at + 3 : at + 1;
+    const isTemporary =
+      (kind === "view" || routines.has(kind)) &&
+      (tokens[nameAt] === "pg_temp" ||
+        temporaryWords.has(tokens[at - (tokens[at - 1] === "recursive" ? 2 : 1)] ?? ""));
+    if (isTemporary) this.definesPrivateCode ||= command !== "drop";
+    // The view may be temporary. If it is not, the cached catalog only has too many effects until its next periodic read.
+    else this.changesCatalog ||= command !== "drop" || kind !== "view";
   }
 
   /** `at` is the token index of the first keyword of a statement. */
@@ -232,7 +252,7 @@ class Analysis implements BodyEffects {
       this.identifiers.add(marker.changesMessageLevel);
     else if (keyword === "load" && tokens[at + 1]?.[0] === "'") this.identifiers.add(marker.setsHiddenState);
     else if (isPrepareTransaction(tokens)) this.identifiers.add(marker.writes);
-    else if (keyword === "prepare") this.hasPrepare = true;
+    else if (keyword === "prepare") this.definesPrivateCode = true;
   }
 
   #addAssignment(assignment: Assignment): void {

@@ -33,6 +33,15 @@ export const repeatableFunctions = setOf(
    pg_current_wal_insert_lsn pg_relation_size pg_total_relation_size pg_database_size current_query pg_advisory_unlock_all`,
 );
 
+/** PostgreSQL's other volatile functions that do nothing, or nothing that outlasts a rollback and the session. */
+export const transactionalFunctions: ReadonlySet<string> = new Set([
+  ...transactionLockFunctions,
+  ...setOf(`pg_advisory_lock pg_advisory_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared pg_advisory_unlock
+    pg_advisory_unlock_shared pg_notify setval setseed lo_creat lo_create lo_open lo_close loread lowrite lo_get lo_put lo_from_bytea
+    lo_lseek lo_lseek64 lo_tell lo_tell64 lo_truncate lo_truncate64 lo_unlink pg_table_size pg_indexes_size pg_lock_status
+    pg_blocking_pids`),
+]);
+
 /** Keywords and read-only functions that often precede a parenthesis. An omission only costs a round trip before COMMIT. */
 export const readOnlyWords = setOf(
   `select from where and or not in on as any all some exists values join using over filter by when then else lateral array row cast union

@@ -533,12 +533,13 @@ test("a SELECT in flight runs again only once, and not if the catalog shows a wr
 });
 
 const ticketPrepared = encodeMessage("3") + encodeMessage("1");
-const ticketed = encodeMessage("2") + inserted + ticketRow + complete("SELECT 1");
+const privilegesChecked = encodeMessage("2") + encodeMessage("3");
+const ticketed = privilegesChecked + inserted + ticketRow + complete("SELECT 1");
 
 test("CONTINUITY-16: beside the primary, an autocommit write takes one round trip, and is acknowledged after its commit", () => {
   const { session, exchange } = start({ isBesidePrimary: true });
   exchange(insert, ticketPrepared + ticketed + ready("I"));
-  assert.equal(typesOf(exchange(insert, "")), "BPBEEHS");
+  assert.equal(typesOf(exchange(insert, "")), "BC PBE CCPBCEC HS".replaceAll(" ", ""));
   session.fromServer(ticketed);
   assert.equal(session.takeForClient(), "");
   session.fromServer(ready("I"));
@@ -551,7 +552,7 @@ test("CONTINUITY-16: a pipelined write is recovered only with its ticket, or if 
     exchange(insert, response);
     return !("because" in session.interrupt(wasIdleAtGate));
   };
-  assert.ok(!isRecovered("") && !isRecovered(ticketPrepared + encodeMessage("2") + inserted));
+  assert.ok(!isRecovered("") && !isRecovered(ticketPrepared + privilegesChecked + inserted));
   assert.ok(isRecovered(ticketPrepared + ticketed) && isRecovered("", true));
 });
 

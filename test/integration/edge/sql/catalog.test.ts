@@ -32,6 +32,15 @@ const schema = `
   ${define("hasty", "set local synchronous_commit = off")}
   ${define("subscribe", "if true then listen news; end if")}
   ${define("scratch", "create temp table t ()")}
+  create extension dblink;
+  ${define("forward", "perform dblink_exec('', '')")}
+  create view forwarding as select forward()::text;
+  ${define("export", "copy plain to '/tmp/plain'")}
+  create function evict() returns boolean return pg_terminate_backend(1);
+  create table claims (pid int default pg_backend_pid());
+  ${define("stamp", "new.pid := pg_backend_pid(); return new", "trigger")}
+  create table stamped (pid int); create trigger stamp before insert on stamped for each row execute function stamp();
+  create function own_id() returns int return pg_backend_pid();
   ${define("harmless", "/* listen; update */ perform set_config('app.n', 'delete; set a.b = 1', true)")}`;
 
 const expected: Partial<Record<keyof IdentifiersByEffect, readonly string[]>> = {
@@ -53,19 +62,29 @@ const expected: Partial<Record<keyof IdentifiersByEffect, readonly string[]>> = 
   takesAdvisoryLock: ["electing"],
   changesSession: ["pinning", "hasty", "subscribe", "scratch"],
   commitsAsynchronously: ["hasty"],
+  usesProcessId: ["claims", "stamped", "own_id"],
 };
 
-test("effects are found through views, partitions, defaults, triggers and functions, and only there", async () => {
-  await using postgres = await startPostgres();
-  const client = clientOf(postgres.port);
+/** Connects a client that only the gate's queries use. */
+async function connect(port: number) {
+  const client = clientOf(port);
   await client.connect();
-  await client.query(schema);
   const stream = client.connection.stream.removeAllListeners("data");
   const query = new InternalQuery({
     sendToServer: (bytes) => void stream.write(bytes),
     queueForClient: () => {},
   });
   stream.on("data", (chunk: Buffer) => query.receive(chunk));
+  return { query, [Symbol.asyncDispose]: () => client.end() };
+}
+
+test("effects are found through views, partitions, defaults, triggers and functions, and only there", async () => {
+  await using postgres = await startPostgres();
+  const client = clientOf(postgres.port);
+  await client.connect();
+  await client.query(schema);
+  await using gate = await connect(postgres.port);
+  const { query } = gate;
   const effects = (await readCatalog(query, null))?.identifiersByEffect ?? assert.fail("a query failed");
   const unaffected = ["plain", `${insertInto}plain`, "harmless", "insert", anyStatement];
   for (const [effect, names] of Object.entries(expected))
@@ -76,5 +95,20 @@ test("effects are found through views, partitions, defaults, triggers and functi
     );
   assert.ok(!effects.locks.has(`${insertInto}updated`));
   assert.equal((await readCatalog(query, null))?.identifiersByEffect, effects, "the analysis is shared");
+
+  const outside = ["forward", "forwarding", "export", "evict", "pivot", "pg_cancel_backend", "audited"];
+  const inside = ["peek", "electing", "harmless", "pg_sleep", "lo_unlink", anyStatement];
+  assert.deepEqual(
+    [...outside, ...inside].filter((name) => effects.actsOutside.has(name)),
+    outside,
+  );
+
+  await client.query(`create temp view own as select own_id(); create function pg_temp.f() returns int return own_id();
+    create temp table own_claims (like claims including all, n int default own_id() check (n <> own_id()))`);
+  const withTemporary = await readCatalog(query, null);
+  assert.equal(withTemporary?.identifiersByEffect, effects, "temporary objects cause no new analysis");
+
+  await client.query("create policy mine on stamped using (pid = pg_backend_pid())");
+  assert.ok((await readCatalog(query, null))?.identifiersByEffect.usesProcessId.has(anyStatement));
   await client.end();
 });

@@ -101,6 +101,9 @@ const ends: Readonly<Record<string, string>> = {
   "a setting by dynamic SQL": "do $$ begin execute format('set %s = 7', 'app.tenant'); end $$",
   "a setting by dynamic SQL in a function that a view calls": "table entering",
   "a call of an extension that may keep state": "select dblink_get_connections()",
+  "a stored process ID": "insert into owners values (pg_backend_pid())",
+  "a process ID that a default has stored": "insert into claims default values",
+  "a process ID that a view compares": "table own_rows",
   setseed: "select setseed(0.5)",
   "SET seed": "set seed = 0.3",
   "a temporary table that a function made": "select make_scratch()",
@@ -129,6 +132,9 @@ for (const major of isThorough ? [15, 18] : [15]) {
         create function make_scratch() returns void language plpgsql as $$
           begin create temporary table scratch (n int); end $$;
         create function take_lock() returns void language sql as 'select pg_advisory_lock(9)';
+        create table owners (pid int); create table claims (pid int default pg_backend_pid());
+        create view own_rows as select from owners where pid = pg_backend_pid();
+        grant all on owners, claims, own_rows to app;
         create table rows_of_tenants (tenant int, name text);
         create function renumber() returns void language sql as
           'update rows_of_tenants set -- all of them
