@@ -1,9 +1,19 @@
 /** `holdfast init`: set up the first host of a new installation. */
-import { type Command, InvalidArgumentError, Option } from "commander";
+import { type Command, Option } from "commander";
+import { layouts, type StarterRegion } from "../../core/config/starter.ts";
 import { absolutePath } from "../host-options.ts";
 import { hostOptions } from "../setup/host.ts";
 import type { InitArguments } from "../setup/init.ts";
-import { collectRegion, isPort, parseEndpoints, parseMaxAge, parseName } from "../setup/questions.ts";
+import { parseArchive, parsePager, placements } from "../setup/offers.ts";
+import {
+  collectRegion,
+  parseEndpoints,
+  parseMaxAge,
+  parseName,
+  parseRpo,
+  parseService,
+  parseZones,
+} from "../setup/questions.ts";
 import { networkOptions } from "../topology/host-network.ts";
 
 export function register(program: Command): void {
@@ -17,15 +27,26 @@ export function register(program: Command): void {
       "name of your service and of its database, which belongs to the data store NAME-db; default: app",
       parseName,
     )
+    .addOption(
+      new Option(
+        "--layout <layout>",
+        "synchronous (default): commits wait for another region. zones: they wait for another zone of the first region, and a second region replicates asynchronously. two-regions: the same without a third site",
+      ).choices(layouts),
+    )
     .option(
       "--region <name=address>",
-      "region with a database, and the address of its host. Repeat it: the order is the failover plan, and the first region gets the first primary",
-      collectRegion(false),
+      "region with a database, and the address of its host, or of one host per zone with commas between them. Repeat it: the order is the failover plan, and the first region gets the first primary",
+      (text: string, before: readonly StarterRegion[] = []) => [...before, parseZones(text)],
     )
     .option(
       "--witness <name=address>",
-      "region without a database, and the address of its host. It votes, and if only two regions have a database, it also stores the newest WAL. At least three regions are needed in all, two of them with a database",
+      "region without a database, and the address of its host. It votes, and in the layout synchronous with two databases it also stores the newest WAL",
       collectRegion(true),
+    )
+    .option(
+      "--rpo <duration>",
+      "in the layouts zones and two-regions: the most that the loss of the primary's region may lose; default: 5s",
+      parseRpo,
     )
     .option("--here <region>", "region of this host; default: the one whose address this host has")
     .option(
@@ -34,13 +55,30 @@ export function register(program: Command): void {
       parseService,
     )
     .addOption(
-      new Option("--mode <mode>", "whether another region takes over by itself, or after your approval")
-        .choices(["auto", "approve"])
-        .default("auto"),
+      new Option(
+        "--balance <placement>",
+        "which region serves a request to your service; default: the primary's, unless it is near or overloaded",
+      ).choices(placements),
+    )
+    .addOption(
+      new Option(
+        "--mode <mode>",
+        "whether a standby takes over by itself, or after your approval; default: auto, but the prompt suggests approve",
+      ).choices(["auto", "approve"]),
+    )
+    .option(
+      "--archive <destination>",
+      "archive for base backups and WAL: s3://BUCKET/PREFIX?region=REGION, optionally with &endpoint=URL and &credentialsFile=FILE, or a directory on the second region's first host; default: none",
+      parseArchive,
+    )
+    .option(
+      "--pager <kind=target>",
+      "receiver of alerts: pagerduty=KEY_FILE, slack=URL_FILE, alertmanager=URL or webhook=URL; default: none",
+      parsePager,
     )
     .option(
       "--read-only-fallback <max-age>",
-      "while there is no primary, serve possibly stale reads until the data is this old, such as 1h; default: off",
+      "while there is no primary, serve possibly stale reads until the data is this old, such as 1h; default: none, but 1h in the layout two-regions",
       parseMaxAge,
     )
     .option(
@@ -49,7 +87,7 @@ export function register(program: Command): void {
     )
     .option(
       "--etcd <url>",
-      "URL of an etcd member that you run yourself; repeat it for each. Default: one is set up on each host",
+      "URL of an etcd member that you run yourself; repeat it for each. Default: Holdfast runs one in each region, or three in the first of two regions",
       (text: string, before?: readonly string[]) => [...(before ?? []), ...parseEndpoints(text)],
     )
     .option(
@@ -68,10 +106,4 @@ export function register(program: Command): void {
       const { init } = await import("../setup/init.ts");
       await init(options);
     });
-}
-
-function parseService(text: string): number | null {
-  if (text === "none") return null;
-  if (isPort(text)) return Number(text);
-  throw new InvalidArgumentError('must be a port, such as 8080, or "none"');
 }

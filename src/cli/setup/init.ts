@@ -13,21 +13,22 @@ import {
 } from "../../adapters/adapters.ts";
 import { ownAddresses } from "../../agent/process/addresses.ts";
 import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
+import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
-import { type StarterRegion, starterText } from "../../core/config/starter.ts";
 import { hostNamed, hostOf, hostsOf } from "../../core/model/hosts.ts";
 import type { StatusView } from "../../core/model/status.ts";
-import type { Address, PolicyMode, Topology } from "../../core/model/topology.ts";
+import type { Address, Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { localHost } from "../../host/network/nat.ts";
-import { exit, fail, reportError } from "../exit.ts";
+import { exit, reportError } from "../exit.ts";
 import { statusOf } from "../fetch-status.ts";
 import { markKeysForDeletion } from "../secrets/restrict.ts";
 import { effectiveTopology } from "../topology/effective-topology.ts";
 import { saveHostNetwork } from "../topology/host-network.ts";
 import { requireValid } from "../topology/topology-file.ts";
 import { type AwaitComponent, awaitComponents } from "./await-component.ts";
+import { compose, optionsMismatch } from "./compose.ts";
 import { createEtcdCa, makeEtcdCertificate } from "./etcd-certificates.ts";
 import { writeFirstMember } from "./etcd-member.ts";
 import { absentAgents, follow, isProtected } from "./follow.ts";
@@ -45,27 +46,20 @@ import {
   writeRegion,
 } from "./host.ts";
 import { surveyAndInstall } from "./install.ts";
+import type { Choices } from "./interview.ts";
 import { invite } from "./invite.ts";
 import { bindingRequirements, readKit, unpackKit } from "./kit.ts";
+import { presentCosts } from "./layout-costs.ts";
 import { emptyStore, nextSteps } from "./next-steps.ts";
 import { previousInstallationProblem } from "./previous-installation.ts";
 import { printStep } from "./print-step.ts";
-import { ask, canAsk, incompatibleRegionsReason } from "./questions.ts";
+import { canAsk } from "./questions.ts";
 import { reportUnmet } from "./requirements.ts";
 import { startHost } from "./start.ts";
 import type { HostSurvey } from "./survey.ts";
 
-export interface InitArguments extends HostArguments {
-  readonly name?: string;
-  readonly readOnlyFallback?: string;
-  readonly sessionContinuity?: boolean;
-  readonly region?: readonly StarterRegion[];
-  readonly witness?: readonly StarterRegion[];
+export interface InitArguments extends HostArguments, Choices {
   readonly here?: string;
-  /** The service's port, or null if there is no service. */
-  readonly service?: number | null;
-  readonly mode: PolicyMode;
-  readonly etcd?: readonly string[];
   /** File with the recovery kit of the hosts that were lost. */
   readonly kit?: string;
   readonly start: boolean;
@@ -84,7 +78,8 @@ export async function init(given: InitArguments): Promise<void> {
   const isNew = !existsSync(files.topology);
   const regions = [...(given.region ?? []), ...(given.witness ?? [])];
   const kit = isNew && given.kit !== undefined ? readKit(given.kit, regions) : null;
-  const text = isNew ? (kit?.topology ?? (await compose(given))) : "";
+  const composed = isNew && !kit ? await compose(given) : null;
+  const text = composed?.text ?? kit?.topology ?? "";
   const topology = isNew
     ? requireValid(text, files.topology)
     : effectiveTopology(files.topology, stateDir).topology;
@@ -96,7 +91,7 @@ export async function init(given: InitArguments): Promise<void> {
         : `${files.topology} exists already, and ${other}. To change a running topology, edit the output of "holdfast config apply --print", and apply it. To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
       exit.refused,
     );
-  if (given.mode !== "auto" && given.mode !== topology.mode)
+  if (given.mode !== undefined && given.mode !== topology.mode)
     process.stderr.write(
       `warning: the topology keeps its mode ${topology.mode}; to change it, edit the output of "holdfast config apply --print", and apply it\n`,
     );
@@ -112,8 +107,16 @@ export async function init(given: InitArguments): Promise<void> {
       ? given.etcd === undefined
       : hasManagedEtcd(files.secrets);
   const member = isOurEtcd ? localEtcdMember(topology, region) : null;
+  if (isNew && isOurEtcd && member === null) {
+    const hosts = votersOf(topology).filter((name) => localEtcdMember(topology, name));
+    return reportError(
+      `the first host starts etcd, and ${region} has no member of it: run this command on ${hosts.join(" or ")}. Nothing was changed.`,
+      exit.refused,
+    );
+  }
   const usedBefore = isNew ? previousInstallationProblem(given, topology, region, member) : null;
   if (usedBefore !== null) return reportError(`${usedBefore}. Nothing was changed.`, exit.refused);
+  if (composed) await presentCosts(topology, region, composed.wasAsked);
   const { found, obstacles, clusters } = await surveyAndInstall(topology, region, member, given, {
     requirements: await bindingRequirements(kit),
   });
@@ -129,6 +132,7 @@ export async function init(given: InitArguments): Promise<void> {
   if (kit) unpackKit(kit, files.secrets, serviceUserOf(options.stateDir));
   const hadSecrets = existsSync(files.token);
   loadOrMakeSecrets(files.secrets);
+  writeSecretsBundle(files.secrets, composed?.secrets ?? {});
   if (isNew) {
     createAdminKey(files.secrets);
     markKeysForDeletion(topology, region, files.secrets);
@@ -154,56 +158,6 @@ export async function init(given: InitArguments): Promise<void> {
   await reportUnmet(topology, region, kit ?? {}, member !== null, options);
   if (options.start) printStep("started", startHost(topology, region, options));
   await inviteOthers(topology, region, clusters, options);
-}
-
-async function compose(options: InitArguments): Promise<string> {
-  const given = [...(options.region ?? []), ...(options.witness ?? [])];
-  const isComplete = given.length > 0 && options.name !== undefined;
-  const { name, service, readOnlyFallback: readOnlyMaxAge, sessionContinuity } = options;
-  const answers =
-    !isComplete && canAsk()
-      ? await ask({
-          regions: given,
-          readOnlyMaxAge,
-          sessionContinuity,
-          ...(name !== undefined && { name }),
-          ...(service !== undefined && { servicePort: service }),
-        })
-      : {
-          name: name ?? "app",
-          regions: given,
-          servicePort: service ?? null,
-          readOnlyMaxAge,
-          sessionContinuity,
-        };
-  if (answers === null) fail("\nNothing was changed.", exit.interrupted);
-  const { regions } = answers;
-  const serving = regions.filter(({ votesOnly }) => !votesOnly);
-  if (regions.length < 3 || serving.length < 2)
-    fail(
-      `${regions.length === 0 ? "name the regions" : "there are too few regions"}: --region NAME=ADDRESS for at least two, and a third with --region or --witness, so that two can agree when one is lost`,
-      exit.usage,
-    );
-  const incompatibility = incompatibleRegionsReason(regions);
-  if (incompatibility !== null) fail(incompatibility, exit.usage);
-  return starterText({
-    ...answers,
-    mode: options.mode,
-    etcd: options.etcd ?? [],
-    stateDir: options.stateDir,
-  });
-}
-
-/** Describes how the options differ from this host's topology, or returns null if they agree. */
-function optionsMismatch({ name, regions }: Topology, options: InitArguments): string | null {
-  if (options.name !== undefined && options.name !== name) return `describes ${name}, not ${options.name}`;
-  for (const given of [...(options.region ?? []), ...(options.witness ?? [])]) {
-    const known = hostNamed({ regions }, given.name) ?? regions.find((one) => one.name === given.name);
-    if (known === undefined) return `has no region ${given.name}`;
-    if (known.agent?.host !== given.host)
-      return `has ${known.agent?.host ?? "no agent"} for ${given.name}, not ${given.host}`;
-  }
-  return null;
 }
 
 /** The host of the topology whose address this host has. */

@@ -9,7 +9,7 @@ import { discover } from "../../adapters/adapters.ts";
 import { filesNamedIn } from "../../agent/prepared-edge.ts";
 import { readSecretsBundle, writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
 import { compileTopology } from "../../core/config/spec.ts";
-import type { StarterRegion } from "../../core/config/starter.ts";
+import { type StarterRegion, starterHosts } from "../../core/config/starter.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import {
   describeRequirement,
@@ -124,7 +124,7 @@ function withAddresses(text: string, regions: readonly StarterRegion[]): string 
   const compiled = compileTopology({ text, file: "holdfast.yaml", baseDir: "/etc/holdfast" }, digest);
   if (compiled.kind !== "valid") return text;
   const moved = new Map(
-    regions.flatMap(({ name, host }) => {
+    regions.flatMap(starterHosts).flatMap(({ name, address: host }) => {
       const old = hostNamed(compiled.topology, name)?.agent.host;
       return old === undefined || old === host ? [] : [[old, host]];
     }),

@@ -1,20 +1,9 @@
-/** The questions of `holdfast init`, for what no option has answered. */
+/** Parses the names, addresses and durations that `holdfast init` takes as options and as answers. */
 import { isIPv4 } from "node:net";
-import { hostname } from "node:os";
-import { createInterface } from "node:readline/promises";
 import { InvalidArgumentError } from "commander";
-import { ownAddresses } from "../../agent/process/addresses.ts";
 import { isAnyAddress, isLocal, parseDuration } from "../../core/config/decoding/units.ts";
 import { readOnlyMaxAge } from "../../core/config/fields/read-only.ts";
-import type { StarterRegion } from "../../core/config/starter.ts";
-
-export interface Answers {
-  readonly name: string;
-  readonly regions: readonly StarterRegion[];
-  readonly servicePort: number | null;
-  readonly readOnlyMaxAge?: string | undefined;
-  readonly sessionContinuity?: boolean | undefined;
-}
+import { type StarterRegion, starterHosts } from "../../core/config/starter.ts";
 
 const namePattern = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/;
 const nameRule = "use lower-case letters, digits and hyphens";
@@ -27,9 +16,25 @@ export function parseRegion(text: string, votesOnly: boolean): StarterRegion {
   if (name === "")
     throw new InvalidArgumentError("must have the form NAME=ADDRESS, such as eu-west=10.1.0.5");
   if (!namePattern.test(name)) throw new InvalidArgumentError(`"${name}" cannot be a name: ${nameRule}`);
-  const known = hostIn(host);
-  if (known === null) throw new InvalidArgumentError(`"${host}" is not an address of a host: ${hostRule}`);
-  return { name, host: known, votesOnly };
+  return { name, host: parseHost(host), votesOnly };
+}
+
+/** `eu-west=10.1.1.5,10.1.2.5`: a region with a database, and one host in each zone. */
+export function parseZones(text: string): StarterRegion {
+  const [first = "", ...others] = text.split(",");
+  const region = parseRegion(first, false);
+  if (hostsMax <= others.length) throw new InvalidArgumentError(`takes at most ${hostsMax} hosts`);
+  const moreHosts = others.map((other) => parseHost(other.trim()));
+  return moreHosts.length === 0 ? region : { ...region, moreHosts };
+}
+
+/** Zones are named by letters. */
+const hostsMax = 26;
+
+export function parseHost(text: string): string {
+  const host = hostIn(text);
+  if (host === null) throw new InvalidArgumentError(`"${text}" is not an address of a host: ${hostRule}`);
+  return host;
 }
 
 const hostRule = "write an IP address or a host name, without scheme and port, such as 10.1.0.5";
@@ -51,7 +56,8 @@ export function hostIn(text: string): string | null {
  * Returns why these regions cannot form one topology, or null if they can. Regions that are all on
  * one machine count as a trial.
  */
-export function incompatibleRegionsReason(regions: readonly StarterRegion[]): string | null {
+export function incompatibleRegionsReason(given: readonly StarterRegion[]): string | null {
+  const regions = given.flatMap(starterHosts).map(({ name, address }) => ({ name, host: address }));
   const own = regions.filter(({ host }) => isLocal(host) || host === "localhost");
   const isTrial = own.length === regions.length && !own.some(({ host }) => isAnyAddress(host));
   const [first] = own;
@@ -73,100 +79,6 @@ export function parseName(text: string): string {
   throw new InvalidArgumentError(nameRule);
 }
 
-/**
- * The first region is that of this host. Returns null if the operator cancels the questions with Ctrl-C or
- * Ctrl-D.
- */
-export async function ask(given: Partial<Answers>): Promise<Answers | null> {
-  const terminal = createInterface({ input: process.stdin, output: process.stderr });
-  const gone = new AbortController();
-  terminal.on("close", () => gone.abort());
-  const question = async (
-    text: string,
-    usual: string,
-    isFit: (answer: string) => string,
-  ): Promise<string> => {
-    for (;;) {
-      const shown = usual === "" ? `${text}: ` : `${text} [${usual}]: `;
-      const answer = (await terminal.question(shown, { signal: gone.signal })).trim() || usual;
-      const wrong = isFit(answer);
-      if (wrong === "") return answer;
-      process.stderr.write(`  ${wrong}\n`);
-    }
-  };
-  const askName = (text: string, usual: string, known: readonly string[] = []) =>
-    question(text, usual, (answer) =>
-      known.includes(answer) ? `${answer} already exists` : namePattern.test(answer) ? "" : nameRule,
-    );
-  const askHost = (text: string, usual = "") =>
-    question(text, usual, (answer) => (hostIn(answer) === null ? hostRule : "")).then(
-      (answer) => hostIn(answer) as string,
-    );
-  try {
-    const name = given.name ?? (await askName("Name of your service", "app"));
-    const regions = [...(given.regions ?? [])];
-    if (regions.length === 0) {
-      process.stderr.write(
-        "\nRegions are places that fail independently. There must be three, so that two can agree when one is lost.\n",
-      );
-      const [address = ""] = ownAddresses();
-      const own = await askName(
-        "Region of this host",
-        hostname()
-          .toLowerCase()
-          .replace(/\..*|[^a-z0-9-]/g, ""),
-      );
-      regions.push({
-        name: own,
-        host: await askHost("  address at which other hosts reach it", address),
-        votesOnly: false,
-      });
-      for (const which of ["second", "third"]) {
-        const known = regions.map((one) => one.name);
-        const next = await askName(`Name of the ${which} region`, "", known);
-        const host = await askHost("  address of its host");
-        const votes =
-          which === "third" &&
-          (await question("  should it have a database? (no makes it a witness)", "yes", yesOrNo));
-        regions.push({ name: next, host, votesOnly: votes !== false && /^n/i.test(votes) });
-      }
-    }
-    const port =
-      given.servicePort === undefined
-        ? await question("Port of your HTTP service on these hosts, or none", "none", (answer) =>
-            answer === "none" || isPort(answer) ? "" : "enter a port such as 8080, or none",
-          )
-        : given.servicePort;
-    const maxAge =
-      given.readOnlyMaxAge ??
-      (await question(
-        "While there is no primary, serve stale reads up to this age (such as 1h), or none",
-        "none",
-        (answer) => (answer === "none" || isMaxAge(answer) ? "" : `enter ${maxAgeRule}, or none`),
-      ));
-    const sessionContinuity =
-      given.sessionContinuity ?? /^y/i.test(await question(continuityQuestion, "no", yesOrNo));
-    const servicePort = port === "none" || port === null ? null : Number(port);
-    return {
-      name,
-      regions,
-      servicePort,
-      readOnlyMaxAge: maxAge === "none" ? undefined : maxAge,
-      sessionContinuity,
-    };
-  } catch (error) {
-    if (gone.signal.aborted) return null;
-    throw error;
-  } finally {
-    terminal.close();
-  }
-}
-
-const continuityQuestion =
-  "Replay interrupted SQL after a failover? Clients see fewer errors, but writes are slower, and an effect that the edge cannot detect may happen twice";
-
-const yesOrNo = (answer: string) => (/^(y|yes|n|no)$/i.test(answer) ? "" : "yes or no");
-
 const maxAgeRule = "a duration between 30s and a year, such as 1h";
 
 function isMaxAge(text: string): boolean {
@@ -175,11 +87,22 @@ function isMaxAge(text: string): boolean {
 }
 
 export function parseMaxAge(text: string): string {
-  if (isMaxAge(text)) return text;
-  throw new InvalidArgumentError(`must be ${maxAgeRule}`);
+  if (text === "none" || isMaxAge(text)) return text;
+  throw new InvalidArgumentError(`must be ${maxAgeRule}, or none`);
 }
 
-export function isPort(text: string): boolean {
+export function parseRpo(text: string): string {
+  if (1000 <= (parseDuration(text) ?? 0)) return text;
+  throw new InvalidArgumentError("must be a duration of at least 1s, such as 5s");
+}
+
+export function parseService(text: string): number | null {
+  if (text === "none") return null;
+  if (isPort(text)) return Number(text);
+  throw new InvalidArgumentError('must be a port, such as 8080, or "none"');
+}
+
+function isPort(text: string): boolean {
   return /^\d{1,5}$/.test(text) && 1 <= Number(text) && Number(text) <= 65_535;
 }
 

@@ -25,136 +25,278 @@ export const starterPorts: StarterPorts = {
   etcdPeer: 2380,
 };
 
+/** The layouts of docs/guide/choose-a-layout.md. */
+export const layouts = ["synchronous", "zones", "two-regions"] as const;
+export type Layout = (typeof layouts)[number];
+
+export const defaultRpo = "5s";
+export const defaultReadOnlyMaxAge = "1h";
+
 export interface StarterRegion {
   readonly name: string;
   readonly host: string;
+  /** The addresses of further hosts, each in its own zone. */
+  readonly moreHosts?: readonly string[];
   /** A witness: it has no PostgreSQL, and only votes. */
   readonly votesOnly: boolean;
+}
+
+/** A directory is on the first host of the second region. */
+export type StarterArchive =
+  | { readonly kind: "folder"; readonly path: string }
+  | { readonly kind: "s3"; readonly fields: Readonly<Record<string, string>> };
+
+/** The field `to` of a `Notification`. */
+export interface StarterPager {
+  readonly kind: string;
+  readonly fields: Readonly<Record<string, string>>;
 }
 
 export interface Starter {
   /** The name of the topology, the service and the database. */
   readonly name: string;
   readonly mode: PolicyMode;
+  /** Defaults to `synchronous`. */
+  readonly layout?: Layout | undefined;
   /** In the order of the failover plan. */
   readonly regions: readonly StarterRegion[];
-  /** Port of the HTTP service on the host of each region that has data, or null if there is none yet. */
+  /** What the loss of a region may cost in the layouts that replicate asynchronously to it. */
+  readonly rpo?: string | undefined;
+  /** Port of the HTTP service on each host that has data, or null if there is none yet. */
   readonly servicePort: number | null;
+  /** The service's `balance.regions`. Without it, edges choose by distance and load. */
+  readonly balance?: string | undefined;
   /** `maxAge` of read-only service while there is no primary. Without it, that service is off. */
   readonly readOnlyMaxAge?: string | undefined;
   /** Whether edges replay busy SQL sessions after a failover. */
   readonly sessionContinuity?: boolean | undefined;
-  /** The URLs of an existing etcd cluster. If empty, each region gets one member. */
+  readonly archive?: StarterArchive | undefined;
+  readonly pager?: StarterPager | undefined;
+  /** The URLs of an existing etcd cluster. If empty, the hosts get members. */
   readonly etcd: readonly string[];
   /** Absolute; the same on every host. */
   readonly stateDir: string;
 }
 
-/** A name in YAML, where `1`, `0x1f` and `true` are no text without quotes. */
-function word(name: string): string {
-  return /^(\d.*|true|false|null)$/.test(name) ? `"${name}"` : name;
+export interface StarterHost {
+  readonly name: string;
+  readonly region: string;
+  readonly zone: string;
+  readonly address: string;
+}
+
+/** The first host has its region's name, as in a region that gained its other hosts later: west, west-b, west-c. */
+export function starterHosts({ name, host, moreHosts = [] }: StarterRegion): readonly StarterHost[] {
+  return [host, ...moreHosts].map((address, index) => {
+    const zone = String.fromCharCode("a".charCodeAt(0) + index);
+    return { name: index === 0 ? name : `${name}-${zone}`, region: name, zone, address };
+  });
 }
 
 export function starterText(starter: Starter): string {
-  const { name, mode, regions, servicePort, stateDir, readOnlyMaxAge } = starter;
-  const at = (host: string, port: keyof StarterPorts) => formatAddress({ host, port: starterPorts[port] });
-  const endpoints =
-    starter.etcd.length > 0 ? starter.etcd : regions.map(({ host }) => `https://${at(host, "etcd")}`);
-  const serving = regions.filter(({ votesOnly }) => !votesOnly);
-  // Of three members, two are left when one is lost.
-  const keeper = serving.length === 2 ? regions.find(({ votesOnly }) => votesOnly) : undefined;
-  const document = (kind: string, of: string, lines: readonly string[]) => [
-    "---",
-    "apiVersion: holdfast/v1",
-    `kind: ${kind}`,
-    `metadata: { name: ${word(of)} }`,
-    "spec:",
-    ...lines,
-  ];
-  const service = (port: number) => [
-    ...document("Service", name, [
-      "  objectives: { availability: 99.9%, rto: 15s, rpo: 0s }",
-      `  dataStores: [${name}-db]`,
-      "  endpoints: # each must answer 200 on /healthz while it can serve",
-      ...serving.map(
-        (one) =>
-          `    - { region: ${word(one.name)}, url: "http://${formatAddress({ host: one.host, port })}" }`,
-      ),
-    ]),
-  ];
+  const { name, servicePort, layout, pager } = starter;
   const lines = [
     `# Regions, data and services of ${name}.`,
     '# "holdfast config validate" checks a change, "holdfast config check" computes what it means for a failover.',
     '# "holdfast config apply" rolls it out to all hosts, and leaves their files as they are: "holdfast config apply --print" prints the running topology.',
     "# Every field: docs/reference/topology.md in the package.",
-    ...document("Topology", name, [
-      '  # auto: another region takes over by itself. approve: after an operator has run "holdfast approve".',
-      `  mode: ${mode}`,
-      "  # true: a host that shuts down cleanly first switches its primary over, without an approval.",
-      `  handOverAtShutdown: ${mode === "auto" || mode === "approve"}`,
-      "  # Once a data store has an archive: a base backup each week, and sooner when there is much WAL to replay.",
-      "  backupSchedule: adaptive",
-      "  # The primary's lease lasts 1.9 to 5 s, depending on the delays that the agents measure. For a fixed duration:",
-      "  # leaseProfile: fast (1.5 s), balanced (5 s), cautious (15 s)",
-      "  store:",
-      "    etcd:",
-      `      endpoints: [${endpoints.map((url) => `"${url}"`).join(", ")}]`,
-    ]).slice(1),
+    ...topologyDocument(starter).slice(1),
     "",
-    "# The order of the regions is the failover plan. A majority of them must be alive for a failover.",
-    ...regions.flatMap((region) =>
-      document("Region", region.name, [
-        "  jurisdiction: home # where its data legally is; a data store or a service may be limited to some",
-        ...(region.votesOnly ? ["  role: witness # no database here: it watches and votes"] : []),
-        `  agent: "${at(region.host, "agent")}"`,
-      ]),
+    layout === "two-regions"
+      ? "# The order of the regions is the failover plan. Most hosts of the first one must be alive for a failover."
+      : "# The order of the regions is the failover plan. A majority of them must be alive for a failover.",
+    ...starter.regions.flatMap((region, index) =>
+      regionDocument(region, layout !== "two-regions" || index === 0),
     ),
     "",
     "# PostgreSQL: the first member becomes the first primary, the others copy it.",
-    ...document("DataStore", `${name}-db`, [
-      "  replication:",
-      "    synchronous: { acknowledgements: 1 } # while a standby streams, a commit is on two hosts before it is acknowledged",
-      ...(keeper
-        ? [
-            "  walCopy: # the newest WAL: while one member is away, a commit is still on two hosts",
-            `    region: ${word(keeper.name)}`,
-            `    folder: ${JSON.stringify(`${stateDir}/wal`)}`,
-          ]
-        : []),
-      "  # Without a primary, serve reads from the local member. They can be stale: docs/guide/read-only-service.md",
-      `  ${readOnlyMaxAge ? "" : "# "}readOnlyFallback: { maxAge: ${readOnlyMaxAge ?? "1h"} }`,
-      "  # true: busy SQL sessions survive a failover too, by replay of their statements. Its risks: docs/guide/session-continuity.md",
-      `  sessionContinuity: ${starter.sessionContinuity === true}`,
-      `  databases: [{ name: "${name}" }]`,
-      "  # settings: { shared_buffers: 1GB, max_connections: 200 } # the defaults depend on the memory of the host",
-      "  members:",
-      ...serving.flatMap(({ name: region, host }) => [
-        `    - name: pg-${region}`,
-        `      region: ${word(region)}`,
-        `      address: "${at(host, "postgres")}" # PostgreSQL itself, for Holdfast only`,
-        `      gate: "${at(host, "gate")}"`,
-        `      dataDir: ${JSON.stringify(`${stateDir}/pg-${region}`)}`,
-      ]),
-    ]),
+    ...dataStoreDocument(starter),
     "",
     "# Where clients connect: to the edge of their own region, which routes them to the primary, wherever it is.",
-    ...serving.flatMap(({ name: region, host }) =>
-      document("Edge", `edge-${region}`, [
-        `  region: ${word(region)}`,
-        `  tcp: { ${name}-db: "${at(host, "sql")}" } # SQL`,
-        "  tcpTls: { required: false } # offers TLS to SQL clients, with a certificate from secrets/trust/authority.pem",
-        `  http: "${at(host, "http")}" # your services`,
-        `  admin: "${at(host, "edgeAdmin")}" # its agent, other edges and Prometheus`,
-        `  stateDir: ${JSON.stringify(`${stateDir}/edge-${region}`)}`,
-      ]),
-    ),
+    ...databaseHosts(starter).flatMap((host) => edgeDocument(starter, host)),
     "",
+    ...(pager
+      ? [
+          '# Who is paged: "holdfast incident notify on-call" sends a test.',
+          ...document("Notification", "on-call", [`  to: { ${pager.kind}: ${mapping(pager.fields)} }`]),
+          "",
+        ]
+      : []),
     ...(servicePort === null
       ? [
           "# Your HTTP service, for when edges should carry its requests too and hold them during a failover:",
-          ...service(8080).map((line) => `# ${line}`),
+          ...serviceDocument(starter, 8080).map((line) => `# ${line}`),
         ]
-      : ["# Your HTTP service: edges hold its requests during a failover.", ...service(servicePort)]),
+      : [
+          "# Your HTTP service: edges hold its requests during a failover.",
+          ...serviceDocument(starter, servicePort),
+        ]),
   ];
   return `${lines.join("\n")}\n`;
+}
+
+function topologyDocument({ name, mode, layout, regions, etcd }: Starter): readonly string[] {
+  const etcdHosts =
+    layout === "two-regions"
+      ? regions
+          .flatMap(starterHosts)
+          .slice(0, 3)
+          .map(({ address }) => address)
+      : regions.map(({ host }) => host);
+  const endpoints = etcd.length > 0 ? etcd : etcdHosts.map((host) => `https://${at(host, "etcd")}`);
+  return document("Topology", name, [
+    '  # auto: another region takes over by itself. approve: after an operator has run "holdfast approve".',
+    `  mode: ${mode}`,
+    "  # true: a host that shuts down cleanly first switches its primary over, without an approval.",
+    `  handOverAtShutdown: ${mode === "auto" || mode === "approve"}`,
+    "  # Once a data store has an archive: a base backup each week, and sooner when there is much WAL to replay.",
+    "  backupSchedule: adaptive",
+    "  # The primary's lease lasts 1.9 to 5 s, depending on the delays that the agents measure. For a fixed duration:",
+    "  # leaseProfile: fast (1.5 s), balanced (5 s), cautious (15 s)",
+    "  store:",
+    "    etcd:",
+    `      endpoints: [${endpoints.map((url) => `"${url}"`).join(", ")}]`,
+  ]);
+}
+
+function regionDocument(region: StarterRegion, votes: boolean): readonly string[] {
+  const hosts = starterHosts(region);
+  return document("Region", region.name, [
+    "  jurisdiction: home # where its data legally is; a data store or a service may be limited to some",
+    ...(region.votesOnly ? ["  role: witness # no database here: it watches and votes"] : []),
+    ...(votes
+      ? []
+      : ['  votes: false # its loss stops nothing; it takes over after "holdfast server store recover"']),
+    ...(hosts.length === 1
+      ? [`  agent: "${at(region.host, "agent")}"`]
+      : [
+          "  hosts:",
+          ...hosts.map(
+            ({ name, zone, address }) =>
+              `    - { name: ${word(name)}, zone: ${zone}, agent: "${at(address, "agent")}" }`,
+          ),
+        ]),
+  ]);
+}
+
+function dataStoreDocument(starter: Starter): readonly string[] {
+  const { name, stateDir, readOnlyMaxAge } = starter;
+  return document("DataStore", `${name}-db`, [
+    ...replicationLines(starter),
+    "  # Without a primary, serve reads from the local member. They can be stale: docs/guide/read-only-service.md",
+    `  ${readOnlyMaxAge ? "" : "# "}readOnlyFallback: { maxAge: ${readOnlyMaxAge ?? defaultReadOnlyMaxAge} }`,
+    "  # true: busy SQL sessions survive a failover too, by replay of their statements. Its risks: docs/guide/session-continuity.md",
+    `  sessionContinuity: ${starter.sessionContinuity === true}`,
+    ...archiveLines(starter),
+    `  databases: [{ name: "${name}" }]`,
+    "  # settings: { shared_buffers: 1GB, max_connections: 200 } # the defaults depend on the memory of the host",
+    "  members:",
+    ...databaseHosts(starter).flatMap((host) => [
+      `    - name: pg-${host.name}`,
+      ...placementLines(host).map((line) => `      ${line}`),
+      `      address: "${at(host.address, "postgres")}" # PostgreSQL itself, for Holdfast only`,
+      `      gate: "${at(host.address, "gate")}"`,
+      `      dataDir: ${JSON.stringify(`${stateDir}/pg-${host.name}`)}`,
+    ]),
+  ]);
+}
+
+function replicationLines(starter: Starter): readonly string[] {
+  const { regions, stateDir } = starter;
+  const rpo = rpoOf(starter);
+  if (rpo !== null)
+    return [
+      "  replication: # a commit waits for another zone; the loss of the whole region costs at most the last rpo of writes",
+      `    synchronous: { acknowledgements: 1, survive: zone, rpo: ${rpo} }`,
+    ];
+  // Of three members, two are left when one is lost.
+  const serving = regions.filter(({ votesOnly }) => !votesOnly);
+  const keeper = serving.length === 2 ? regions.find(({ votesOnly }) => votesOnly) : undefined;
+  return [
+    "  replication:",
+    "    synchronous: { acknowledgements: 1 } # while a standby streams, a commit is on two hosts before it is acknowledged",
+    ...(keeper
+      ? [
+          "  walCopy: # the newest WAL: while one member is away, a commit is still on two hosts",
+          `    region: ${word(keeper.name)}`,
+          `    folder: ${JSON.stringify(`${stateDir}/wal`)}`,
+        ]
+      : []),
+  ];
+}
+
+/** Null if commits wait for another region. */
+function rpoOf({ layout = "synchronous", rpo = defaultRpo }: Starter): string | null {
+  return layout === "synchronous" ? null : rpo;
+}
+
+function archiveLines({ archive, regions }: Starter): readonly string[] {
+  if (!archive) return [];
+  const fields =
+    archive.kind === "s3"
+      ? { ...archive.fields, jurisdiction: "home" }
+      : { region: regions[1]?.name ?? "", path: archive.path };
+  return [
+    '  archive: # base backups and WAL. It is not encrypted without a "keyFile": docs/guide/backups.md',
+    "    places:",
+    `      - { name: main, to: { ${archive.kind}: ${mapping(fields)} } }`,
+  ];
+}
+
+function edgeDocument({ name, stateDir }: Starter, host: StarterHost): readonly string[] {
+  return document("Edge", `edge-${host.name}`, [
+    ...placementLines(host).map((line) => `  ${line}`),
+    `  tcp: { ${name}-db: "${at(host.address, "sql")}" } # SQL`,
+    "  tcpTls: { required: false } # offers TLS to SQL clients, with a certificate from secrets/trust/authority.pem",
+    `  http: "${at(host.address, "http")}" # your services`,
+    `  admin: "${at(host.address, "edgeAdmin")}" # its agent, other edges and Prometheus`,
+    `  stateDir: ${JSON.stringify(`${stateDir}/edge-${host.name}`)}`,
+  ]);
+}
+
+function serviceDocument(starter: Starter, port: number): readonly string[] {
+  const { name, balance } = starter;
+  return document("Service", name, [
+    `  objectives: { availability: 99.9%, rto: 15s, rpo: ${rpoOf(starter) ?? "0s"} }`,
+    `  dataStores: [${name}-db]`,
+    ...(balance ? [`  balance: { regions: ${balance} } # docs/guide/distant-regions.md`] : []),
+    "  endpoints: # each must answer 200 on /healthz while it can serve",
+    ...databaseHosts(starter).map(
+      ({ region, address }) =>
+        `    - { region: ${word(region)}, url: "http://${formatAddress({ host: address, port })}" }`,
+    ),
+  ]);
+}
+
+function databaseHosts({ regions }: Starter): readonly StarterHost[] {
+  return regions.filter(({ votesOnly }) => !votesOnly).flatMap(starterHosts);
+}
+
+function placementLines({ name, region }: StarterHost): readonly string[] {
+  return [`region: ${word(region)}`, ...(name === region ? [] : [`host: ${word(name)}`])];
+}
+
+function document(kind: string, name: string, lines: readonly string[]): readonly string[] {
+  return [
+    "---",
+    "apiVersion: holdfast/v1",
+    `kind: ${kind}`,
+    `metadata: { name: ${word(name)} }`,
+    "spec:",
+    ...lines,
+  ];
+}
+
+function at(host: string, port: keyof StarterPorts): string {
+  return formatAddress({ host, port: starterPorts[port] });
+}
+
+function mapping(fields: Readonly<Record<string, string>>): string {
+  const entries = Object.entries(fields).map(([key, value]) => `${key}: ${JSON.stringify(value)}`);
+  return `{ ${entries.join(", ")} }`;
+}
+
+/** A name in YAML, where `1`, `0x1f` and `true` are no text without quotes. */
+function word(name: string): string {
+  return /^(\d.*|true|false|null)$/.test(name) ? `"${name}"` : name;
 }

@@ -18,7 +18,6 @@ export function hostLossFindings(
 ): readonly Diagnostic[] {
   if (!hasMultiHostRegion(store) || store.shared) return [];
   const subject = `DataStore/${store.name}`;
-  const { recoverMs } = recoveryFrom("silence", topology, assumptions);
   const primaries = store.members.filter(({ promotable }) => promotable);
   return ([0, 1, 2] as const).flatMap((level) => {
     const outcomes = primaries.map((primary) => {
@@ -50,8 +49,7 @@ export function hostLossFindings(
           `${lost} stops writes until it is back: too few members or votes remain`,
           `add a host outside that ${scope}`,
         );
-      // SURVIVE-4
-      const downtimeMs = recoverMs + (store.survive && lossMaxMs > 0 ? topology.profile.leaseMs : 0);
+      const downtimeMs = downtimeOf(topology, store, lossMaxMs, assumptions);
       const isShort = store.survive && scope !== "region" && lossMaxMs > 0;
       const text = `${lost}: ${heir} takes over, ${costText(downtimeMs, lossMaxMs)}`;
       return finding(
@@ -66,7 +64,19 @@ export function hostLossFindings(
   });
 }
 
-function outcomeOf(topology: Topology, store: DataStore, primary: Member, lost: readonly HostName[]) {
+/** The longest pause of writes in a failover that may lose `lossMaxMs` of them (SURVIVE-4). */
+export function downtimeOf(
+  topology: Topology,
+  store: DataStore,
+  lossMaxMs: number,
+  assumptions: Assumptions,
+) {
+  const { recoverMs } = recoveryFrom("silence", topology, assumptions);
+  return recoverMs + (store.survive && lossMaxMs > 0 ? topology.profile.leaseMs : 0);
+}
+
+/** Who takes over when the hosts `lost` fail, including the primary's. `heir` is null if that needs an operator. */
+export function outcomeOf(topology: Topology, store: DataStore, primary: Member, lost: readonly HostName[]) {
   const isLeft = (copy: HostLocation) => !lost.includes(hostOf(copy));
   const heirs = store.members.filter((member) => member.promotable && isLeft(member));
   if (heirs.length === 0 || !isVoteQuorum(votersByRegionOf(topology), (host) => !lost.includes(host)))

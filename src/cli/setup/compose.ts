@@ -1,0 +1,87 @@
+/** Turns the options and answers of `holdfast init` into the first topology. */
+import { defaultReadOnlyMaxAge, type Layout, starterHosts, starterText } from "../../core/config/starter.ts";
+import { hostNamed } from "../../core/model/hosts.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { hasNonVotingRegion } from "../../core/model/voters.ts";
+import { exit, fail } from "../exit.ts";
+import { filesIn, type HostDirectories } from "./host.ts";
+import { type Choices, interview } from "./interview.ts";
+import { withCopiedSecrets } from "./offers.ts";
+import { canAsk, incompatibleRegionsReason } from "./questions.ts";
+
+export interface Composed {
+  readonly text: string;
+  /** File name -> content, for the secrets directory. */
+  readonly secrets: Readonly<Record<string, string>>;
+  readonly wasAsked: boolean;
+}
+
+export async function compose(given: Choices & HostDirectories): Promise<Composed> {
+  const wasAsked = (regionsOf(given).length === 0 || given.name === undefined) && canAsk();
+  const choices = wasAsked ? await interview(given) : given;
+  if (choices === null) fail("\nNothing was changed.", exit.interrupted);
+  const problem = whyImpossible(choices);
+  if (problem !== null) fail(problem, exit.usage);
+  const { layout, rpo, balance, sessionContinuity } = choices;
+  const maxAge = choices.readOnlyFallback ?? (layout === "two-regions" ? defaultReadOnlyMaxAge : "none");
+  const { secrets, ...offers } = withCopiedSecrets(
+    choices.archive,
+    choices.pager,
+    filesIn(given.configDir).secrets,
+  );
+  const text = starterText({
+    name: choices.name ?? "app",
+    mode: choices.mode ?? "auto",
+    layout,
+    regions: regionsOf(choices),
+    rpo,
+    servicePort: choices.service ?? null,
+    balance,
+    readOnlyMaxAge: maxAge === "none" ? undefined : maxAge,
+    sessionContinuity,
+    ...offers,
+    etcd: choices.etcd ?? [],
+    stateDir: given.stateDir,
+  });
+  return { text, secrets, wasAsked };
+}
+
+const regionsOf = ({ region = [], witness = [] }: Choices) => [...region, ...witness];
+
+/** Returns why the choices do not make up their layout, or null if they do. */
+export function whyImpossible(choices: Choices): string | null {
+  const { layout = "synchronous", region: serving = [], rpo, balance, service } = choices;
+  const regions = regionsOf(choices);
+  const homeHosts = serving[0] ? starterHosts(serving[0]).length : 0;
+  if (layout === "two-regions") {
+    if (serving.length !== 2 || regions.length !== 2 || homeHosts < 3)
+      return "the layout two-regions takes two regions and no witness. The first needs three hosts, which hold the votes: --region NAME=ADDRESS,ADDRESS,ADDRESS --region NAME=ADDRESS";
+  } else if (regions.length < 3 || serving.length < 2)
+    return `${regions.length === 0 ? "name the regions" : "there are too few regions"}: --region NAME=ADDRESS for at least two, and a third with --region or --witness, so that two can agree when one is lost. Without a third site, use --layout two-regions`;
+  if (layout === "zones" && homeHosts < 2)
+    return "the layout zones needs a host in each of two or better three zones of the first region: --region NAME=ADDRESS,ADDRESS,ADDRESS";
+  if (layout === "synchronous" && rpo !== undefined)
+    return "--rpo needs --layout zones or two-regions: the layout synchronous loses no acknowledged write";
+  if (balance !== undefined && !service) return "--balance needs --service PORT";
+  return incompatibleRegionsReason(regions);
+}
+
+export function layoutOf(topology: Topology): Layout {
+  if (hasNonVotingRegion(topology)) return "two-regions";
+  return topology.dataStores.some(({ survive }) => survive) ? "zones" : "synchronous";
+}
+
+/** Describes how the options differ from this host's topology, or returns null if they agree. */
+export function optionsMismatch(topology: Topology, given: Choices): string | null {
+  const { name, regions } = topology;
+  if (given.name !== undefined && given.name !== name) return `describes ${name}, not ${given.name}`;
+  if (given.layout !== undefined && given.layout !== layoutOf(topology))
+    return `has the layout ${layoutOf(topology)}, not ${given.layout}`;
+  for (const host of regionsOf(given).flatMap(starterHosts)) {
+    const known = hostNamed(topology, host.name) ?? regions.find((one) => one.name === host.name);
+    if (known === undefined) return `has no ${host.name === host.region ? "region" : "host"} ${host.name}`;
+    if (known.agent?.host !== host.address)
+      return `has ${known.agent?.host ?? "no agent"} for ${host.name}, not ${host.address}`;
+  }
+  return null;
+}
