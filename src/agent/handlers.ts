@@ -210,6 +210,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     readiness,
     settle: (id, { by, why }, signal) => agent.losses.settle(id, by, why, status(), signal),
     acknowledge: (by, signal) => agent.notifying.acknowledge(by, signal),
+    silence: (body, signal) => agent.notifying.silences.change(body, signal),
     tryNotifier: (name, by, signal) => agent.notifying.try(name, by, signal),
     secrets: () => agent.secrets.view(),
     changeSecrets: (body, signal) => agent.secrets.change(body, signal),

@@ -59,6 +59,7 @@ export const commands = {
   secrets: () => import("./commands/secrets.ts"),
   sessions: () => import("./commands/sessions.ts"),
   settle: () => import("./commands/settle.ts"),
+  silence: () => import("./commands/silence.ts"),
   sim: () => import("./commands/sim.ts"),
   slo: () => import("./commands/slo.ts"),
   status: () => import("./commands/status.ts"),

@@ -23,6 +23,7 @@ import type { TopologyBody, TopologyView } from "../../core/model/rollout.ts";
 import type { RunBody, RunResponseBody, RunView } from "../../core/model/run.ts";
 import type { CertificateRequest, HostSecrets, SecretsBody, SecretsView } from "../../core/model/secrets.ts";
 import type { MemberSessions } from "../../core/model/session.ts";
+import type { SilenceBody } from "../../core/model/silence.ts";
 import type { DrainBody, LevelBody, Problem, RequestBody, StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
@@ -150,6 +151,9 @@ export class AgentClient {
 
   /** Idempotent. */
   readonly acknowledge = (by: string) => this.#call<void>("POST", "/v1/alarm/acknowledge", { by });
+
+  /** A repeated request replaces the silence. */
+  readonly silence = (body: SilenceBody) => this.#call<void>("POST", "/v1/silences", body);
 
   readonly review = (id: string) => this.#call<ReviewView>("GET", `/v1/reviews/${encodeURIComponent(id)}`);
 

@@ -3,12 +3,14 @@
 import { type Action, actionOfChange } from "../../core/auth/rules.ts";
 import type { Subject, UsersChange, UsersRecord } from "../../core/model/access/users.ts";
 import type { UpgradeBody } from "../../core/model/database/major-upgrade.ts";
+import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { DrillBody } from "../../core/model/review/drill.ts";
 import { type FaultBody, faultText } from "../../core/model/review/fault.ts";
 import type { TopologyBody } from "../../core/model/rollout.ts";
 import type { RunBody, RunResponseBody } from "../../core/model/run.ts";
 import { isHostScope, regionOfScope, type Scope } from "../../core/model/scope.ts";
 import { type SecretsBody, stagedNames } from "../../core/model/secrets.ts";
+import { describeScope, type SilenceBody } from "../../core/model/silence.ts";
 import type { DrainBody, RequestBody } from "../../core/model/status.ts";
 import { digest } from "../../host/digest.ts";
 import type { RouteName } from "./routes.ts";
@@ -82,6 +84,11 @@ export function actionOf(
         did: `${answer}${step ? ` ${step}` : ""} of the run ${id}`,
         run: id,
       };
+    }
+    case "silence": {
+      const { forMs, ...scope } = body as SilenceBody;
+      const did = forMs === 0 ? "end the silence of" : `silence, for ${describeSpan(forMs)},`;
+      return { act, on, did: `${did} ${describeScope(scope)}` };
     }
     case "fileDrill":
       return { act, on, did: `file a drill of ${(body as DrillBody).failure}` };

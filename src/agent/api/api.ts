@@ -169,6 +169,7 @@ export function createApi(options: ApiOptions): Api {
   serve("level", async (c, { body }) => reply(c, "record", await handlers.degrade(id(c), body, within(c))));
   serve("drain", async (c, { body }) => reply(c, "record", await handlers.drain(id(c), body, within(c))));
   serve("acknowledge", async (c, { body }) => done(c, await handlers.acknowledge(body.by, within(c))));
+  serve("silence", async (c, { body }) => done(c, await handlers.silence(body, within(c))));
   serve("review", async (c) => found(c, "review", await handlers.review(id(c))));
   serve("changeReview", async (c, { body }) => done(c, await handlers.changeReview(id(c), body, within(c))));
   serve("settle", async (c, { body }) => done(c, await handlers.settle(id(c), body, within(c))));

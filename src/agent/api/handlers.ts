@@ -92,6 +92,7 @@ export interface ApiHandlers {
   startRun: RunRequests["start"];
   answerRun: RunRequests["answer"];
   acknowledge: Alerting["acknowledge"];
+  silence: Alerting["silences"]["change"];
   requestBackup: Archiving["requestBackup"];
   tryNotifier: Alerting["try"];
   /** Lists the incidents, newest first. */

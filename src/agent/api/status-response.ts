@@ -1,6 +1,7 @@
 /** The response of `/v1/status`: the whole system, as one agent sees it. */
 
 import { z } from "zod";
+import { silenceSchema } from "../../features/alerts/routes.ts";
 import { accessResponse } from "../../features/auth/routes.ts";
 import { faultResponse } from "../../features/drills/routes.ts";
 import { dataRequirements, hostCheck } from "../../features/host-checks/record.ts";
@@ -377,6 +378,7 @@ export const statusResponse = z.looseObject({
     .describe("this region's last check of each external dependency"),
   unsent: z.array(text).optional().describe("notifiers to which delivery fails"),
   unsentTo: z.array(text).optional().describe("the names of those notifiers, in the same order"),
+  silences: z.array(silenceSchema).optional().describe("the silences that have not ended"),
   isMute: z
     .boolean()
     .optional()

@@ -1,6 +1,7 @@
 /** Starts the features of an agent, and connects them: features never import each other. */
 
 import type { AgentState } from "../../core/machine/state.ts";
+import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { startAlerts } from "../../features/alerts/controller.ts";
 import { startArchiving } from "../../features/archive/controller.ts";
@@ -123,7 +124,14 @@ function startMonitoring(
     checks: syntheticChecks.view,
   });
   const recentHistory = startRecentHistory(sharedView, runtime, wiring.seenBefore, wiring.savedHistory);
-  const notifying = startAlerts(runtime, { topology, region, parts, recentHistory, view: sharedView });
+  const notifying = startAlerts(runtime, {
+    topology,
+    region,
+    parts,
+    recentHistory,
+    view: sharedView,
+    supportsSilences: () => allAgentsSupport(controller.state(), "silences"),
+  });
   return { outcomes, recentHistory, notifying };
 }
 

@@ -17,7 +17,7 @@ export const tasks: Readonly<Record<string, readonly string[]>> = {
 export const nouns: Readonly<Record<string, readonly string[]>> = {
   traffic: ["drain", "undrain", "degrade", "routers", "sessions", "probe"],
   config: ["apply", "diff", "validate", "check", "schema", "slo", "kubernetes"],
-  incident: ["list", "acknowledge", "settle", "review", "notify", "replay"],
+  incident: ["list", "acknowledge", "silence", "settle", "review", "notify", "replay"],
   auth: ["login", "logout", "whoami", "users", "confirm", "break-glass"],
   security: ["secrets", "tls", "harden", "audit", "evidence"],
   test: ["drill", "practice", "lab", "sim"],

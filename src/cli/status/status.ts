@@ -3,6 +3,7 @@
 import { withAdvice } from "../../core/model/diagnostic.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import { recentMs } from "../../core/model/review/outcomes.ts";
+import { describeSilence } from "../../core/model/silence.ts";
 import type { Todo } from "../../core/model/situation.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { causesOf } from "../../core/review/causes.ts";
@@ -84,9 +85,9 @@ function labelled(label: string, lines: readonly string[]): readonly string[] {
   return lines.map((line, at) => `  ${(at === 0 ? label : "").padEnd(14)} ${line}`);
 }
 
-/** What other operators are doing: plan runs, break-glass access, and actions that wait for approval. */
+/** What other operators are doing: plan runs, silences, break-glass access, and actions that wait for approval. */
 function accessLines(
-  { breakGlass = [], closedBreakGlass = [], proposals = [], runs = [] }: StatusView,
+  { breakGlass = [], closedBreakGlass = [], proposals = [], runs = [], silences = [] }: StatusView,
   paint: Paint,
 ): string[] {
   const time = (at: number) => new Date(at).toISOString();
@@ -96,6 +97,7 @@ function accessLines(
         ? `the plan ${plan}, started by ${by}, is running; "holdfast plan runs ${id}"`
         : `${paint("yellow", `the plan ${plan} waits for an operator:`)} ${first}; "holdfast plan runs ${id}"`,
     ),
+    ...silences.map((silence) => paint("yellow", describeSilence(silence))),
     ...breakGlass.map(
       ({ by, why, until }) =>
         `${paint("red", `${by} has emergency admin access until ${time(until)}:`)} ${why}`,

@@ -68,6 +68,7 @@ export const rules = {
     roles: ["operator", "approver", "admin"],
     movesNothing: true,
   },
+  silence: { means: "silence alerts for a limited time", roles: operators },
   apply: { means: "roll out a new topology to all regions", roles: ["admin"] },
   "try-apply": {
     means: "check each host against the requirements of a new topology",

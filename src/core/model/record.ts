@@ -465,6 +465,8 @@ export const recordKeys = {
   audit: (n: number) => `audit/${String(n).padStart(12, "0")}`,
   /** The latest alert: see `notification.ts`. Read only by `features/alerts/controller.ts`. */
   alarm: "alarm",
+  /** See `silence.ts`. Read only by `features/alerts/silences.ts`. */
+  silences: "silences",
   /** A region's evidence about an alert, and its review: see `review.ts`. Read only by `agent/history/reviews.ts`. */
   evidence: (alertId: string, region: RegionName) => `evidence/${alertId}/${region}`,
   review: (id: string) => `review/${id}`,

@@ -22,6 +22,7 @@ import type { OutcomesView } from "./review/outcomes.ts";
 import type { ActiveTopologyView } from "./rollout.ts";
 import type { RegionState } from "./routing.ts";
 import type { RunSummary } from "./run.ts";
+import type { Silence } from "./silence.ts";
 import type { SituationView } from "./situation.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 import type { HostLocation, PolicyMode } from "./topology.ts";
@@ -100,6 +101,8 @@ export interface StatusView {
   readonly unsentTo?: readonly string[];
   /** Whether all notifiers fail, so that the next fault would page no operator. */
   readonly isMute?: boolean;
+  /** The silences that have not ended. */
+  readonly silences?: readonly Silence[];
   /** The last scheduled run of each synthetic check through this region's edge. */
   readonly journeys?: readonly SyntheticCheckView[];
   /** This region's latest checks of external dependencies. */

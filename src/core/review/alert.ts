@@ -18,6 +18,7 @@
  *     it.
  * ALARM-7. A receiver that last heard that users may not be served is notified after `repeatAfterMs` that they are, and of the
  *     remaining conditions. That is sent as `worse`, the only update that all receivers support, and is no new alert.
+ * ALARM-8. A silenced condition joins no alert. One that has already joined is not repeated, and is resolved only when it is over.
  */
 import type { Diagnostic } from "../model/diagnostic.ts";
 import { alertJson } from "../model/diagnostic-json.ts";
@@ -35,6 +36,7 @@ import type { SpanMs, WallMs } from "../model/time.ts";
 import { type AlertFacts, type DueNotification, notificationOf, ranks, relevantTo } from "./alert-text.ts";
 import { isCovered } from "./conditions/services.ts";
 import { conditionsOf } from "./conditions.ts";
+import { isSilenced } from "./silences.ts";
 import { affectsCustomers, verdictOf } from "./verdict.ts";
 
 export const quietPeriodMs: SpanMs = 120_000;
@@ -79,21 +81,26 @@ export interface AlertStep {
 
 export function nextAlertStep(last: AlertRecord | null, facts: AlertFacts): AlertStep {
   const before = last && notAfter(last, facts.now);
-  const worth = facts.activeConditions.filter(({ condition }) =>
-    isWorth(alertJson(condition).urgency, facts.notifiers),
+  const worth = facts.activeConditions.filter(
+    ({ condition }) =>
+      isWorth(alertJson(condition).urgency, facts.notifiers) && !isSilenced(facts.view, condition),
   );
   const isOpen =
     before !== null && (before.closedAt === null || (worth.length === 0 && !isResolutionSent(before)));
   const open = isOpen ? before : null;
   if (open === null && worth.length === 0) return { record: null, due: [] };
-  const followed = stillAcknowledged(follow(open ?? opened(facts, before?.closedAt ?? null), worth, facts));
+  const current = conditionsOf(facts.view);
+  const silenced = new Set(current.filter((one) => isSilenced(facts.view, one)).map(({ key }) => key));
+  const followed = stillAcknowledged(
+    follow(open ?? opened(facts, before?.closedAt ?? null), worth, silenced, facts),
+  );
   const hasLapsed = Boolean(open?.acknowledged) && followed.acknowledged === null;
   const alarm = isQuiet(Object.values(followed.conditions), facts.now)
     ? { ...followed, closedAt: followed.closedAt ?? facts.now }
     : followed;
-  const isServed = verdictOf(facts.view, conditionsOf(facts.view)).served === "yes";
+  const isServed = verdictOf(facts.view, current).served === "yes";
   const due = facts.notifiers.flatMap((notifier) => {
-    const due = dueTo(notifier, alarm, facts.now, { hasLapsed, isServed });
+    const due = dueTo(notifier, alarm, facts.now, { hasLapsed, isServed, silenced });
     if (due === null) return [];
     const last = alarm.told[notifier.name];
     const isAnother = due.about === "worse" && last?.number !== due.number && hasGrown(alarm, newsAt(last));
@@ -173,12 +180,13 @@ function opened({ now }: AlertFacts, previousClosedAt: WallMs | null): AlertReco
 function follow(
   alert: AlertRecord,
   active: AlertFacts["activeConditions"],
+  silenced: ReadonlySet<string>,
   { now, view }: AlertFacts,
 ): AlertRecord {
   const conditions = { ...alert.conditions };
   const keys = new Set(active.map(({ condition }) => condition.key));
   for (const [key, known] of Object.entries(conditions))
-    if (known.until === null && !keys.has(key) && !isCovered(view, key))
+    if (known.until === null && !keys.has(key) && !silenced.has(key) && !isCovered(view, key))
       conditions[key] = { ...known, until: now };
   for (const { condition, since } of active) {
     const known = conditions[condition.key];
@@ -328,7 +336,11 @@ function dueTo(
   notifier: Notifier,
   alert: AlertRecord,
   now: WallMs,
-  { hasLapsed, isServed }: { readonly hasLapsed: boolean; readonly isServed: boolean },
+  {
+    hasLapsed,
+    isServed,
+    silenced,
+  }: { readonly hasLapsed: boolean; readonly isServed: boolean; readonly silenced: ReadonlySet<string> },
 ): DueNotification | null {
   const last = alert.told[notifier.name];
   const worth = relevantTo(notifier, Object.values(alert.conditions));
@@ -357,7 +369,7 @@ function dueTo(
   const isBetter = last.wasUnserved && isServed && worth.some(({ until }) => until === null);
   if (isBetter && repeatAfterMs <= now - last.at) return next("worse");
   // ALARM-6.
-  const isForgotten = alert.acknowledged === null && remindAfter(alert) <= now - last.at;
+  const isForgotten = alert.acknowledged === null && remindAfter(alert, silenced) <= now - last.at;
   return isForgotten ? { ...next("opened"), isAgain: true } : null;
 }
 
@@ -369,8 +381,10 @@ function affectsUsersSince({ conditions }: AlertRecord): WallMs {
   return joined.length === 0 ? 0 : Math.min(...joined);
 }
 
-function remindAfter({ conditions }: AlertRecord): SpanMs {
-  const active = Object.entries(conditions).filter(([, { until }]) => until === null);
+function remindAfter({ conditions }: AlertRecord, silenced: ReadonlySet<string>): SpanMs {
+  const active = Object.entries(conditions).filter(
+    ([key, { until }]) => until === null && !silenced.has(key),
+  );
   if (active.some(([key]) => affectsCustomers(key))) return remindOutageAfterMs;
   return active.some(([, { urgency }]) => urgency === "page") ? remindAfterMs : Number.POSITIVE_INFINITY;
 }

@@ -8,6 +8,7 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { hasLastedLongEnough, nextAlertStep, withAcknowledgement } from "../../core/review/alert.ts";
 import type { AlertFacts } from "../../core/review/alert-text.ts";
+import { isSilenced } from "../../core/review/silences.ts";
 import type { OpenChannel } from "../../ports/messenger.ts";
 import type { StoredRecord } from "../../ports/store.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
@@ -17,13 +18,15 @@ import { createDelivery } from "./effects.ts";
 import type { AlertLinks } from "./links.ts";
 import { consoleLink } from "./links.ts";
 import { readAlertRecord } from "./record.ts";
+import { type Silences, watchSilences } from "./silences.ts";
 
 export interface Alerting {
+  readonly silences: Silences;
   /** The open alert, or null. */
   alarm(): AlertRecord | null;
   /** The latest alert, open or closed. */
   last(): AlertRecord | null;
-  /** The problems that have lasted long enough for an alert. Empty while this agent may be the one that is cut off. */
+  /** The problems that have lasted long enough for an alert, and are not silenced. Empty while this agent may be the one that is cut off. */
   firing(): readonly Diagnostic[];
   /** Notifiers that cannot be reached -> why. */
   unsent(): ReadonlyMap<string, string>;
@@ -48,6 +51,7 @@ interface Options {
   readonly parts: AlertParts;
   readonly recentHistory: { activeConditions(): AlertFacts["activeConditions"] };
   readonly view: () => StatusView;
+  readonly supportsSilences: () => boolean;
 }
 
 const writeTimeoutMs = 1_500;
@@ -56,7 +60,7 @@ const refusedForMs = 5_000;
 
 export function startAlerts(
   runtime: Runtime,
-  { topology, region, parts, recentHistory, view }: Options,
+  { topology, region, parts, recentHistory, view, supportsSilences }: Options,
 ): Alerting {
   const { clock, log, signal } = runtime;
   const links = parts.alertLinks;
@@ -146,7 +150,9 @@ export function startAlerts(
     const wall = clock.wall();
     const active = recentHistory
       .activeConditions()
-      .filter(({ condition, since }) => hasLastedLongEnough(condition, wall - since));
+      .filter(
+        ({ condition, since }) => hasLastedLongEnough(condition, wall - since) && !isSilenced(now, condition),
+      );
     const isInformed = isSending || (contact.lostAt === null && contact.settledAt <= facts.now);
     firing = isInformed ? active.map(({ condition }) => condition) : [];
     if (!isSending) return;
@@ -166,6 +172,7 @@ export function startAlerts(
   });
 
   return {
+    silences: watchSilences(runtime, topology, supportsSilences),
     alarm: () => (last && last.record.closedAt === null ? last.record : null),
     last: () => last?.record ?? null,
     firing: () => firing,

@@ -1,11 +1,13 @@
-/** Adds the open alert and unreachable notifiers to the status. */
+/** Adds the open alert, silences and unreachable notifiers to the status. */
 import type { Topology } from "../../core/model/topology.ts";
 import { alertSummaryOf } from "../../core/review/alert-text.ts";
 import type { Alerting } from "./controller.ts";
 
 export function alertStatus(notifying: Alerting, topology: Topology) {
   const [alert, unsent] = [notifying.alarm(), notifying.unsent()];
+  const silences = notifying.silences.active();
   return {
+    ...(silences.length > 0 && { silences }),
     ...(alert && {
       alarm: {
         id: alert.id,

@@ -1,10 +1,33 @@
 /** The routes of alerts. */
 import { z } from "zod";
-import { by, writeRoute } from "../../runtime/routes.ts";
+import { silenceMaxMs } from "../../core/model/silence.ts";
+import { by, millis, text, why, writeRoute } from "../../runtime/routes.ts";
 
 const actorBodySchema = z.strictObject({ by });
 
+const name = text.regex(/^[\w.-]{1,100}$/).optional();
+const scope = { service: name, dataStore: name, region: name, code: name };
+export const silenceSchema = z.looseObject({ ...scope, by: text, why: text, until: millis });
+
 export const alertRoutes = {
+  silence: {
+    ...writeRoute,
+    path: "/v1/silences",
+    responseSchema: null,
+    summary: "Stop the notifications for a scope for a limited time, or end that silence",
+    needs: ["silence"],
+    requestSchema: z
+      .strictObject({ ...scope, by, why, forMs: z.int().min(0).max(silenceMaxMs).describe("0 ends it") })
+      .refine((body) => body.forMs === 0 || body.why.trim() !== "", {
+        path: ["why"],
+        error: "give a reason",
+      }),
+    answers: {
+      204: "accepted",
+      409: "an unknown name, no such silence, an agent is too old, or the control store did not save it",
+      422: "not a valid request",
+    },
+  },
   acknowledge: {
     ...writeRoute,
     path: "/v1/alarm/acknowledge",

@@ -105,6 +105,7 @@ export function fakeHandlers(more: Partial<ApiHandlers> = {}): FakeHandlers {
     answerRun: async () => ({ kind: "refused", problem: problem("HOLDFAST_REQUEST_UNKNOWN", "no run") }),
     plans: () => ({ region: "eu-west", at: 1, topology: "shop", plans: [], places: [], majority: 2 }),
     acknowledge: async () => "",
+    silence: async () => "",
     tryNotifier: async (name) => (name === "on-call" ? "" : null),
     secrets: async () => secretsView,
     changeSecrets: async ({ after }) => ({ kind: "answered", number: after + 1, because: "" }),

@@ -64,6 +64,7 @@ class Agents {
         topology,
         region,
         view: () => this.#view(region),
+        supportsSilences: () => true,
         recentHistory: {
           activeConditions: () =>
             [

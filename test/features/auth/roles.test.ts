@@ -46,6 +46,7 @@ const bodies: Readonly<Record<string, Readonly<Partial<Record<Action, object>>>>
   stopFault: { "stop-drill": { by: "x" } },
   signEvidence: { review: { sums: `${"0".repeat(64)}  index.html\n`, n: 1, hash: "x", by: "x" } },
   acknowledge: { acknowledge: { by: "x" } },
+  silence: { silence: { by: "x", why: "planned work", forMs: 60_000 } },
   tryNotifier: { acknowledge: { by: "x" } },
   level: { degrade: { level: 1, by: "x" } },
   changeSecrets: {
