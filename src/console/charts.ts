@@ -9,6 +9,7 @@ import type { RecentView } from "../core/model/review/recent.ts";
 import { html } from "./html.ts";
 import { shortened } from "./map.ts";
 import { memo } from "./memo.ts";
+import { mebibyte, ticksFor } from "./scale.ts";
 
 interface Measures {
   readonly width: number;
@@ -105,18 +106,22 @@ interface Lag {
   readonly of: (copy: Copy) => number | null;
   /** Lag below this value is normal. */
   readonly little: number;
+  /** The unit in which `describe` states this value. */
+  readonly unitOf: (value: number) => number;
   readonly describe: (value: number) => string;
 }
 export const receiveLag: Lag = {
   title: "Not yet received from the primary",
   of: ({ bytes }) => bytes,
-  little: 1024 * 1024,
+  little: mebibyte,
+  unitOf: () => mebibyte,
   describe: describeSize,
 };
 export const replayLag: Lag = {
   title: "Received, and not yet replayed",
   of: ({ bytes, replayMs }) => (bytes === null && replayMs === 0 ? null : replayMs),
   little: 1_000,
+  unitOf: (ms) => (ms < 120_000 ? 1000 : 60_000),
   describe: (ms) => describeSpan(Math.round(ms)),
 };
 
@@ -139,7 +144,8 @@ export const LagChart = memo(function LagChart(props: Props & { readonly lag: La
   );
   if (most === lag.little)
     return html`<figure><figcaption>${lag.title}: at most ${lag.describe(most)} at each standby, in every sample.</figcaption></figure>`;
-  const y = (value: number) => Math.round(8 + (1 - value / most) * (plotHeight - 8));
+  const ticks = ticksFor(most, lag.unitOf(most));
+  const y = (value: number) => Math.round(8 + (1 - value / ticks[0]) * (plotHeight - 8));
   // The line is broken where nothing is known.
   const path = (member: string) => {
     const values = recent.samples.map((sample) => lagOf(sample, member));
@@ -152,8 +158,7 @@ export const LagChart = memo(function LagChart(props: Props & { readonly lag: La
   };
   return html`<figure><figcaption>${lag.title}: ${members.map((member) => html`<span class="key"><i class=${colourOf(member)}></i>${member}</span>`)}</figcaption>
     <svg viewBox="0 0 ${width} ${plotHeight + 24}" role="img" aria-label=${`At most ${lag.describe(most)} behind`}>
-      <line class="grid" x1=${left} x2=${width - right} y1="8" y2="8" /><text x=${left - 8} y="12" text-anchor="end">${lag.describe(most)}</text>
-      <line class="axis" x1=${left} x2=${width - right} y1=${plotHeight} y2=${plotHeight} /><text x=${left - 8} y=${plotHeight} text-anchor="end">0</text>
+      ${ticks.map((tick) => html`<line class=${tick === 0 ? "axis" : "grid"} x1=${left} x2=${width - right} y1=${y(tick)} y2=${y(tick)} /><text x=${left - 8} y=${y(tick) + 4} text-anchor="end">${tick === 0 ? "0" : lag.describe(tick)}</text>`)}
       ${members.map((member) => html`<path class="line ${colourOf(member)}" d=${path(member)} />`)}
       <${Times} samples=${recent.samples} measures=${measures} y=${plotHeight + 18} />
     </svg></figure>`;

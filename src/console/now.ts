@@ -11,6 +11,7 @@ import { describeSilence } from "../core/model/silence.ts";
 import type { SituationView, Todo } from "../core/model/situation.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { conditionsOf } from "../core/review/conditions.ts";
+import { whatHappened } from "../core/review/happened.ts";
 import { operatorActionText } from "../core/review/situation.ts";
 import { ActionButton } from "./action-dialog.ts";
 import { acknowledgement, settlement } from "./actions.ts";
@@ -49,11 +50,13 @@ function Verdict(props: {
   const isOld = isLate(feed);
   const { customers, you, now, byMorning, writes = [] } = account;
   const tone = isOld && customers.tone === "good" ? "warn" : customers.tone;
+  const happened = whatHappened(view);
   const until = isOld ? "" : account.until;
   return html`<section class="verdict ${tone}" role="status" aria-live="polite">
     <${StatusIcon} tone=${tone} />
     <div>
       <h1>${isOld && `${view.region} last reported: `}${withoutCommand(customers.text)}</h1>
+      ${happened.length > 0 && html`<p class="happened">${happened.join(". ")}.</p>`}
       ${!isOld && now.length + byMorning.length > 0 && html`<p><b>${operatorActionText(view, you)}</b></p>`}
       ${!isOld && writes.map((text) => html`<p key=${text}>${withoutCommand(text)}.</p>`)}
       ${(view.silences ?? []).map(describeSilence).map((text) => html`<p key=${text}><b>${text}.</b></p>`)}

@@ -21,6 +21,7 @@ import {
 import { termsOf } from "./charts.ts";
 import { agentNow, inputHandler, timeOf } from "./components.ts";
 import { html } from "./html.ts";
+import { mebibyte } from "./scale.ts";
 import { type Line, type TimeAxis, TimeChart } from "./time-chart.ts";
 import { useQuery } from "./use-query.ts";
 
@@ -83,10 +84,10 @@ function Charts(
   const rounded = (value: number) => String(Number(value.toPrecision(3)));
   const last = axis.marks.at(-1);
   return html`<div class="charts">
-      <${TimeChart} title=${noun} axis=${axis} lines=${rates} topMin=${1} format=${(rate: number) => `${rounded(rate)} a second`} />
+      <${TimeChart} title=${noun} axis=${axis} lines=${rates} topMin=${1} format=${(rate: number) => `${rounded(rate)}/s`} />
       <${TimeChart} title="Failures" axis=${axis} lines=${ratios((one) => (100 * errorsIn(one)) / totalIn(one))} topMin=${1} format=${(percent: number) => `${rounded(percent)} %`} />
       <${TimeChart} title="Mean latency" axis=${axis} lines=${ratios((one) => one.sumMs / (one.served + one.failed))} topMin=${10} format=${describeSpan} />
-      <${TimeChart} title="Replication lag" axis=${axis} lines=${linesOf((region) => lagIn(region, view, samples))} topMin=${2 ** 20} format=${describeSize} />
+      <${TimeChart} title="Replication lag" axis=${axis} lines=${linesOf((region) => lagIn(region, view, samples))} topMin=${2 * mebibyte} unit=${mebibyte} format=${describeSize} />
     </div>
     ${last && html`<p class="quiet">Vertical lines mark changes of primary. At ${timeOf(last.at).slice(11)}, ${last.text}.</p>`}`;
 }

@@ -1,6 +1,7 @@
 /** A small line chart over time, with one line for each region and a mark for each change of primary. */
 import type { VNode } from "preact";
 import { html } from "./html.ts";
+import { ticksFor } from "./scale.ts";
 
 export interface Line {
   readonly name: string;
@@ -21,6 +22,8 @@ interface Props {
   readonly lines: readonly Line[];
   /** The smallest top of the scale, so that noise does not look like an event. */
   readonly topMin: number;
+  /** What `format` counts in, so that ticks are round numbers. */
+  readonly unit?: number;
   readonly format: (value: number) => string;
 }
 
@@ -28,13 +31,14 @@ interface Props {
 const gapMs = 15_000;
 
 /** The drawing stretches to its box. Its labels are HTML, so that they keep their size. */
-export function TimeChart({ title, axis: { from, to, marks }, lines, topMin, format }: Props): VNode {
+export function TimeChart({ title, axis: { from, to, marks }, lines, topMin, unit, format }: Props): VNode {
   const shown = lines.map((line) => ({
     ...line,
     points: line.points.filter(([at]) => from <= at && at <= to),
   }));
   const peakOf = ({ points }: Line) => Math.max(0, ...points.map(([, value]) => value));
-  const top = Math.max(topMin, ...shown.map(peakOf));
+  const ticks = ticksFor(Math.max(topMin, ...shown.map(peakOf)), unit);
+  const [top] = ticks;
   const x = (at: number) => ((100 * (at - from)) / (to - from)).toFixed(1);
   const pathOf = ({ points }: Line) =>
     points
@@ -47,7 +51,8 @@ export function TimeChart({ title, axis: { from, to, marks }, lines, topMin, for
     (line) => `${line.name}: ${line.points.length === 0 ? "no data" : `at most ${format(peakOf(line))}`}`,
   );
   const clock = (at: number) => new Date(at).toISOString().slice(11, 16);
-  return html`<figure class="chart"><figcaption><b>${title}</b><br />0 to ${format(top)}</figcaption>
+  return html`<figure class="chart"><figcaption><b>${title}</b></figcaption>
+    <div class="ticks" aria-hidden="true">${ticks.map((tick) => html`<span>${tick === 0 ? "0" : format(tick)}</span>`)}</div>
     <svg viewBox="0 0 100 100" preserveAspectRatio="none" role="img" aria-label=${`${title}. ${peaks.join("; ")}`}>
       <path class="grid" d="M0 0h100M0 50h100M0 100h100" />
       ${marks.map(({ at, text }) => html`<path class="change" d=${`M${x(at)} 0v100`}><title>${text}</title></path>`)}

@@ -122,10 +122,13 @@ function heard({ body, topology, alarm }: IncomingWebhook): SinkFeedback {
     (data.incident_key ?? "").startsWith(keyOf(topology, alarm.id)) ||
     (title.startsWith(`${topology}: `) &&
       Object.values(alarm.conditions).some(({ text }) =>
-        title.includes(withoutCommand(text).slice(0, comparedMax)),
+        wordsOf(title).includes(wordsOf(withoutCommand(text).slice(0, comparedMax))),
       ));
   return isOurs ? { kind: "acknowledged", by: agent?.summary ?? "" } : { kind: "nothing-to-do" };
 }
+
+/** A title may have parentheses where the text has a colon. */
+const wordsOf = (text: string) => text.replace(/[:()]/g, "");
 
 /** How many characters are compared, since a title may truncate the text. */
 const comparedMax = 100;

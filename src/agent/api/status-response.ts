@@ -109,6 +109,16 @@ const dataStore = z.looseObject({
     .looseObject({ ms: millis, on: openEnum("storage", "standbys", "server", "unknown") })
     .optional()
     .describe("how long commits have waited, and for what; absent while they complete"),
+  lastMove: z
+    .looseObject({
+      kind: openEnum("failover", "switchover", "restore"),
+      from: text,
+      to: text,
+      at: millis,
+      mayHaveLostWrites: z.boolean(),
+    })
+    .optional()
+    .describe("how the current primary got its role"),
   isPausePlanned: z.literal(true).optional().describe("a major upgrade holds clients, within its time limit"),
   isRpoZero: z.literal(true).optional().describe("the topology allows no loss of acknowledged writes"),
   isStrict: z

@@ -19,6 +19,7 @@ import { expireOrders, ordersOf } from "../../features/traffic-orders/orders.ts"
 import { startDependencies } from "../checks/dependencies.ts";
 import { startSyntheticChecks } from "../checks/synthetic-checks.ts";
 import { countEveryMs, createDemand } from "../history/demand.ts";
+import { watchLastMoves } from "../history/last-moves.ts";
 import { createLosses } from "../history/losses.ts";
 import { startRecentHistory } from "../history/recent-history.ts";
 import { createReviews } from "../history/reviews.ts";
@@ -132,7 +133,7 @@ function startMonitoring(
     view: sharedView,
     supportsSilences: () => allAgentsSupport(controller.state(), "silences"),
   });
-  return { outcomes, recentHistory, notifying };
+  return { outcomes, recentHistory, notifying, withLastMove: watchLastMoves(runtime, controller.state) };
 }
 
 /** Starts the work that acts on the status: orders, reviews, traffic failover, plans and rolling restarts. */

@@ -27,6 +27,7 @@ export function assembleStatus(
   const traffic = trafficFailover.view(live);
   return {
     ...status,
+    dataStores: status.dataStores.map(features.withLastMove),
     services: withLocalRegions(status.services, trafficFailover.fasterLocally(live)),
     ...(traffic && { traffic }),
     ...outcomes.status(),

@@ -277,10 +277,7 @@ function awaitsOperator({ reached, regions, confirmWithinMs, confirmedBy, isWell
 function lastSentence({ number, ended }: RolloutView): string {
   const how =
     ended?.how === "kept" ? "is in force" : ended?.how === "taken-back" ? "was rolled back" : "has ended";
-  const region = /^(\S+) gets no answer from /.exec(ended?.because ?? "")?.[1];
-  const more =
-    region === undefined ? "" : `; the log of the agent of ${region} has the result of its health check`;
-  return `Topology ${number} ${how}: ${ended?.because}${more}`;
+  return `Topology ${number} ${how}: ${ended?.because}`;
 }
 
 const isYes = (input: string | null) => /^y(es)?$/i.test(input ?? "");

@@ -1,6 +1,7 @@
 /** The text of `holdfast status`: a verdict, the table of members, what to do, and then the details. */
 
 import { withAdvice } from "../../core/model/diagnostic.ts";
+import { withoutColonChain } from "../../core/model/primitives/colons.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import { recentMs } from "../../core/model/review/outcomes.ts";
 import { describeSilence } from "../../core/model/silence.ts";
@@ -8,6 +9,7 @@ import type { Todo } from "../../core/model/situation.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { causesOf } from "../../core/review/causes.ts";
 import { conditionsOf } from "../../core/review/conditions.ts";
+import { whatHappened } from "../../core/review/happened.ts";
 import { operatorActionText } from "../../core/review/situation.ts";
 import { verdictOf } from "../../core/review/verdict.ts";
 import type { Colour, Paint } from "../output/paint.ts";
@@ -34,7 +36,7 @@ export function statusText(view: StatusView, paint: Paint): string {
     titled("Requests", requestLines(view, paint)),
   ]
     .filter((lines) => lines.length > 0)
-    .map((lines) => lines.join("\n"))
+    .map((lines) => lines.map(withoutColonChain).join("\n"))
     .join("\n\n");
 }
 
@@ -57,7 +59,7 @@ function verdictLine(view: StatusView, paint: Paint): string {
     tone === "good" && hasProblem
       ? `, but ${problems === 1 ? "1 problem needs" : `${problems} problems need`} attention`
       : "";
-  return `${paint(colours[level], paint("bold", `${level}:`))} ${text}${but}`;
+  return `${paint(colours[level], paint("bold", `${level}:`))} ${[text + but, ...whatHappened(view)].join(". ")}`;
 }
 
 /** For the on-call engineer: what to do now, and what can wait. */

@@ -1,5 +1,6 @@
 /** One result of status, check, doctor or readiness. Alerts and the console show the same values. */
 import type { RegionName } from "./id.ts";
+import { joinClauses } from "./primitives/colons.ts";
 import type { SpanMs } from "./time.ts";
 
 /** The most severe first. `diagnostic-json.ts` has the released name of each in every output. */
@@ -69,5 +70,5 @@ export function worstOf(all: readonly Diagnostic[]): Severity {
 
 /** One line for status and notifications. */
 export function withAdvice({ text, advice }: Pick<Diagnostic, "text" | "advice">): string {
-  return advice === "" ? text : `${text}: ${advice}`;
+  return advice === "" ? text : joinClauses(text, advice);
 }

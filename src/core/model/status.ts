@@ -233,6 +233,8 @@ export interface DataStoreView {
   readonly walCopy?: MemberView;
   /** What would happen if the primary's region failed now. Absent without a primary. */
   readonly takeover?: TakeoverView;
+  /** How the current primary got its role. Absent for the first primary. */
+  readonly lastMove?: PrimaryMove;
   /** Writes lost in a failover that no operator has settled yet. */
   readonly losses?: readonly LossView[];
   /** A sentence that names the commits which bypass synchronous replication, and the fix. */
@@ -243,6 +245,17 @@ export interface DataStoreView {
   readonly holding: string;
   /** The operator action that would unblock a failover. */
   readonly asks?: PendingDecision;
+}
+
+export interface PrimaryMove {
+  readonly kind: "failover" | "switchover" | "restore";
+  /** Regions, or members if the primary moved within a region. */
+  readonly from: string;
+  readonly to: string;
+  /** When the new primary accepted writes. */
+  readonly at: WallMs;
+  /** The new primary had no proof of every acknowledged write. */
+  readonly mayHaveLostWrites: boolean;
 }
 
 /** The members and the WAL copy. */

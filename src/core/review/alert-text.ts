@@ -10,12 +10,14 @@ import type {
   Notifier,
   Urgency,
 } from "../model/notification.ts";
+import { withoutColonChain } from "../model/primitives/colons.ts";
 import { withoutCommand } from "../model/primitives/describe.ts";
 import type { AlertView, StatusView } from "../model/status.ts";
 import type { WallMs } from "../model/time.ts";
 import { type Cause, causesOf } from "./causes.ts";
 import { isUnmeasured } from "./changes.ts";
 import { conditionsOf } from "./conditions.ts";
+import { primaryMoves } from "./happened.ts";
 import { operatorActionText, summarizeSituation } from "./situation.ts";
 import { verdictOf, withSilentPrimary } from "./verdict.ts";
 
@@ -103,14 +105,17 @@ export function notificationOf(
     alarm: alarm.id,
     about,
     urgency: (worth.find(({ until }) => until === null) ?? worth[0])?.urgency ?? "note",
-    title: titleOf(alarm, isAgain ? "again" : about, worth, view),
+    title: withoutColonChain(titleOf(alarm, isAgain ? "again" : about, worth, view)),
     lines: [
       decisions.length === 0 ? served : withoutLoss(served),
+      ...primaryMoves(view),
       activeConditions.length === 0 ? "" : operatorActionText(view, you),
       ...shortList(decisions.map(withAdvice)),
       ...shortList(causesOf(activeConditions).map(lineOf)),
       ...shortList(over),
-    ].filter((line) => line !== ""),
+    ]
+      .filter((line) => line !== "")
+      .map(withoutColonChain),
     topology: view.topology,
     region: self,
     at: now,

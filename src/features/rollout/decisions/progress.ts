@@ -181,11 +181,13 @@ export function watchRollout(
     write: { ...record, ended: { how, because, at: wall } },
   });
   const persistent = Object.entries(watch.problems).find(([, since]) => since + wellForMs <= now);
-  if (persistent)
-    return end(
-      "taken-back",
-      `${facts.problems[persistent[0]]} since ${region} ${runs ? "applied the topology" : "was due to apply the topology"}`,
-    );
+  if (persistent) {
+    const [subject] = persistent;
+    const since = `since ${region} ${runs ? "applied the topology" : "was due to apply the topology"}`;
+    // Only the subject of a health check, `service/region`, has a slash.
+    const advice = subject.includes("/") ? "; that agent's log has the result of its health check" : "";
+    return end("taken-back", `${facts.problems[subject]} ${since}${advice}`);
+  }
   if (watch.runsSince === null) {
     if (facts.because !== "" && watch.since + reportReasonAfterMs <= now)
       return end("taken-back", `${region} did not apply the topology: ${facts.because}`);
