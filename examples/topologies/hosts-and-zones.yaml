@@ -34,6 +34,7 @@ kind: DataStore
 metadata: { name: shop-db }
 spec:
   replication: { synchronous: { survive: zone, rpo: 5s } }
+  sessionContinuity: false
   members:
     - { name: pg-west-a, region: west, host: west-a, address: "10.1.1.5:7434", gate: "10.1.1.5:7433", dataDir: /var/lib/holdfast/pg }
     - { name: pg-west-b, region: west, host: west-b, address: "10.1.2.5:7434", gate: "10.1.2.5:7433", dataDir: /var/lib/holdfast/pg }

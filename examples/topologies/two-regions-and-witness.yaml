@@ -54,6 +54,7 @@ spec:
     synchronous:
       acknowledgements: 1
       strict: false # with one copy left, writes go on and the loss of redundancy is announced
+  sessionContinuity: false # true: edges replay interrupted SQL after a failover
   members:
     - name: pg-west
       region: eu-west
