@@ -22,7 +22,7 @@ const values = benchFlags(import.meta.url, {
 const turns = { rounds: numberFlag("runs", values.runs), seconds: numberFlag("seconds", values.seconds) };
 
 await using stack = new AsyncDisposableStack();
-const { routes, directory } = await startRoutes(stack, ["no-continuity", "edge"], values.durable);
+const { routes, directory } = await startRoutes(stack, ["edge", "continuity"], values.durable);
 const insert = join(directory, "insert.sql");
 writeFileSync(insert, "insert into pgbench_history (tid, bid, aid, delta) values (1, 1, 1, 1)");
 const workloads = {
@@ -37,7 +37,7 @@ const workloads = {
 const figures: Record<string, object> = {};
 for (const [name, flags] of Object.entries(workloads)) {
   const samples = await pgbenchInTurns(routes, ["-c", "4", ...flags], turns);
-  const { edge: on, "no-continuity": off } = summarize(samples, "no-continuity");
+  const { continuity: on, edge: off } = summarize(samples, "edge");
   figures[name] = { "perSecond off": off?.perSecond, "proxyUs off": off?.proxyUs, ...on };
 }
 console.log(

@@ -4,11 +4,12 @@
  *     npm run bench -- sql --rounds 5 --seconds 2 --only reads,tpcb --json FILE
  *
  * Needs Linux, pgbench, psql, haproxy and pgbouncer. The routes take turns of 100 ms, and medians are shown. Commits wait for no
- * standby, and for the disk only with `--durable`, so that nothing hides the cost of a proxy. Session continuity is on.
+ * standby, and for the disk only with `--durable`, so that nothing hides the cost of a proxy.
+ * The route `edge` has `sessionContinuity: false`, as new installations do, and `continuity` has it on.
  *
  * Exits 1 if a statement of 100 MB (`--only large-statement`) delays another session of the edge by 100 ms.
  *
- * More `--routes`: no-continuity, two-processes, other-edge (the gate is in another edge, over plain TCP), node (a relay that parses
+ * More `--routes`: two-processes, other-edge (the gate is in another edge, over plain TCP), node (a relay that parses
  * nothing), and before (the edge of the checkout at `--before`).
  */
 
@@ -41,7 +42,7 @@ const values = benchFlags(import.meta.url, {
   rounds: { type: "string", default: "5" },
   seconds: { type: "string", default: "1" },
   only: { type: "string", default: workloadNames.join() },
-  routes: { type: "string", default: "direct,haproxy,pgbouncer,edge" },
+  routes: { type: "string", default: "direct,haproxy,pgbouncer,edge,continuity" },
   before: { type: "string" },
   durable: { type: "boolean", default: false },
   json: { type: "string" },

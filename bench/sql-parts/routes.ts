@@ -21,7 +21,7 @@ export const routeNames = [
   "pgbouncer",
   "node",
   "edge",
-  "no-continuity",
+  "continuity",
   "two-processes",
   "other-edge",
   "before",
@@ -81,7 +81,7 @@ export async function startRoutes(
     return { port, pids: [child.pid as number] };
   }
 
-  async function edge({ hasContinuity = true, processes = 1, gate, program }: EdgeOptions = {}) {
+  async function edge({ hasContinuity = false, processes = 1, gate, program }: EdgeOptions = {}) {
     const own = {
       member: "pg",
       dataStore: "orders-db",
@@ -150,7 +150,7 @@ export async function startRoutes(
       ]),
     node: () => peer(process.execPath, [relay], (port) => [`${port} ${postgres.port}`]),
     edge: () => edge(),
-    "no-continuity": () => edge({ hasContinuity: false }),
+    continuity: () => edge({ hasContinuity: true }),
     "two-processes": () => edge({ processes: 2 }),
     "other-edge": async () => {
       const beside = await edge();
