@@ -106,6 +106,10 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     outcomeReport: (edges) => agent.outcomes.report(edges),
     outlook: () => outlookOf(agent.state().topology, status()),
     routers: () => parts.planes.view(clock.timeout(readTimeoutMs)),
+    purgeCaches: async (service) =>
+      service === null || agent.state().topology.services.some(({ name }) => name === service)
+        ? parts.planes.purgeCaches(service)
+        : null,
     sessions: () =>
       Promise.all(
         databases().map(async ([member, { gate }]) => {

@@ -18,6 +18,7 @@ import type { InstantMs, SpanMs } from "../core/model/time.ts";
 import type {
   DataPlaneInspection,
   DataPlaneKind,
+  EdgePurge,
   PlaneView,
   RoutersView,
   TableIdentity,
@@ -69,6 +70,8 @@ export interface Planes {
    * success. Never rejects.
    */
   inject(names: readonly string[], fault: EdgeFault): Promise<string>;
+  /** Drops the cached responses of one service, or of all, at our edges. Never rejects. */
+  purgeCaches(service: string | null): Promise<readonly EdgePurge[]>;
   /** Latest reports of our edges about themselves, by name. */
   reportedVersions(): LocalProcessVersions;
   /** Names of the planes of this region that have responded to no check for a while. */
@@ -250,6 +253,16 @@ export function createPlanes({ region, planes, clock, log }: PlanesOptions): Pla
         );
       return (await Promise.all(each)).find(Boolean) ?? "";
     },
+    purgeCaches: (service) =>
+      Promise.all(
+        watched.flatMap(
+          ({ name: edge, router }) =>
+            router.purgeCache?.(service, clock.timeout(mendTimeoutMs)).then(
+              () => ({ edge, isPurged: true, because: "" }),
+              (error: Error) => ({ edge, isPurged: false, because: error.message }),
+            ) ?? [],
+        ),
+      ),
     reportedVersions: () =>
       Object.fromEntries(
         watched.flatMap(({ kind, name, speaks }) => (speaks ? [[`${kind} ${name}`, speaks]] : [])),

@@ -202,17 +202,21 @@ function saveEdgeConfig(place: UnitContext, path: string, config: object): strin
 }
 
 /**
- * Updates the SQL client addresses in the configurations of this host's edges, which apply them without a
+ * Updates the SQL client addresses and `cache` in the configurations of this host's edges, which apply them without a
  * restart. All other settings are written, and take effect, at an edge's next start.
  */
-export function renewEdgeConfigs(place: UnitContext): void {
+export function renewEdgeConfigs(place: UnitContext, previous?: Topology): void {
   const { topology, region, stateDir } = place;
   for (const edge of topology.edges.filter((one) => hostOf(one) === region))
     for (const path of configFilesOf(stateDir, edge)) {
       const text = readFileIfAny(path);
       if (!isConfigOf(edge, text)) continue;
       const before = JSON.parse(text) as object;
-      const next = { ...before, ...sqlOf(topology, edge) };
+      // A `cache` that neither topology sets comes from the file of --clients.
+      const setsCache = [edge, previous?.edges.find(({ name }) => name === edge.name)].some(
+        (one) => one?.cache !== undefined,
+      );
+      const next = { ...before, ...sqlOf(topology, edge), ...(setsCache && { cache: edge.cache }) };
       if (JSON.stringify(next) !== JSON.stringify(before)) saveEdgeConfig(place, path, next);
     }
 }
@@ -223,7 +227,6 @@ const readAtStart = [
   "tls",
   "tcpTls",
   "processes",
-  "cache",
   "concurrency",
   "trustedProxies",
   "dns",

@@ -46,6 +46,7 @@ export const commands = {
   practice: () => import("./commands/practice.ts"),
   probe: () => import("./commands/probe.ts"),
   psql: () => import("./commands/psql.ts"),
+  purge: () => import("./commands/purge.ts"),
   readiness: () => import("./commands/readiness.ts"),
   release: () => import("./commands/release.ts"),
   replay: () => import("./commands/replay.ts"),

@@ -43,6 +43,8 @@ export interface AdminContext extends ProbedEdge {
   /** Stores the roles of a data store with their password hashes, as PostgreSQL keeps them (LOGIN-1). */
   setRoles(store: string, roleKeys: SessionMoveSettings): void;
   inject(fault: TimedFault): void;
+  /** Resolves with whether every process has confirmed the purge. */
+  purgeCache(service: string | null): Promise<boolean>;
   /** In the Prometheus text format. */
   metrics(): Promise<string>;
   countGateCommand(member: string, outcome: "obeyed" | "refused"): void;
@@ -110,6 +112,8 @@ const faultSchema = z.object({
   delayMs: z.number().min(0).max(10_000),
   forMs: z.number().min(0).max(edgeFaultMs),
 });
+
+const purgeRequest = z.object({ service: z.string().nullable() });
 
 export class AdminServer {
   readonly #context: AdminContext;
@@ -242,6 +246,10 @@ export class AdminServer {
         const { forMs, ...fault } = await readJson(request, faultSchema);
         this.#context.inject({ ...fault, until: monotonicNow() + forMs });
         return { status: 200, body: { forMs } };
+      }
+      case "POST /v1/cache/purge": {
+        const isPurged = await this.#context.purgeCache((await readJson(request, purgeRequest)).service);
+        return { status: isPurged ? 200 : 504, body: { isPurged } };
       }
       case "POST /v1/roles": {
         const { dataStore, ...roleKeys } = await readJson(request, rolesRequest);

@@ -165,7 +165,9 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
   const liveConfig =
     file === null
       ? null
-      : new LiveConfig(file, initialConfig, async ({ tcp, tcpReads, tcpRoutes, gates: gateConfigs }) => {
+      : new LiveConfig(file, initialConfig, async (next) => {
+          const { tcp, tcpReads, tcpRoutes, gates: gateConfigs } = next;
+          frontend.configureCache(next.cache);
           const problems = [
             await frontend.changeSql({ tcp, tcpReads }),
             ...(await gates.change(gateConfigs)),
@@ -229,6 +231,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     state,
     traffic: async () => ({ services: await frontend.traffic() }),
     setRoles: (store, roleKeys) => frontend.setRoles(store, roleKeys),
+    purgeCache: async (service) => frontend.purgeCache(service),
     inject: (fault) => frontend.injectFault(fault),
     metrics: async () => metricsText(await frontend.metrics()),
     async outcomes() {

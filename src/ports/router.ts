@@ -44,6 +44,8 @@ export interface Router {
   trust?(notice: SignedTrust, signal: AbortSignal): Promise<string>;
   /** Injects a drill's fault into a Holdfast edge. Rejects unless the edge has accepted it. */
   inject?(fault: EdgeFault, signal: AbortSignal): Promise<void>;
+  /** Drops a Holdfast edge's cached responses of one service, or of all. Rejects unless the edge has confirmed it. */
+  purgeCache?(service: string | null, signal: AbortSignal): Promise<void>;
   /** Sends the keys and settings for moving SQL sessions. Set only if the data plane serves SQL clients. */
   setRoleKeys?(store: StoreName, settings: SessionMoveSettings, signal: AbortSignal): Promise<void>;
   close(): Promise<void>;

@@ -108,6 +108,12 @@ export class EdgeRouter implements Router {
     if (status !== 200) throw new Error(`it responded with status ${status}`);
   }
 
+  async purgeCache(service: string | null, signal: AbortSignal): Promise<void> {
+    const { status } = await this.#client.call("POST", "/v1/cache/purge", { service }, signal);
+    if (status === 404) throw new Error("the edge is older than 0.7.0");
+    if (status !== 200) throw new Error(`the edge responded with status ${status}`);
+  }
+
   close(): Promise<void> {
     return this.#client.close();
   }

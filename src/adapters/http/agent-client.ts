@@ -27,7 +27,7 @@ import type { SilenceBody } from "../../core/model/silence.ts";
 import type { DrainBody, LevelBody, Problem, RequestBody, StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
-import type { RoutersView } from "../../core/model/traffic/data-plane.ts";
+import type { EdgePurge, RoutersView } from "../../core/model/traffic/data-plane.ts";
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import type { DrainRecord } from "../../core/model/traffic/drain.ts";
 import { describeNetworkError, wasNeverSent } from "../../host/network/failure.ts";
@@ -75,6 +75,10 @@ export class AgentClient {
 
   /** The current state of the routers in this agent's region. */
   readonly routers = () => this.#call<RoutersView>("GET", "/v1/routers");
+
+  /** Empties the response caches of this agent's edges. */
+  readonly purgeCache = (body: { readonly service: string | null; readonly by: string }) =>
+    this.#call<readonly EdgePurge[]>("POST", "/v1/cache/purge", body);
 
   /** PostgreSQL's client sessions in this agent's region. */
   readonly sessions = () => this.#call<readonly MemberSessions[]>("GET", "/v1/sessions");

@@ -153,6 +153,10 @@ export function createApi(options: ApiOptions): Api {
   serve("outlook", (c) => c.json(handlers.outlook()));
   serve("checks", (c) => c.json(handlers.checks()));
   serve("routers", async (c) => c.json(await handlers.routers()));
+  serve("purgeCache", async (c, { body: { service } }) => {
+    const edges = await handlers.purgeCaches(service);
+    return edges === null ? invalid(`the topology has no service ${service}`) : c.json(edges);
+  });
   serve("sessions", async (c) => c.json(await handlers.sessions()));
   serve("submit", async (c, { body }) => {
     const key = c.req.header("idempotency-key");

@@ -14,7 +14,7 @@ import type { RunView } from "../../core/model/run.ts";
 import type { SecretsBody, SecretsView } from "../../core/model/secrets.ts";
 import type { MemberSessions } from "../../core/model/session.ts";
 import type { DrainBody, LevelBody, RequestBody, StatusView } from "../../core/model/status.ts";
-import type { RoutersView } from "../../core/model/traffic/data-plane.ts";
+import type { EdgePurge, RoutersView } from "../../core/model/traffic/data-plane.ts";
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import type { DrainRecord } from "../../core/model/traffic/drain.ts";
 import type { Alerting } from "../../features/alerts/controller.ts";
@@ -105,6 +105,8 @@ export interface ApiHandlers {
   wal(question: WalRequest, signal: AbortSignal): Promise<WalChunk | null>;
   /** Inspects the data planes of this region now. */
   routers(): Promise<RoutersView>;
+  /** Empties the caches of this host's edges. Resolves with null if the topology has no such service. */
+  purgeCaches(service: string | null): Promise<readonly EdgePurge[] | null>;
   /** Lists the current sessions of this region's members. */
   sessions(): Promise<readonly MemberSessions[]>;
   /** Describes this region's shared secrets without revealing their values. */

@@ -11,7 +11,7 @@ import { outcomeRoutes } from "../../features/outcomes/routes.ts";
 import { planRoutes } from "../../features/plans/routes.ts";
 import { rolloutRoutes } from "../../features/rollout/routes.ts";
 import { secretsRoutes } from "../../features/secrets/routes.ts";
-import { idempotencyKey, readRoute, writeRoute } from "../../runtime/routes.ts";
+import { by, idempotencyKey, readRoute, writeRoute } from "../../runtime/routes.ts";
 import {
   drainResponse,
   incidentResponse,
@@ -102,6 +102,15 @@ export const routes = {
     responseSchema: routersResponse,
     summary: "The data planes of this region: their routing tables and capabilities",
     answers: { 200: "a RoutersView" },
+  },
+  purgeCache: {
+    ...writeRoute,
+    path: "/v1/cache/purge",
+    responseSchema: z.array(z.looseObject({ edge: z.string(), isPurged: z.boolean(), because: z.string() })),
+    summary: "Empty the response caches of this host's edges, for one service or all",
+    needs: ["purge"],
+    requestSchema: z.strictObject({ service: z.string().nullable().default(null), by }),
+    answers: { 200: "the result of each edge", 422: "the topology has no such service" },
   },
   sessions: {
     ...readRoute,

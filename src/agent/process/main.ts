@@ -162,9 +162,11 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       former,
     });
 
+  let edgesTopology = inForce.topology;
   function tellEdges(): void {
     try {
-      renewEdgeConfigs({ topology: inForce.topology, region, stateDir });
+      renewEdgeConfigs({ topology: inForce.topology, region, stateDir }, edgesTopology);
+      edgesTopology = inForce.topology;
     } catch (error) {
       log(
         "warning",

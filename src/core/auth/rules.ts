@@ -53,6 +53,7 @@ export const rules = {
   "back-up": { means: "request a base backup in the archive", roles: operators },
   reseed: { means: "rebuild a standby", roles: operators },
   degrade: { means: "switch features of a service off and on", roles: operators },
+  purge: { means: "empty the response caches of edges", roles: operators },
   drain: { means: "drain and undrain a region, also for maintenance", roles: operators },
   "inject-fault": { means: "start a live drill on this installation", roles: operators },
   "stop-drill": { means: "stop a live drill", roles: ["operator", "approver", "admin"], movesNothing: true },

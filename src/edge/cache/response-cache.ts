@@ -103,9 +103,8 @@ export interface Revalidation {
 
 export class ResponseCache {
   readonly #edge: string;
-  /** Whether the cache also serves responses while the service is healthy. */
-  readonly #servesFresh: boolean;
-  readonly #servesImmutable: boolean;
+  /** The edge's `cache`: whether it serves all fresh responses while the service is healthy, none, or only immutable files. */
+  #setting: boolean | undefined;
   /** The bytes of streamed responses that are being collected for the cache. */
   collectedBytes = 0;
   readonly #bytesMax: number;
@@ -119,11 +118,10 @@ export class ResponseCache {
   /** Called with the keys that a write made invalid, because other processes may have cached them too. */
   onInvalidated: (keys: readonly string[]) => void = () => undefined;
 
-  constructor(edge: string, servesFresh: boolean | undefined, bytesMax = cacheBytesMax, now = monotonicNow) {
+  constructor(edge: string, setting: boolean | undefined, bytesMax = cacheBytesMax, now = monotonicNow) {
     this.#now = now;
     this.#edge = edge;
-    this.#servesFresh = servesFresh === true;
-    this.#servesImmutable = servesFresh !== false;
+    this.#setting = setting;
     this.#bytesMax = bytesMax;
   }
 
@@ -141,7 +139,7 @@ export class ResponseCache {
    * and so may HTML: servers of single-page applications send their index page for every unknown path.
    */
   isImmutable({ status, headers }: Pick<UpstreamResponse, "status" | "headers">): boolean {
-    if (!this.#servesImmutable || status !== 200) return false;
+    if (this.#setting === false || status !== 200) return false;
     if (!valuesOf(headers, "cache-control").some((value) => /immutable/i.test(value))) return false;
     if (valuesOf(headers, "content-type").some((value) => /^text\/html/i.test(value))) return false;
     const directives = directivesOf(headers);
@@ -197,7 +195,7 @@ export class ResponseCache {
       age: valuesOf(headers, "age"),
     };
     const stalePolicy = stalePolicyOf(facts, staleMaxMs);
-    const isOptedIn = this.#servesFresh && 0 < staleMaxMs;
+    const isOptedIn = this.#setting === true && 0 < staleMaxMs;
     const defaultFreshness = this.isImmutable(response) ? defaultFreshnessOf(facts, Date.now()) : null;
     const freshness = isOptedIn ? freshnessOf(facts, Date.now(), staleMaxMs) : defaultFreshness;
     if (stalePolicy === null && freshness === null) return null;
@@ -308,6 +306,20 @@ export class ResponseCache {
       this.#invalidatedAt[slotOf(key)] = this.#invalidations;
       this.#put(key, []);
     }
+  }
+
+  /** Drops the responses of one service, or of all. Responses to requests that are already in flight will not be stored. */
+  purge(service: string | null): void {
+    this.#invalidatedAt.fill(++this.#invalidations);
+    for (const key of this.#entries.keys())
+      if (service === null || key.startsWith(`${service} `)) this.#put(key, []);
+  }
+
+  /** A new setting empties the cache, because it may not permit what the old one stored. */
+  configure(setting: boolean | undefined): void {
+    if (setting === this.#setting) return;
+    this.#setting = setting;
+    this.purge(null);
   }
 
   #lookUp(request: CacheRequest): CacheEntry | null {

@@ -35,6 +35,10 @@ export interface Frontend {
   setRoles(store: string, roleKeys: SessionMoveSettings): void;
   /** Sets the fault of a drill for one service. */
   injectFault(fault: TimedFault): void;
+  /** Applies the edge's setting `cache`. */
+  configureCache(setting: boolean | undefined): void;
+  /** Drops the cached responses of one service, or of all. Resolves with whether every process has confirmed it. */
+  purgeCache(service: string | null): Promise<boolean> | boolean;
   updatePaths(view: PathsView, linkKey: string): void;
   /** Checks every service that is switched on. */
   checkServices(): Promise<readonly ServiceCheck[]>;

@@ -255,6 +255,15 @@ export class Serving implements Frontend {
     this.#backends.injectFault(fault);
   }
 
+  configureCache(setting: boolean | undefined): void {
+    this.cache.configure(setting);
+  }
+
+  purgeCache(service: string | null): boolean {
+    this.cache.purge(service);
+    return true;
+  }
+
   updatePaths(view: PathsView, linkKey: string): void {
     this.#paths.update(view, linkKey);
     this.#holdQueue.wakeAll();

@@ -37,9 +37,11 @@ export type ToWorker =
   | { readonly kind: "reload"; readonly id: number }
   /** Service -> requests per second at the other workers. */
   | { readonly kind: "sibling-load"; readonly rpsByService: Readonly<Record<string, number>> }
-  /** Another worker has seen a write, so cached responses for these keys are invalid. */
   | { readonly kind: "busy"; readonly instances: readonly number[] }
+  /** Another worker has seen a write, so cached responses for these keys are invalid. */
   | { readonly kind: "cache-invalidated"; readonly keys: readonly string[] }
+  | { readonly kind: "cache-setting"; readonly setting: boolean | undefined }
+  | { readonly kind: "cache-purge"; readonly id: number; readonly service: string | null }
   /** `expected` is null when no new primary is expected any more. */
   | { readonly kind: "expect-primary"; readonly store: string; readonly expected: ExpectedPrimary | null }
   | { readonly kind: "roles"; readonly store: string; readonly roleKeys: SessionMoveSettings }

@@ -128,6 +128,11 @@ export class WorkerProcess {
     return (checks as readonly ServiceCheck[] | undefined) ?? [];
   }
 
+  /** Resolves with false on timeout. */
+  async purgeCache(service: string | null, timeoutMs: number): Promise<boolean> {
+    return (await this.#request((id) => ({ kind: "cache-purge", id, service }), timeoutMs)) === true;
+  }
+
   /** Resolves only when the worker has applied the order or has exited (WORKER-7). */
   async sendGateMode(call: GateCall): Promise<void> {
     const order = { checks: 0 };

@@ -90,6 +90,11 @@ async function handleMessage(message: ToWorker): Promise<void> {
       return serving?.busy.receive(message.instances, monotonicNow());
     case "cache-invalidated":
       return serving?.cache.evict(message.keys);
+    case "cache-setting":
+      return serving?.configureCache(message.setting);
+    case "cache-purge":
+      serving?.purgeCache(message.service);
+      return send({ kind: "result", id: message.id, value: true });
     case "expect-primary":
       return serving?.expectPrimary(message.store, message.expected);
     case "roles":

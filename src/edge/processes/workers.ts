@@ -190,6 +190,16 @@ export class Workers implements Frontend, WorkerOwner {
     for (const worker of this.#joined) worker.send({ kind: "fault", fault });
   }
 
+  configureCache(setting: boolean | undefined): void {
+    this.#config = { ...this.#config, cache: setting };
+    for (const worker of this.#joined) worker.send({ kind: "cache-setting", setting });
+  }
+
+  async purgeCache(service: string | null): Promise<boolean> {
+    const confirmations = this.#joined.map((worker) => worker.purgeCache(service, reportTimeoutMs));
+    return (await Promise.all(confirmations)).every(Boolean);
+  }
+
   updatePaths(view: PathsView, linkKey: string): void {
     this.#paths = { view, linkKey };
     for (const worker of this.#joined) worker.send({ kind: "paths", view, linkKey });
@@ -316,6 +326,7 @@ export class Workers implements Frontend, WorkerOwner {
     this.#sendCertificate(worker);
     if (this.#table && worker.initialSequence !== this.#table.sequence)
       worker.send({ kind: "table", ...this.#table });
+    worker.send({ kind: "cache-setting", setting: this.#config.cache });
     worker.send({ kind: "sql", addresses: { tcp: this.#config.tcp, tcpReads: this.#config.tcpReads } });
     for (const [store, roleKeys] of this.#roles) worker.send({ kind: "roles", store, roleKeys });
     worker.send({ kind: "paths", ...this.#paths });

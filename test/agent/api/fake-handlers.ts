@@ -74,6 +74,7 @@ export function fakeHandlers(more: Partial<ApiHandlers> = {}): FakeHandlers {
     outlook: () => ({ regions: [] }),
     checks: () => ({ checks: [] }),
     sessions: async () => [],
+    purgeCaches: async () => [{ edge: "edge-west", isPurged: true, because: "" }],
     review: async () => null,
     actions: async () => [],
     changeReview: async () => "",

@@ -42,6 +42,7 @@ const bodies: Readonly<Record<string, Readonly<Partial<Record<Action, object>>>>
       fault: { kind: "primary-crash", dataStore: "orders-db", epoch: 1 },
     },
   },
+  purgeCache: { purge: { service: null, by: "x" } },
   requestBackup: { "back-up": { dataStore: "orders-db", place: "far", by: "x" } },
   stopFault: { "stop-drill": { by: "x" } },
   signEvidence: { review: { sums: `${"0".repeat(64)}  index.html\n`, n: 1, hash: "x", by: "x" } },

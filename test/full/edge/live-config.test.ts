@@ -111,9 +111,9 @@ for (const processes of [1, 2])
 
     const taken = createServer().listen(billing.port, billing.host);
     await once(taken, "listening");
-    write({ ...first, tcp: { "orders-db": orders, "billing-db": billing }, cache: true });
+    write({ ...first, tcp: { "orders-db": orders, "billing-db": billing }, webSocketsMax: 7 });
     await until(isTold(/cannot listen on .* for data store billing-db: another process/), "it is told");
-    assert.deepEqual((await viewOf(edge)).needsRestart, ["cache"]);
+    assert.deepEqual((await viewOf(edge)).needsRestart, ["webSocketsMax"]);
     if (processes === 2) {
       // Its successor can begin, and opens the port as the others do.
       const [pid = 0] = (await edge.state()).processes as number[];

@@ -95,7 +95,7 @@ export const servingFields = {
   ),
   cache: optional(
     { kind: "boolean" },
-    "Whether the edge also serves cached responses while they are fresh, for services with `rules.staleMax` above 0. Absent: only those that are `public` and `immutable`, for every service.",
+    "Whether the edge also serves cached responses while they are fresh, for services with `rules.staleMax` above 0. Absent: only `public` and `immutable` files that were requested without credentials, for five minutes.",
   ),
   concurrency: optional(
     object({

@@ -116,3 +116,11 @@ export interface RoutersView {
 
 /** Whether a gate passes everything, passes only logins, pauses traffic, or rejects all sessions (`core/sql/gate.ts`). */
 export type GateMode = "open" | "login" | "hold" | "closed";
+
+/** The result of emptying one edge's response cache. */
+export interface EdgePurge {
+  readonly edge: string;
+  readonly isPurged: boolean;
+  /** Empty on success. */
+  readonly because: string;
+}
