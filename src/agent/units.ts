@@ -222,15 +222,7 @@ export function renewEdgeConfigs(place: UnitContext, previous?: Topology): void 
 }
 
 /** Fields of an `Edge` that it reads only when it starts. */
-const readAtStart = [
-  "http",
-  "tls",
-  "tcpTls",
-  "processes",
-  "concurrency",
-  "trustedProxies",
-  "dns",
-] as const;
+const readAtStart = ["http", "tls", "tcpTls", "processes", "concurrency", "trustedProxies", "dns"] as const;
 
 /**
  * Returns, for each edge of this host, the `readAtStart` fields that differ from the configuration file with

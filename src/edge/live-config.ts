@@ -7,7 +7,13 @@ import { type EdgeConfig, readConfig } from "./config.ts";
 import { logEvent } from "./telemetry/process-log.ts";
 
 /** Fields that are applied without a restart. */
-const liveFields = ["tcp", "tcpReads", "tcpRoutes", "gates", "cache"] as const satisfies readonly (keyof EdgeConfig)[];
+const liveFields = [
+  "tcp",
+  "tcpReads",
+  "tcpRoutes",
+  "gates",
+  "cache",
+] as const satisfies readonly (keyof EdgeConfig)[];
 export type LiveFields = Pick<EdgeConfig, (typeof liveFields)[number]>;
 
 const checkEveryMs = 1000;

@@ -21,7 +21,8 @@ for (const processes of [1, 2])
     const get = async () => (await fetch(`${edge.http}/app.js`)).text();
     // Each process has its own cache, and a new connection may reach either.
     const versions = async () => [...new Set(await Promise.all(Array.from({ length: 8 }, get)))].sort();
-    const purge = async (name: string | null) => (await edge.post("/v1/cache/purge", { service: name })).status;
+    const purge = async (name: string | null) =>
+      (await edge.post("/v1/cache/purge", { service: name })).status;
 
     assert.deepEqual(await versions(), ["1"]);
     version = "2";

@@ -2,9 +2,9 @@
 import type { Command } from "commander";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { EdgePurge } from "../../core/model/traffic/data-plane.ts";
+import { userName } from "../../host/accounts.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
-import { userName } from "../../host/accounts.ts";
 
 interface Options extends ConnectOptions {
   readonly service?: string;

@@ -12,6 +12,7 @@ import type { Socket } from "node:net";
 import type { RegionName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
+import type { Reachability } from "../../core/sql/dead-connection.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { reset } from "../clients/reset.ts";
 import type { GateDialer } from "./gate-dialer.ts";
@@ -22,6 +23,10 @@ const silentMs: SpanMs = 3000;
 const backoffMaxMs: SpanMs = 30_000;
 const greeting = "HOLDFAST-EDGE";
 const greetingLine = new RegExp(`^${greeting} ([a-z0-9-]{1,63})\n`);
+/** DEADLINK-3. A gate before 0.7.0 takes it for a heartbeat. */
+const deadConnectionLine = "DEAD-CONNECTION\n";
+/** A probe without a response is sent again on a new connection, which may take another path. */
+const probeTimeoutMs: SpanMs = 1000;
 /** Bounds the memory used if peers send invalid region names. */
 const regionsMax = 1000;
 
@@ -99,11 +104,61 @@ export class EdgeHeartbeat {
   }
 }
 
+/** Heartbeats on a new connection, which show whether a gate is reachable while a session's connection stalls. */
+export class GateProbe {
+  readonly #heartbeatLine: string;
+  readonly #dialer: GateDialer;
+  readonly #gate: Address;
+  #socket: Socket | null = null;
+  /** Null while no heartbeat awaits its response. */
+  #sentAt: InstantMs | null = null;
+  reachability: Reachability | null = null;
+
+  constructor(region: RegionName, dialer: GateDialer, gate: Address) {
+    this.#heartbeatLine = `${greeting} ${region}\n`;
+    this.#dialer = dialer;
+    this.#gate = gate;
+  }
+
+  /** Sends a heartbeat unless one is in flight. */
+  send(): void {
+    const now = monotonicNow();
+    if (this.#sentAt !== null && now < this.#sentAt + probeTimeoutMs) return;
+    if (this.#sentAt !== null) this.close();
+    this.#sentAt = now;
+    this.#socket ??= this.#dialer
+      .connectPlain(this.#gate)
+      .on("data", () => this.#responded())
+      .on("error", () => undefined);
+    this.#socket.write(this.#heartbeatLine);
+  }
+
+  /** DEADLINK-3. */
+  reportDeadConnection(): void {
+    this.#socket?.write(deadConnectionLine);
+  }
+
+  close(): void {
+    // Not a reset, which would discard a report that is still in transit.
+    this.#socket?.destroy();
+    this.#socket = null;
+    this.reachability = null;
+  }
+
+  #responded(): void {
+    if (this.#sentAt === null) return;
+    this.reachability = { from: this.reachability?.from ?? monotonicNow(), until: this.#sentAt };
+    this.#sentAt = null;
+  }
+}
+
 /** The gate's side: records when each region's last heartbeat arrived. */
 export class EdgeLiveness {
   readonly #lastHeartbeatAt = new Map<RegionName, InstantMs>();
   readonly #sockets = new Set<Socket>();
   readonly #broadcast: (region: RegionName) => void;
+  /** Called with the address of an edge that has found a dead connection. */
+  onDeadConnection: (address: string) => void = () => undefined;
 
   /** `broadcast` notifies the gate's other processes, because a heartbeat reaches only one of them. */
   constructor(broadcast: (region: RegionName) => void = () => undefined) {
@@ -141,7 +196,11 @@ export class EdgeLiveness {
     };
     this.#sockets.add(socket);
     socket
-      .on("data", respond)
+      .on("data", (bytes: Buffer) => {
+        respond();
+        if (bytes.includes(deadConnectionLine) && socket.remoteAddress)
+          this.onDeadConnection(socket.remoteAddress);
+      })
       .on("end", () => socket.destroy())
       .on("close", () => this.#sockets.delete(socket));
     respond();

@@ -145,6 +145,8 @@ const helpTexts: Readonly<Record<string, string>> = {
     "Requests that have waited 4 s, while they were held or no similar request succeeded.",
   holdfast_edge_sql_logins_total: "SQL connections by outcome: served, failed or abandoned.",
   holdfast_edge_sql_logins_overdue: "SQL connections that have waited 4 s for their login.",
+  holdfast_edge_sql_stalls_total:
+    "SQL statements and transactions that stalled on a dead connection to a reachable gate.",
   holdfast_edge_sql_login_seconds: "Time from a SQL client's startup packet to its login or refusal.",
   holdfast_edge_late_total: "Responses that exceeded the latency target of their class.",
   holdfast_edge_refused_total: "Requests refused because they were ambiguous or must not be forwarded.",

@@ -12,6 +12,7 @@ const countOf: Readonly<Record<string, (labels: string) => Count>> = {
   holdfast_edge_late_total: () => "slow",
   holdfast_edge_overdue: () => "waiting",
   holdfast_edge_sql_logins_total: byOutcome,
+  holdfast_edge_sql_stalls_total: () => "failed",
   holdfast_edge_check_requests_total: byOutcome,
   holdfast_edge_excused_total: byOutcome,
   holdfast_edge_one_client_errors_total: () => "oneClientErrors",

@@ -121,7 +121,10 @@ test("the edge reads no secret, accepts the token, and offers SQL clients TLS th
   }
 
   // The agent is no member of the edge's group.
-  const next = { ...topology, edges: [{ ...edge, cache: true, processes: 3, tcp: { "shop-db": { host, port: 7000 } } }] };
+  const next = {
+    ...topology,
+    edges: [{ ...edge, cache: true, processes: 3, tcp: { "shop-db": { host, port: 7000 } } }],
+  };
   renewEdgeConfigs({ topology: next, region: "west", stateDir });
   assert.equal(JSON.parse(readFileSync(config, "utf8")).tcp["shop-db"].port, 7000);
   assert.ok(found("-readable").includes(config));

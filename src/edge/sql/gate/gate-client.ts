@@ -3,6 +3,7 @@ import type { Socket } from "node:net";
 import { silentPeers } from "../protocol/silent-peers.ts";
 import { encryptionDeclined, type SqlTls, tlsAccepted } from "../protocol/sql-tls.ts";
 import { StartupParser, type StartupStep } from "../protocol/startup-parser.ts";
+import { keepAliveMs } from "../protocol/tcp-retries.ts";
 import { send } from "../send.ts";
 
 /** The timeout for the startup packet. PostgreSQL's `authentication_timeout` is 60 s. */
@@ -38,7 +39,7 @@ export class GateClient {
     this.#tls = tls;
     this.#events = events;
     this.#timer = setTimeout(events.failed, firstPacketMs);
-    socket.setKeepAlive(true, 10_000);
+    socket.setKeepAlive(true, keepAliveMs);
     silentPeers.watch(socket);
     this.#listen();
   }

@@ -20,6 +20,7 @@ import { LiveTrust } from "../../../host/trust/live-trust.ts";
 import { listen } from "../../listen.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
 import { EdgeLiveness } from "../edge-heartbeat.ts";
+import { silentPeers } from "../protocol/silent-peers.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import type { ReadOnlyOffer } from "../read-only-stores.ts";
 import { EdgeTls } from "./edge-tls.ts";
@@ -79,6 +80,10 @@ export class MemberGate implements GateControl {
     siblings?: GateSiblings,
   ) {
     this.#edgeLiveness = new EdgeLiveness((region) => siblings?.share({ kind: "edge-heard", region }));
+    this.#edgeLiveness.onDeadConnection = (address) => {
+      this.learn({ kind: "dead-connection", address });
+      siblings?.share({ kind: "dead-connection", address });
+    };
     this.config = config;
     this.#metrics = metrics;
     const edgeTls = new EdgeTls(
@@ -183,6 +188,7 @@ export class MemberGate implements GateControl {
   /** Applies an update from the same gate in another worker. */
   learn(update: GateUpdate): void {
     if (update.kind === "edge-heard") this.#edgeLiveness.recordLocally(update.region);
+    else if (update.kind === "dead-connection") void silentPeers.checkQuickly(update.address);
     else for (const group of [this.writers, this.#readers]) group.catalogOf(update.database).invalidate();
   }
 

@@ -18,6 +18,7 @@ import { reset } from "../../clients/reset.ts";
 import type { Login } from "../handover/login.ts";
 import { PrePromotionLogin } from "../handover/pre-promotion-login.ts";
 import type { SessionMove } from "../handover/session-move.ts";
+import { keepAliveMs } from "../protocol/tcp-retries.ts";
 import { closeGracefully, isResponse } from "../session-end.ts";
 import type { Attempt, GateTarget, LinkPhase, RetryLoop } from "./link-phase.ts";
 import type { Replica } from "./read-routing.ts";
@@ -283,7 +284,7 @@ export class GateLink {
       region,
       (bytes) => this.receive(socket, bytes),
       () => {
-        socket.setKeepAlive(true, 10_000);
+        socket.setKeepAlive(true, keepAliveMs);
         onConnected();
       },
     );

@@ -26,6 +26,7 @@ import { EdgeHeartbeat } from "../edge-heartbeat.ts";
 import type { GateDialer } from "../gate-dialer.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { tooManyConnections } from "../session-end.ts";
+import { DeadConnections } from "./dead-connections.ts";
 import { type Replica, ReplicaRouter } from "./read-routing.ts";
 import {
   type CancelSession,
@@ -74,6 +75,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
   readonly #server: Server;
   readonly #sessions = new Set<TcpSession>();
   readonly #heartbeat: EdgeHeartbeat;
+  readonly #deadConnections: DeadConnections;
   readonly #metrics: Metrics;
   readonly logins: SqlLogins;
   readonly #unsubscribe: () => void;
@@ -113,6 +115,10 @@ export class TcpProxy implements SessionListener<TcpSession> {
           ? config.gates.isRemote(primary.gate, primary.region)
           : !config.gates.isInProcess(primary.gate);
       return isRemote ? primary.gate : null;
+    });
+    const hostName = config.hostName ?? config.region;
+    this.#deadConnections = new DeadConnections(this.#sessions, hostName, config.gates, ({ isIdle }) => {
+      if (!isIdle) metrics.count("holdfast_edge_sql_stalls_total", { store: config.store });
     });
     this.#unsubscribe = config.gates.onChange(() => {
       this.#hasMoved = false;
@@ -306,6 +312,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
     }
     this.#sessions.add(new TcpSession(client, this, 0 <= excess ? tooManyConnections : null));
     this.#heartbeat.start();
+    this.#deadConnections.start();
   }
 }
 

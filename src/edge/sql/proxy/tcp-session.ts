@@ -73,6 +73,14 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     return parseStartup(this.startup).isReplication;
   }
 
+  get isIdle(): boolean {
+    return this.#recorder.isIdle;
+  }
+
+  get gateTarget(): GateTarget | null {
+    return this.#link.target;
+  }
+
   /** The BackendKeyData that the client has received, or null if unknown. */
   get cancelKey(): Buffer | null {
     return this.#recorder.cancelKey;

@@ -1,0 +1,61 @@
+/**
+ * Reads from Linux how often it has retried on a connection without an acknowledgement. Node has no API for that.
+ *
+ * Source: proc_net_tcp(5), and `get_tcp4_sock` in Linux for the columns `retrnsmt` and `timeout`.
+ */
+import { readFile } from "node:fs/promises";
+import { type Socket, SocketAddress } from "node:net";
+import { endianness } from "node:os";
+import type { SpanMs } from "../../../core/model/time.ts";
+
+/** The idle time before keepalive probes. Node then sends one a second, and closes the connection after ten. */
+export const keepAliveMs: SpanMs = 10_000;
+/** The same while a connection is being checked. Linux counts in whole seconds. */
+export const quickKeepAliveMs: SpanMs = 1000;
+
+/** On a system without these files, no connection has retries. */
+const tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
+
+/**
+ * Matches an established connection (01) with retransmissions or unacknowledged probes. One expression scans the whole table,
+ * because few of 10,000 connections match and the scan blocks the event loop.
+ */
+const retrying =
+  /^ *\d+: [0-9A-F]+:([0-9A-F]{4}) ([0-9A-F]+):([0-9A-F]{4}) 01 \S+ 0([124]):\S+ (?!0+ +\d+ +0 )([0-9A-F]+) +\d+ +(\d+)/gm;
+
+export type RetriesOf = (socket: Socket) => number;
+
+/** Takes a snapshot of all connections in this network namespace. */
+export async function readRetries(): Promise<RetriesOf> {
+  const texts = await Promise.all(tables.map((file) => readFile(file, "latin1").catch(() => "")));
+  const retries = new Map(texts.flatMap(retriesIn));
+  return (socket) =>
+    retries.size === 0
+      ? 0
+      : (retries.get(connectionKey(socket.localPort, socket.remoteAddress, socket.remotePort)) ?? 0);
+}
+
+/** The consecutive unacknowledged retries of each connection (`connectionKey`) that has any. A first probe is no retry. */
+export function retriesIn(table: string): readonly (readonly [connection: string, retries: number])[] {
+  return [...table.matchAll(retrying)].flatMap(
+    ([, localPort = "", host = "", port = "", timer, retransmits = "", probes]) => {
+      const retries = timer === "1" ? Number.parseInt(retransmits, 16) : Number(probes) - 1;
+      const key = connectionKey(Number.parseInt(localPort, 16), hostOf(host), Number.parseInt(port, 16));
+      return retries > 0 ? [[key, retries] as const] : [];
+    },
+  );
+}
+
+function connectionKey(localPort = 0, remoteHost = "", remotePort = 0): string {
+  return `${localPort} ${remoteHost.replace(/^::ffff:/, "")} ${remotePort}`;
+}
+
+/** The address consists of 32-bit words in host byte order. */
+function hostOf(hex: string): string {
+  const bytes = Buffer.from(hex, "hex");
+  if (endianness() === "LE") bytes.swap32();
+  if (bytes.length === 4) return bytes.join(".");
+  const groups = Array.from({ length: 8 }, (_, at) => bytes.readUInt16BE(2 * at).toString(16));
+  // Format the address as Node formats socket addresses.
+  return new SocketAddress({ address: groups.join(":"), family: "ipv6" }).address;
+}
