@@ -21,6 +21,9 @@ interface Order {
 /** Ensures that a base backup newer than `dueAfter` exists, and deletes what retention no longer requires. */
 export interface BackUpOrder extends Order {
   readonly kind: "back-up";
+  /** The ID of the branch that the data store serves, and the epoch of its primary. */
+  readonly branch: string;
+  readonly epoch: Epoch;
   readonly keepMs: SpanMs;
   readonly dueAfter: WallMs;
   /** The archive has no earlier WAL. */
@@ -39,6 +42,8 @@ export interface CheckOrder extends Order {
 /** Runs a restore test of the archive. */
 export interface RestoreTestOrder extends Order {
   readonly kind: "prove";
+  /** The ID of the branch that the data store serves. */
+  readonly branch: string;
   readonly to: WallMs;
   /** IDs of one transaction that committed before `to`, and of one that began after it. */
   readonly xids: { readonly before: string; readonly after: string };
@@ -55,6 +60,9 @@ export interface RestoreOrder extends Order {
   readonly request: string;
   /** The recovery target, or null to return to the data that the last restore replaced. */
   readonly to: WallMs | null;
+  /** The branch that the data store serves, if it is known, and the one that the operator has chosen. */
+  readonly served?: string | undefined;
+  readonly branch?: string | undefined;
   /** For data of another major version: the consent of the operator, and what the hosts have installed. */
   readonly versionChange: { readonly isAccepted: boolean; readonly hosts: readonly HostCheck[] };
   /** The epoch that began with the last restore, if the lease records it. */

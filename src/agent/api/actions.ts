@@ -132,8 +132,11 @@ export function actionOf(
 
 function describeRequest({ kind, restore }: RequestBody): string {
   if (!restore) return kind;
+  const where = restore.branch === undefined ? "" : ` on the branch ${restore.branch}`;
   const action =
-    restore.to === null ? "undo the last restore" : `restore to ${new Date(restore.to).toISOString()}`;
+    restore.to === null
+      ? "undo the last restore"
+      : `restore to ${new Date(restore.to).toISOString()}${where}`;
   return restore.acceptsVersionChange ? `${action}, with another major version of PostgreSQL` : action;
 }
 

@@ -352,6 +352,7 @@ function isSameRequest(record: RequestRecord, body: RequestBody): boolean {
     record.toMember === body.toMember &&
     record.sessions?.keep === body.sessions?.keep &&
     record.restore?.to === body.restore?.to &&
+    record.restore?.branch === body.restore?.branch &&
     record.restore?.acceptsVersionChange === body.restore?.acceptsVersionChange &&
     (body.ifEpoch === 0 ||
       record.ifEpoch === body.ifEpoch ||

@@ -128,7 +128,7 @@ function validateRequest(state: AgentState, body: RequestBody) {
       `no region ${body.toRegion} in topology ${topology.name}; known regions: ${names(topology.regions)}`,
     );
   if (body.kind === "restore") {
-    const because = whyNoRestore(state, store);
+    const because = whyNoRestore(state, store, body.restore?.branch);
     if (because !== null) return conflict(because);
   }
   const outdated = body.kind === "restart" && !allAgentsSupport(state, "restarts");

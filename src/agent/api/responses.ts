@@ -53,6 +53,7 @@ export const requestResponse = z.looseObject({
     .looseObject({
       to: millis.nullable(),
       from: text.nullable(),
+      branch: text.optional(),
       acceptsVersionChange: z.boolean().optional(),
     })
     .optional()

@@ -50,6 +50,11 @@ export const requestBodySchema = z
           .nullable()
           .default(null)
           .describe("archive destination; null: the first that can serve the restore"),
+        branch: z
+          .string()
+          .regex(/^[\w-]{1,100}$/)
+          .optional()
+          .describe("branch of the archive; required if several were active at the target time"),
         acceptsVersionChange: z
           .boolean()
           .optional()

@@ -399,6 +399,7 @@ export const statusResponse = z.looseObject({
         dataStore: text,
         place: text,
         by: text.describe("region whose agent writes to this archive destination; empty: none"),
+        branch: text.optional().describe("the branch that the data store serves, while it is being archived"),
         from: millis
           .nullable()
           .describe("earliest restorable time, as Unix time; null: nothing is restorable yet"),

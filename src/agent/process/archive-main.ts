@@ -45,7 +45,7 @@ const ending = new AbortController();
 
 async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOutcome> {
   const { signal } = ending;
-  const { topology, region, store, dueAfter, walFrom } = order;
+  const { topology, region, store, dueAfter, walFrom, branch, epoch } = order;
   const place = openDestination(order.place, store.name, order.keyFile, { outage: longJobOutagePolicy });
   const damaged: string[] = [];
   const take = async () =>
@@ -55,6 +55,7 @@ async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOu
         store,
         region,
         walFrom,
+        served: { branch, epoch },
         clock: systemClock,
         by: version,
         onProgress: () => undefined,
@@ -65,7 +66,7 @@ async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOu
       signal,
     );
   const prune = () =>
-    pruneArchive(place, order.keepMs, systemClock.wall(), signal, store.archive?.keepMonths);
+    pruneArchive(place, order.keepMs, systemClock.wall(), signal, store.archive?.keepMonths, branch);
   if (await place.isWriteOnly?.(signal)) {
     const last = sightOf(await take());
     // The bucket's own lifecycle rule deletes old backups.
@@ -86,7 +87,7 @@ function sightOf({ name, takenAt, endedAt, bytes, end }: ArchivedBackup) {
 }
 
 async function prove(order: RestoreTestOrder, { pgBin, pgUser }: TaskInput): Promise<ArchiveOutcome> {
-  const { store, to, xids, folder, since } = order;
+  const { store, to, xids, folder, since, branch } = order;
   const place = openDestination(order.place, store.name, order.keyFile, { outage: longJobOutagePolicy });
   if (await place.isWriteOnly?.(ending.signal))
     throw new HoldfastError(
@@ -99,7 +100,18 @@ async function prove(order: RestoreTestOrder, { pgBin, pgUser }: TaskInput): Pro
       'keyFile has only public keys: run "holdfast restore --verify" on a host with the secret key',
     );
   const known = { to, copyRate: defaultRates.copy, replayRate: defaultRates.replay, tables: 0, rows: 0 };
-  const request = { place, store, to, xids, folder, since, binDir: pgBin, runAs: pgUser, clock: systemClock };
+  const request = {
+    place,
+    store,
+    to,
+    xids,
+    folder,
+    since,
+    branch,
+    binDir: pgBin,
+    runAs: pgUser,
+    clock: systemClock,
+  };
   try {
     const { damages, tables, rows, ...took } = await testArchiveRestore(request, ending.signal);
     const [first] = damages;
@@ -119,7 +131,7 @@ async function restore(
   order: RestoreOrder,
   { secretsDir, pgBin, pgUser }: TaskInput,
 ): Promise<ArchiveOutcome> {
-  const { store, region, request, to } = order;
+  const { store, region, request, to, served, branch } = order;
   const { signal } = ending;
   const place = openDestination(order.place, store.name, order.keyFile, { outage: longJobOutagePolicy });
   await stageRestore(
@@ -134,7 +146,7 @@ async function restore(
       store,
       versionChange: { ...order.versionChange, store },
       passwords: readOwnPasswords(secretsDir),
-      from: to === null ? null : { place, plan: await planRestore(place, to, signal) },
+      from: to === null ? null : { place, plan: await planRestore(place, to, signal, { served, branch }) },
       onProgress: (progress) => tell({ progress: describeProgress(progress) }),
     },
     signal,

@@ -276,6 +276,7 @@ const requestRecord = z.looseObject({
     .looseObject({
       to: z.number().nullable(),
       from: z.string().nullable(),
+      branch: z.string().optional(),
       acceptsVersionChange: z.boolean().optional(),
     })
     .optional(),

@@ -9,13 +9,14 @@ import {
   listBackups,
   listMonthly,
   pruneBackups,
-  readCatalogue,
+  readHistory,
   readReplicatorPassword,
   systemClock,
   takeBackup,
   testBackup,
 } from "../../adapters/adapters.ts";
 import { backupTls } from "../../agent/process/backup-tls.ts";
+import { branchesToList, describeBranch } from "../../core/archive/branch-text.ts";
 import { rateBackups } from "../../core/config/analysis/backup-rating.ts";
 import type { Verdict } from "../../core/config/analysis/ratings.ts";
 import type { BackupTest, StoredBackup } from "../../core/model/database/backup.ts";
@@ -35,7 +36,7 @@ import { columns } from "../output/columns.ts";
 import { severityColours } from "../output/diagnostics.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { printJson } from "../output/print.ts";
-import { openLocally, printProgress } from "../restore/from-archive.ts";
+import { archiveStatusOf, openLocally, printProgress } from "../restore/from-archive.ts";
 import { verify } from "../restore/verify.ts";
 import { chownTree, isRoot } from "../setup/host.ts";
 import { withTimeLimit } from "../time-limit.ts";
@@ -229,7 +230,7 @@ async function list(options: ListOptions): Promise<void> {
   );
   const archives = await Promise.all(
     archived.flatMap((store) =>
-      (store.archive?.places ?? []).map((place) => listArchive(store, place, options)),
+      (store.archive?.places ?? []).map((place) => listArchive(topology, store, place, options)),
     ),
   );
   const paint = paintFor(process.stdout);
@@ -237,14 +238,15 @@ async function list(options: ListOptions): Promise<void> {
     ...all.map(({ dataStore, folder, readiness, backups }) =>
       table(`${dataStore} in ${folder}`, backups, readiness, now, paint),
     ),
-    ...archives.map(({ dataStore, place, backups, problem }) => {
+    ...archives.map(({ dataStore, place, backups, branches, problem }) => {
       const rows = backups.map(({ name, takenAt, endedAt, bytes, member, isMonthly }) => [
         name,
         ageOf(takenAt, now),
         describeSize(bytes),
         isMonthly ? `${member}; monthly: restore with --to ${new Date(endedAt).toISOString()}` : member,
       ]);
-      return `${paint("bold", `${dataStore} in the archive ${place}`)}\n${problem ? `  not read: ${problem}` : indented(rows)}`;
+      const choices = branches.length > 1 ? branches.map(({ text }) => `\n  ${text}`).join("") : "";
+      return `${paint("bold", `${dataStore} in the archive ${place}`)}\n${problem ? `  not read: ${problem}` : indented(rows)}${choices}`;
     }),
   ];
   if (options.json) printJson({ dataStores: all, archives });
@@ -269,7 +271,8 @@ async function verifyArchives(
       exit.invalid,
     );
   await withTimeLimit(within, "reading the archive", "HOLDFAST_ARCHIVE_PLACE", async (signal) => {
-    for (const store of stores) await verify(store, options, signal);
+    for (const store of stores)
+      await verify(topology, store, { ...options, secretsDir: secretsOfHost }, signal);
   });
 }
 
@@ -280,22 +283,34 @@ function archivedIn({ dataStores }: Topology, named: string | undefined): readon
 /** A destination that does not respond must not keep the others from being listed. */
 const listWithinMs = 30_000;
 
-async function listArchive(store: DataStore, place: ArchiveDestination, options: ListOptions) {
+async function listArchive(
+  topology: Topology,
+  store: DataStore,
+  place: ArchiveDestination,
+  options: ListOptions,
+) {
   const about = { dataStore: store.name, place: place.name };
   try {
     const [objects, signal] = [openLocally(place, store, options), AbortSignal.timeout(listWithinMs)];
-    const catalogue = await readCatalogue(objects, signal);
+    const status = await archiveStatusOf(topology, store, place, secretsOfHost);
+    const history = await readHistory(objects, signal, status?.branch);
     const monthly = await listMonthly(objects, signal);
     return {
       ...about,
-      backups: catalogue.backups.map(({ files: _files, pieceBytes: _size, ...backup }) => ({
+      backups: history.backups.map(({ files: _files, pieceBytes: _size, ...backup }) => ({
         ...backup,
         ...(monthly.has(backup.name) && { isMonthly: true }),
+      })),
+      branches: branchesToList(history).map((branch) => ({
+        id: branch.id,
+        parent: branch.record.parent,
+        isLatest: branch === history.latest && history.rivals.length === 0,
+        text: describeBranch(history, branch),
       })),
       problem: "",
     };
   } catch (error) {
-    return { ...about, backups: [], problem: (error as Error).message };
+    return { ...about, backups: [], branches: [], problem: (error as Error).message };
   }
 }
 

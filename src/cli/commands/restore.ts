@@ -40,6 +40,10 @@ export function register(program: Command): void {
     )
     .argument("[data-store]", "data store; may be omitted if there is only one")
     .option("--to <moment>", "14:03, 2026-12-23 14:03:20, 10m ago, or latest", (text) => parseMoment(text))
+    .option(
+      "--branch <id>",
+      'with --to: the branch of the archive, if several cover that time; "holdfast backup list" shows them',
+    )
     .option("--plan", "only print what would be done, how long it takes, and what would be missing")
     .option("--beside", "start a restored copy beside the live data store; the default")
     .option(
@@ -126,6 +130,8 @@ async function run(storeName: string | undefined, options: Options): Promise<voi
     );
   if (objectsToCopy === undefined && (options.as ?? options.into) !== undefined)
     return reportError("--as and --into need --table, --schema or --database: nothing was done", exit.usage);
+  if (options.branch !== undefined && (options.to === undefined || options.back))
+    return reportError("--branch needs --to: nothing was done", exit.usage);
   // The agents read the archive for a restore in place.
   if (options.includeDeleted && (options.inPlace || options.back))
     return reportError(
@@ -159,7 +165,7 @@ async function run(storeName: string | undefined, options: Options): Promise<voi
       options.within,
       `reading the archive of ${store.name}`,
       "HOLDFAST_ARCHIVE_PLACE",
-      (signal) => verify(store, options, signal),
+      (signal) => verify(topology, store, options, signal),
     );
   if (options.back) return requestInPlace(store, null, options);
   if (options.to === undefined)

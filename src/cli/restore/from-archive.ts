@@ -18,7 +18,12 @@ import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
-import { type ArchiveDestination, type DataStore, hasSameLocalPath } from "../../core/model/topology.ts";
+import {
+  type ArchiveDestination,
+  type DataStore,
+  hasSameLocalPath,
+  type Topology,
+} from "../../core/model/topology.ts";
 import { statusOf } from "../fetch-status.ts";
 import { regionOf } from "../setup/host.ts";
 import { fileFor } from "../topology/topology-file.ts";
@@ -86,6 +91,17 @@ export function openLocally(one: ArchiveDestination, store: DataStore, options: 
   });
 }
 
+/** Resolves with undefined if no agent responds. */
+export async function archiveStatusOf(
+  topology: Topology,
+  store: DataStore,
+  { name }: ArchiveDestination,
+  secretsDir: string,
+) {
+  const status = await statusOf(topology, join(secretsDir, "token"));
+  return status?.archives?.find((one) => one.dataStore === store.name && one.place === name);
+}
+
 /** The newest writes are archived within this time. */
 const archivedWithinMs = 30_000;
 
@@ -94,12 +110,13 @@ async function provenPlan({ topology, store, to, options, signal }: RestoreJob, 
   const place = openLocally(from, store, options);
   const giveUpAt = performance.now() + archivedWithinMs;
   for (let isReported = false; ; isReported = true) {
-    const status = await statusOf(topology, join(options.secretsDir, "token"));
-    const archiveStatus = status?.archives?.find(
-      (one) => one.dataStore === store.name && one.place === from.name,
-    );
+    const archiveStatus = await archiveStatusOf(topology, store, from, options.secretsDir);
     const completeAt = archiveStatus?.completeAt ?? null;
-    const plan = await planRestore(place, to, signal);
+    const plan = await planRestore(place, to, signal, {
+      served: archiveStatus?.branch,
+      branch: options.branch,
+      prefersLatest: !options.inPlace && !options.asFirst,
+    });
     if (plan.isProven || plan.isAbandoned || to === null || (completeAt !== null && to <= completeAt))
       return { place, plan, rates: archiveStatus?.rates ?? defaultRates };
     if (giveUpAt < performance.now())
@@ -129,6 +146,10 @@ export function printPlan(store: DataStore, { place, plan, rates }: Chosen, into
       `the target time is on a timeline that ${store.name} has since abandoned${plan.isProven ? "" : end}`,
     );
   }
+  if (plan.alternatives.length > 0)
+    printProgress(
+      `this copy follows the branch that ${store.name} serves. To restore another one that may have been active at the target time, add:\n  ${plan.alternatives.join("\n  ")}`,
+    );
   return until;
 }
 

@@ -99,7 +99,12 @@ export async function requestInPlace(
     );
     process.exit();
   });
-  const restore = { to, from: options.from ?? null, ...(options.accept && { acceptsVersionChange: true }) };
+  const restore = {
+    to,
+    from: options.from ?? null,
+    ...(options.branch !== undefined && { branch: options.branch }),
+    ...(options.accept && { acceptsVersionChange: true }),
+  };
   await submitAndFollow(
     { kind: "restore", dataStore: name, toRegion: null, restore },
     { topology, reason, wait: true, ...(file !== undefined && { tokenFile: file }) },

@@ -6,6 +6,7 @@ export interface Options {
   readonly topology: string;
   readonly secretsDir: string;
   readonly to?: WallMs | "latest";
+  readonly branch?: string;
   readonly plan?: boolean;
   readonly beside?: boolean;
   readonly from?: string;

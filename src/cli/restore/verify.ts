@@ -4,12 +4,17 @@
  */
 import { verifyArchive } from "../../adapters/adapters.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
-import type { DataStore } from "../../core/model/topology.ts";
+import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { exit, exitWith } from "../exit.ts";
-import { openLocally, printProgress, unreachableReason } from "./from-archive.ts";
+import { archiveStatusOf, openLocally, printProgress, unreachableReason } from "./from-archive.ts";
 import type { ArchiveOptions } from "./options.ts";
 
-export async function verify(store: DataStore, options: ArchiveOptions, signal: AbortSignal): Promise<void> {
+export async function verify(
+  topology: Topology,
+  store: DataStore,
+  options: ArchiveOptions & { readonly secretsDir: string },
+  signal: AbortSignal,
+): Promise<void> {
   const { from } = options;
   const { places = [] } = store.archive ?? {};
   const wanted = places.filter(({ name }) => from === undefined || name === from);
@@ -25,6 +30,9 @@ export async function verify(store: DataStore, options: ArchiveOptions, signal: 
       destination,
       printProgress,
       signal,
+      0,
+      undefined,
+      (await archiveStatusOf(topology, store, one, options.secretsDir))?.branch,
     );
     if (backups + damages.length + keyless.length === 0) {
       process.stdout.write(`${one.name}: NO BASE BACKUP, so nothing can be restored from it\n`);

@@ -4,7 +4,7 @@
  *
  * - `timelines/ID.json` and `wal/ID/`: the WAL of a timeline. The ID combines the cluster's system
  * identifier, the timeline number and the primary's incarnation, because two independent promotions choose
- * the same number.
+ * the same number. If that ID is taken, the epoch follows.
  * - A complete WAL segment has its PostgreSQL name. Until it is complete, it is stored in parts, each named
  * after its segment and byte range. Parts overlap, and one that lies within another may be removed.
  * - `backups/NAME.json` and `base/NAME/`: a base backup in the format of `pg_basebackup --format=tar`, in

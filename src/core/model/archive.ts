@@ -10,7 +10,16 @@ export interface ArchivedUpTo {
   readonly timeline: string;
   readonly position: Lsn;
   /** This timeline and its latest ancestors, oldest first, for a destination whose metadata cannot be read. */
-  readonly lineage?: readonly { readonly id: string; readonly begin: Lsn }[] | undefined;
+  readonly lineage?: readonly (BranchStart & { readonly id: string })[] | undefined;
+  /** The epoch of the primary that writes this timeline. Absent until the destination has reached it, and before 0.7.0. */
+  readonly epoch?: Epoch | undefined;
+}
+
+/** Tells apart two timelines with the same number. */
+export interface BranchStart {
+  readonly begin: Lsn;
+  /** See `ArchivedTimeline`. */
+  readonly firstRecordCrc?: number | undefined;
 }
 
 export interface WalShipResult {
@@ -21,6 +30,8 @@ export interface WalShipResult {
   readonly gap: { readonly from: Lsn; readonly to: Lsn } | null;
   /** The position at which archiving started over, or null if it continued. */
   readonly begins: Lsn | null;
+  /** Set if `upTo` has moved to another branch: the data store lacks the WAL of the former one from this position on. */
+  readonly forkedAt?: Lsn;
 }
 
 /**
@@ -74,7 +85,7 @@ export interface ArchiveRecord {
   readonly keys?: KeyHistory | undefined;
   /** The data directories in which the last base backup found damaged pages. Their own agents record that. */
   readonly damaged?: readonly Incarnation[] | undefined;
-  /** When an operator last requested a base backup. */
+  /** When an operator or a recovery last requested a base backup. */
   readonly backupRequestedAt?: WallMs | undefined;
   /** The agent that is taking a base backup. The backup continues if another agent takes over archiving. */
   readonly backingUp?: { readonly by: RegionName; readonly since: WallMs } | undefined;
@@ -156,8 +167,10 @@ export interface ArchivedBackup {
   readonly systemId: string;
   /** The source of the backup. */
   readonly member: MemberName;
-  /** The PostgreSQL timeline on which the backup began. */
+  /** The PostgreSQL timeline on which the backup ended. */
   readonly timeline: number;
+  /** The ID of that timeline (HISTORY-1). Absent before 0.7.0, and if the source changed its timeline meanwhile. */
+  readonly branch?: string | undefined;
   /** The backup needs the WAL from `begin` up to `end`, and can be restored to any moment after that. */
   readonly begin: Lsn;
   readonly end: Lsn;
@@ -172,7 +185,7 @@ export interface ArchivedBackup {
   readonly files: readonly { readonly name: string; readonly sums: readonly string[] }[];
 }
 
-/** The metadata of an archived timeline, written before its WAL. */
+/** The metadata of a branch (HISTORY-1), written before its WAL. */
 export interface ArchivedTimeline {
   readonly schema: 1;
   readonly store: StoreName;
@@ -186,6 +199,11 @@ export interface ArchivedTimeline {
   readonly parent: string | null;
   /** The content of the timeline history file; empty for the first timeline. */
   readonly history: string;
+  /**
+   * The checksum of its first WAL record, which has the time of the promotion. Absent for the first timeline, before 0.7.0,
+   * and if no member had that record any more.
+   */
+  readonly firstRecordCrc?: number | undefined;
   readonly segmentBytes: number;
   readonly major: number;
   readonly startedAt: WallMs;
@@ -197,6 +215,8 @@ export interface ArchiveView {
   readonly place: string;
   /** The archiving agent, or empty. */
   readonly by: RegionName;
+  /** The ID of the branch that the data store serves. Absent while the destination does not follow the current primary. */
+  readonly branch?: string;
   /** The earliest recovery point, or null without a base backup. */
   readonly from: WallMs | null;
   /** Earlier recovery ranges, which need the binaries of another major version. */

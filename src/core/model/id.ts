@@ -30,3 +30,8 @@ export type Generation = number;
 
 /** Revision of the control store at which a record was last written: 1 or more; 0 means "does not exist". */
 export type Revision = number;
+
+/** RECOVERY-4. A failover every five seconds needs two months for this many. It also advances a DNS serial by less than 2^31 (RFC 1982). */
+export const epochsPerRecovery = 1_000_000;
+
+export const recoveriesBefore = (epoch: Epoch) => Math.floor(epoch / epochsPerRecovery);

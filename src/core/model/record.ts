@@ -422,6 +422,8 @@ export interface RestoreTarget {
   readonly to: WallMs | null;
   /** The archive destination to read, or null for the first usable one. */
   readonly from: string | null;
+  /** The branch to restore along, if several were active at that time (HISTORY-3). */
+  readonly branch?: string | undefined;
   /** The data store may run another major version of PostgreSQL afterwards. */
   readonly acceptsVersionChange?: boolean | undefined;
 }

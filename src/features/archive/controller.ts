@@ -159,7 +159,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, isAgent
       const { incarnation } = inspection;
       if (incarnation && all.some((record) => record?.damaged?.includes(incarnation)))
         wal.reportDamage(incarnation);
-      const needed = walNeededFrom(all, inspection.timeline);
+      const needed = walNeededFrom(all, inspection);
       // Its records may not have been read yet, and nothing is needed of an archive that has not begun.
       if (needed === null && (archive !== undefined || kept.has(name))) continue;
       const bytes = await wal.retainWalFrom(needed);
@@ -180,6 +180,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, isAgent
           uptimeMs: clock.now() - startedAt,
           unchangedMs:
             clock.now() - (seen.get(recordKeys.archive(dataStore.name, place.name))?.seenAt ?? startedAt),
+          epoch: state().dataStores[dataStore.name]?.lease?.record.epoch,
           isSupported: allAgentsSupport(state(), "archives"),
           keptBytes: kept.get(dataStore.name) ?? 0,
           isHeard: (other) => other === region || isAgentAlive(state(), other),

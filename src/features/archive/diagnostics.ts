@@ -2,7 +2,7 @@
 
 import type { ArchiveRecord, ArchiveView } from "../../core/model/archive.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { Epoch, RegionName } from "../../core/model/id.ts";
 import { describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
 import type { ArchiveDestination, DataStore } from "../../core/model/topology.ts";
@@ -15,6 +15,8 @@ interface ViewFacts {
   /** The time since the record last changed. */
   readonly unchangedMs: SpanMs;
   readonly isSupported: boolean;
+  /** That of the lease. */
+  readonly epoch?: Epoch | undefined;
   /** WAL that the local member keeps for archives. */
   readonly keptBytes: number;
   readonly isHeard: (region: RegionName) => boolean;
@@ -42,10 +44,12 @@ export function viewArchive(
   const from = record?.backlogBytes && (completeAt ?? 0) < (retained ?? 0) ? null : retained;
   const earlier = record && archive ? earlierRanges(record, facts.now - archive.keepMs) : [];
   const last = record?.backups?.last;
+  const { timeline: branch, epoch } = record?.upTo ?? {};
   return {
     dataStore,
     place,
     by: record?.by ?? "",
+    ...(branch !== undefined && epoch !== undefined && epoch === facts.epoch && problem === "" && { branch }),
     from,
     completeAt,
     behindMs,

@@ -85,10 +85,11 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
     const keys = await keysNow(before, within);
     if (keylessUntil(before.keys) < keylessUntil(keys)) log("alarm", `${title}: ${describeKeyless(keys)}`);
     const lease = state().dataStores[dataStore.name]?.lease?.record;
-    const isRestored = lease !== undefined && lease.restored?.at === lease.epoch;
+    const { epoch } = writer;
+    const isRewound = lease?.restored?.at === epoch || lease?.lossAt === epoch;
     const isUpgraded = lease?.cutover !== undefined;
     const change = {
-      ...afterShipping(before, { ...shipped, startedAt, keys, isRestored, isUpgraded }),
+      ...afterShipping(before, { ...shipped, startedAt, keys, epoch, timeline, isRewound, isUpgraded }),
       completeAt: until === null ? before.completeAt : clock.wall() - (clock.now() - until),
       backlogBytes: shipped.isComplete ? undefined : Math.max(0, end - shipped.upTo.position),
       replaces: replaces || undefined,
@@ -146,7 +147,7 @@ export function createTaskRunner(
   let findLossAt: InstantMs = 0;
   let primarySince: InstantMs | null = null;
 
-  const perform = async (task: DueTask, wal: MemberWal, source: Source) => {
+  const perform = async (task: DueTask, wal: MemberWal, source: Source, branch: string) => {
     const now = clock.wall();
     switch (task.kind) {
       case "back-up": {
@@ -155,10 +156,13 @@ export function createTaskRunner(
         const incarnations = new Map(
           store.members.map((one) => [one.name, reportOn(state(), store, hostOf(one))?.incarnation]),
         );
-        const { backups, damaged: members = [] } = await run({ ...order, ...task }, signal);
+        const { backups, damaged: members = [] } = await run(
+          { ...order, ...task, branch, epoch: source.writer.epoch },
+          signal,
+        );
         const damaged = members.flatMap((member) => incarnations.get(member) ?? []);
         log("info", `${objects.title} has the base backup ${backups?.last.name} of ${store.name}`);
-        return await update((before) => ({ ...afterBackup(before, backups), damaged }));
+        return await update((before) => ({ ...afterBackup(before, backups, branch), damaged }));
       }
       case "find-loss": {
         findLossAt = clock.now() + findLossEveryMs;
@@ -181,7 +185,7 @@ export function createTaskRunner(
         const folder = parent
           ? `${parent}/holdfast-proof.${own.name}.${place.name}`
           : `${own.dataDir}.holdfast/proof-${place.name}`;
-        const { proof } = await run({ ...order, ...task, folder }, signal).finally(() => {
+        const { proof } = await run({ ...order, ...task, branch, folder }, signal).finally(() => {
           restoreTest.isRunning = false;
         });
         const text = `${objects.title} had a trial restore to ${new Date(task.to).toISOString()}`;
@@ -220,7 +224,7 @@ export function createTaskRunner(
   return {
     isBusy: () => isBusy,
     async runDue(wal: MemberWal, source: Source, record: ArchiveRecord) {
-      if (!store.archive || isBusy) return;
+      if (!store.archive || !record.upTo || isBusy) return;
       const paused = [...retryAt].flatMap(([kind, at]) => (clock.now() < at ? kind : []));
       primarySince = source.isPrimary ? (primarySince ?? clock.now()) : null;
       const awaitsRelief = primarySince !== null && clock.now() < primarySince + reliefWithinMs;
@@ -237,7 +241,7 @@ export function createTaskRunner(
       });
       if (!task) return;
       isBusy = true;
-      await perform(task, wal, source).then(
+      await perform(task, wal, source, record.upTo.timeline).then(
         () => retryAt.delete(task.kind),
         (error) => fail(task, error, record.undone),
       );

@@ -39,7 +39,10 @@ const archiveRecord = z.looseObject({
     .looseObject({
       timeline: z.string(),
       position: z.number(),
-      lineage: z.array(z.looseObject({ id: z.string(), begin: z.number() })).optional(),
+      lineage: z
+        .array(z.looseObject({ id: z.string(), begin: z.number(), firstRecordCrc: z.number().optional() }))
+        .optional(),
+      epoch: z.number().optional(),
     })
     .nullable(),
   walFrom: z.number().optional(),

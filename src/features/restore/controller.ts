@@ -41,7 +41,9 @@ export function startRestoring(
         reportProgress(
           to === null ? "preparing the data that was set aside" : `restoring from ${place.name}`,
         );
-        const rates = archives().find((one) => one.dataStore === name && one.place === place.name)?.rates;
+        const { rates, branch: served } =
+          archives().find((one) => one.dataStore === name && one.place === place.name) ?? {};
+        const target = { request: request.id, to, served, branch: request.restore?.branch };
         const restoredAt = lease?.record.restored?.at;
         const versionChange = {
           isAccepted: request.restore?.acceptsVersionChange === true,
@@ -49,7 +51,7 @@ export function startRestoring(
         };
         try {
           await run(
-            { ...order, kind: "restore", place, request: request.id, to, restoredAt, rates, versionChange },
+            { ...order, kind: "restore", place, ...target, restoredAt, rates, versionChange },
             signal,
             reportProgress,
           );

@@ -98,12 +98,18 @@ function destinationsFor({ state, dataStore, archives }: RestoreFacts, { restore
 }
 
 /** Returns why a restore request is refused, or null. */
-export function whyNoRestore(state: AgentState, { name, archive, shared }: DataStore): string | null {
+export function whyNoRestore(
+  state: AgentState,
+  { name, archive, shared }: DataStore,
+  branch?: string,
+): string | null {
   if (shared)
     return `${name} is active-active: restore it to a separate directory, and copy the rows back from there`;
   if (!archive) return `${name} has no archive: add spec.archive to it`;
   if (!allAgentsSupport(state, "archives"))
     return 'an agent does not respond, or its version does not support archives: "holdfast status" shows which';
+  if (branch !== undefined && !allAgentsSupport(state, "branches"))
+    return "a restore in place along a chosen branch needs Holdfast 0.7.0 on every host";
   const running = openRestore(state, name)?.record;
   return running ? `a restore of ${name} is in progress (request ${running.id}): ${running.detail}` : null;
 }

@@ -12,8 +12,10 @@
  * RECOVERY-5. A survivor that cannot be promoted, such as a witness, may have the only copy of the last commits. So it is sealed
  *   too, and a candidate fetches that WAL before it claims.
  */
+
 import { hostOf } from "../../core/model/hosts.ts";
 import type { HostName } from "../../core/model/id.ts";
+import { epochsPerRecovery } from "../../core/model/id.ts";
 import {
   type AgentRecord,
   isSealedAt,
@@ -78,9 +80,6 @@ export function newestOf(all: readonly (Recovery | null | undefined)[]): Recover
     null,
   );
 }
-
-/** A failover every five seconds needs two months for this many. It also advances a DNS serial by less than 2^31 (RFC 1982). */
-const epochsPerRecovery = 1_000_000;
 
 /** RECOVERY-3, RECOVERY-4. `before` is null if the data store's lease was lost too. */
 export function recoveredLease(

@@ -203,7 +203,15 @@ test("the range from before a major upgrade is shown until the retention period 
   };
   const after = (isUpgraded: boolean) => ({
     ...before,
-    ...afterShipping(before, { ...shipped, startedAt: noon, keys: undefined, isRestored: false, isUpgraded }),
+    ...afterShipping(before, {
+      ...shipped,
+      startedAt: noon,
+      keys: undefined,
+      epoch: 1,
+      timeline: 1,
+      isRewound: false,
+      isUpgraded,
+    }),
   });
   assert.deepEqual(earlierRanges(after(true), 0), [{ from: restorableFrom(before), until: noon }]);
   assert.deepEqual(earlierRanges(after(true), noon - day), [{ from: noon - day, until: noon }]);

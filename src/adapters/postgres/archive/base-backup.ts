@@ -1,10 +1,11 @@
 /** Copies a data store into its archive as a base backup: in pieces, so that none of it is ever sent twice, or kept on a disk in between. */
 import { createHash } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { recordName } from "../../../core/archive/layout.ts";
+import { recordName, timelineOf } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup } from "../../../core/model/archive.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { defaultDatabase } from "../../../core/model/database/postgres.ts";
+import type { Epoch } from "../../../core/model/id.ts";
 import type { DataStore } from "../../../core/model/topology.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
@@ -30,6 +31,8 @@ export interface BaseBackupRequest {
   readonly tls?: BackupTls | undefined;
   /** Earlier WAL is missing from the archive, or no listed key opens it. */
   readonly walFrom: Lsn;
+  /** The ID of the branch that the data store serves, and the epoch of its primary. A member on another one is not copied. */
+  readonly served?: { readonly branch: string; readonly epoch: Epoch };
   readonly clock: ClockReadings;
   /** Version of Holdfast. */
   readonly by: string;
@@ -79,7 +82,7 @@ async function take(
   request: BaseBackupRequest,
   signal: AbortSignal,
 ): Promise<ArchivedBackup> {
-  const { place, store, clock, walFrom } = request;
+  const { place, store, clock, walFrom, served } = request;
   const connection = await ReplicationConnection.open(source.target, "physical", signal);
   const ask = async () => ({
     ...(await connection.identify()),
@@ -87,6 +90,11 @@ async function take(
     size: String((await connection.sql("SHOW wal_segment_size"))[0]?.wal_segment_size),
   });
   const { timeline, version, size } = await ask().finally(() => connection.close());
+  // Its epoch is 0 if it has no record of one.
+  if (served && (timeline !== timelineOf(served.branch) || (source.epoch || served.epoch) !== served.epoch))
+    throw new Error(
+      `${source.member.name} is on timeline ${timeline} in epoch ${source.epoch}, which the archive does not follow`,
+    );
   const segmentBytes = Number.parseInt(size, 10) * (size.endsWith("GB") ? 2 ** 30 : 2 ** 20);
   const takenAt = clock.wall();
   const name = backupName(takenAt);
@@ -114,7 +122,7 @@ async function take(
     );
     return { ...ends, files: await sink.finish() };
   };
-  const { begin, end, files } = await copy().catch(async (error: unknown) => {
+  const { begin, end, endTimeline, files } = await copy().catch(async (error: unknown) => {
     await sink.abandon().catch(() => undefined);
     throw error;
   });
@@ -124,7 +132,8 @@ async function take(
     store: store.name,
     systemId: source.systemId,
     member: source.member.name,
-    timeline,
+    timeline: endTimeline,
+    branch: endTimeline === timeline ? served?.branch : undefined,
     begin,
     end,
     takenAt,

@@ -1,22 +1,72 @@
-/** Reads what an archive has: its timelines, how they follow from one another, and its base backups. */
-import { historyFileName, recordName, timelineOf } from "../../../core/archive/layout.ts";
+/** Reads what an archive has: its branches, how they follow from one another, and its base backups. */
+import {
+  type BranchFacts,
+  type BranchRange,
+  buildHistory,
+  type Extent,
+  firstForkOf,
+  type History,
+  namesakesOf,
+} from "../../../core/archive/history.ts";
+import { historyFileName, recordName, segmentName, timelineOf } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup, ArchivedTimeline } from "../../../core/model/archive.ts";
+import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { manifestFile } from "../replication/base-backup.ts";
-import { parseHistory, type TimelineRange } from "../replication/local-timeline.ts";
+import { parseHistory } from "../replication/local-timeline.ts";
+import { listStoredWal } from "./wal-listing.ts";
 
 export interface Catalogue {
-  /** Id -> record; the one that was begun last comes last. */
+  /** ID -> record, roughly in the order of their start. Only `readHistory` tells which is the latest. */
   readonly timelines: ReadonlyMap<string, ArchivedTimeline>;
   /** From oldest to newest. */
   readonly backups: readonly ArchivedBackup[];
 }
 
-/** A part of the WAL, and the id of the timeline that has it. */
-export interface ArchivedRange extends TimelineRange {
-  readonly id: string;
+export type ArchivedRange = BranchRange;
+
+/** `served`: the ID of the branch that the deployment serves, if it is known (HISTORY-2). */
+export async function readHistory(place: Objects, signal: AbortSignal, served?: string): Promise<History> {
+  const catalogue = await readCatalogue(place, signal);
+  const all = [...catalogue.timelines].map(([id, record]) => ({
+    id,
+    record,
+    lineage: lineageOf(catalogue, id),
+  }));
+  const leaves = all.filter(({ id }) => firstForkOf(id, all) === null);
+  const latest = all.find(({ id }) => id === served) ?? (leaves.length === 1 ? leaves[0] : undefined);
+  const contested = catalogue.backups
+    .map((backup) => (backup.branch === undefined ? namesakesOf(backup, all) : []))
+    .flatMap((namesakes) => (namesakes.length > 1 ? namesakes : []));
+  const facts: BranchFacts[] = [];
+  // Most WAL leads to the latest branch, and need not be listed.
+  for (const one of all) {
+    const from = contested.includes(one) ? 0 : one === latest ? null : (firstForkOf(one.id, all) ?? 0);
+    facts.push({ ...one, extent: from === null ? undefined : await readExtent(place, one, from, signal) });
+  }
+  return buildHistory(facts, catalogue.backups, served);
+}
+
+async function readExtent(
+  place: Objects,
+  { id, record }: BranchFacts,
+  from: Lsn,
+  signal: AbortSignal,
+): Promise<Extent | undefined> {
+  const { timeline, segmentBytes } = record;
+  const folder = `wal/${id}/`;
+  const listed = await listStoredWal(
+    place,
+    folder,
+    segmentBytes,
+    signal,
+    folder + segmentName(timeline, from, segmentBytes),
+  );
+  let [end, storedAt] = [0, 0];
+  for (const wal of listed) [end, storedAt] = [Math.max(end, wal.to), Math.max(storedAt, wal.storedAt)];
+  return end === 0 ? undefined : { end, storedAt };
 }
 
 export async function readCatalogue(place: Objects, signal: AbortSignal): Promise<Catalogue> {
@@ -80,48 +130,19 @@ export function lineageOf({ timelines }: Pick<Catalogue, "timelines">, id: strin
   return found;
 }
 
-/** The backups that lead to a timeline, else to the newest: none of another cluster, and none of a primary that had no successor. */
-export function backupsInLineage(
-  catalogue: Catalogue,
-  id = [...catalogue.timelines.keys()].at(-1) ?? "",
-): readonly ArchivedBackup[] {
-  const newest = catalogue.timelines.get(id);
-  const lineage = lineageOf(catalogue, id);
-  return catalogue.backups.filter(
-    ({ systemId, timeline, end }) =>
-      systemId === newest?.systemId && lineage.some((one) => one.timeline === timeline && end <= one.end),
-  );
-}
-
-/**
- * Returns the IDs of the timelines that may have been active at `moment`, and whose end the current data
- * lacks, because a restore went back in time or no timeline followed.
- */
-export function abandonedTimelines({ timelines }: Catalogue, moment: WallMs): readonly string[] {
-  const all = [...timelines];
-  const { systemId, major } = all.at(-1)?.[1] ?? {};
-  return all.slice(0, -1).flatMap(([id, one]) => {
-    const children = all.filter(([, { parent }]) => parent === id).map(([, child]) => child);
-    // PostgreSQL writes the target of a recovery into the last line of the history.
-    const isLeft = children.length === 0 || children.some(({ history }) => /LSN \S+\s*$/.test(history));
-    const next = all.flatMap(([, { startedAt }]) => (one.startedAt < startedAt ? [startedAt] : []));
-    // A major upgrade gives the data store a new system identifier.
-    const isOurs = one.systemId === systemId || one.major !== major;
-    return isOurs && isLeft && moment <= Math.min(...next) ? [id] : [];
-  });
-}
-
 /**
  * Name of a history file -> its content: of the timelines of `lineage` up to `last`, and of those with the next numbers. A recovery takes the
  * first number that has no file, which must not be one that members and archive know already.
  */
 export function historiesOf(
-  { timelines }: Catalogue,
+  { branches }: History,
   lineage: readonly ArchivedRange[],
   last: number,
 ): ReadonlyMap<string, string> {
-  const own = lineage.flatMap(({ id }) => timelines.get(id) ?? []);
-  const known = [...timelines.values(), ...own].filter(({ systemId }) => systemId === own[0]?.systemId);
+  const own = lineage.flatMap(({ id }) => branches.get(id)?.record ?? []);
+  const known = [...[...branches.values()].map(({ record }) => record), ...own].filter(
+    ({ systemId }) => systemId === own[0]?.systemId,
+  );
   const found = own.filter(({ timeline, history }) => timeline <= last && history !== "");
   for (let number = last + 1; ; number++) {
     const next = known.findLast(({ timeline }) => timeline === number);
@@ -133,15 +154,14 @@ export function historiesOf(
 /** Rejects if a timeline has WAL and no record: a restore would end before it, and look complete. */
 export async function requireNewest(
   place: Objects,
-  { timelines }: Catalogue,
+  { branches, latest }: History,
   signal: AbortSignal,
 ): Promise<void> {
-  const [id, newest] = [...timelines].at(-1) ?? [];
-  if (newest === undefined) return;
-  for (const { name } of await place.list(`wal/${newest.systemId}-`, signal, `wal/${id}/~`)) {
+  if (latest === undefined) return;
+  for (const { name } of await place.list(`wal/${latest.record.systemId}-`, signal, `wal/${latest.id}/~`)) {
     const [, later = ""] = name.split("/");
     // A history is stored before its record, and WAL after it.
-    if (timelines.has(later) || name.endsWith(".history")) continue;
+    if (branches.has(later) || name.endsWith(".history")) continue;
     const record = recordName("timelines", later);
     if ((await place.get(record, signal)) !== null) return;
     throw new HoldfastError(

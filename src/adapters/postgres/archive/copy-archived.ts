@@ -12,7 +12,7 @@ import type { ArchivedBaseBackup, BaseBackupTarget } from "../changes/seed.ts";
 import { DatabaseError } from "../database-error.ts";
 import { DirectorySink } from "../replication/base-backup.ts";
 import { writeUnsynced } from "../server/storage/durable-file.ts";
-import { readCatalogue } from "./catalogue.ts";
+import { readTimelines } from "./catalogue.ts";
 import { ConfinedWal } from "./confined-wal.ts";
 import { fetchBase } from "./fetch-base.ts";
 import { planRestore, type RestorePlan } from "./plan-restore.ts";
@@ -51,16 +51,17 @@ export async function findArchivedCopy(
 ): Promise<ArchivedBaseBackup | null> {
   for (const { objects: place, isHere } of places) {
     if (!isHere && !isOnly) continue;
-    const plan = await planRestore(place, null, signal).catch(() => null);
-    signal.throwIfAborted();
-    // It would end in a history that the primary has left.
-    if (plan?.backup.systemId !== systemId || plan.timeline !== timeline) continue;
-    // A primary that was promoted on the other side of a partition may have archived a timeline with the same number.
-    const catalogue = await readCatalogue(place, signal).catch(() => null);
-    const namesakes = [...(catalogue?.timelines.values() ?? [])].filter(
-      (one) => one.systemId === systemId && one.timeline === timeline,
+    // Another branch may have the same number, and after two recoveries even the same epoch (HISTORY-1).
+    const timelines = await readTimelines(place, signal).catch(() => []);
+    const [served, ...others] = [...timelines].flatMap(([id, one]) =>
+      one.systemId === systemId && one.timeline === timeline && one.epoch === epoch ? [id] : [],
     );
-    if (namesakes.at(-1)?.epoch !== epoch) continue;
+    const plan =
+      served === undefined || others.length > 0
+        ? null
+        : await planRestore(place, null, signal, { served }).catch(() => null);
+    signal.throwIfAborted();
+    if (plan?.timeline !== timeline) continue;
     const walBytes = plan.segments.length * plan.segmentBytes;
     if (isOnly || walBytes <= Math.max(plan.backup.bytes, smallBytes))
       return { title: place.title, copy: (target, within) => copyArchived(place, plan, target, within) };

@@ -1,236 +1,243 @@
 /**
- * Chooses what a data store is restored from: the base backup, the timeline, and where its recovery stops.
+ * Chooses what a data store is restored from: the branch, the base backup, and where its recovery stops.
  *
- * RESTORE-7. A moment is restored from the history that was active at that moment, also if a restore in place
- *     or a major upgrade has left it since.
+ * RESTORE-7. A time is restored from the branch that was active then (HISTORY-3), also if a failover, a recovery,
+ *     a restore in place or a major upgrade has abandoned it since.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { segmentName } from "../../../core/archive/layout.ts";
-import type { ArchivedBackup } from "../../../core/model/archive.ts";
-import type { Lsn } from "../../../core/model/database/lsn.ts";
+import { branchesToList, describeBranch, listBranches } from "../../../core/archive/branch-text.ts";
+import {
+  type Activity,
+  activeAmong,
+  type Branch,
+  clockErrorMs,
+  findBranch,
+  type History,
+  mayHaveReplaced,
+  retainingBranchOf,
+  sharedUntil,
+} from "../../../core/archive/history.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import {
-  type ArchivedRange,
-  abandonedTimelines,
-  backupsInLineage,
-  type Catalogue,
-  historiesOf,
-  lineageOf,
-  readCatalogue,
-  requireNewest,
-} from "./catalogue.ts";
-import { findRecoveryStop, type RecoveryStop } from "./find-stop.ts";
-import { listMonthly, retainedTimelineOf } from "./monthly.ts";
-import { type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
+import { readHistory, requireNewest } from "./catalogue.ts";
+import { listMonthly } from "./monthly.ts";
+import { type BranchPlan, planOnBranch } from "./plan-branch.ts";
+import { settlesWithinMs } from "./segments.ts";
 
-export interface RestorePlan {
-  readonly backup: ArchivedBackup;
-  /** What the recovery replays. */
-  readonly segments: readonly Segment[];
-  readonly segmentBytes: number;
-  readonly timeline: number;
-  /** Name of each history file -> its content. */
-  readonly histories: ReadonlyMap<string, string>;
-  readonly stop: RecoveryStop;
-  /** The target time, or null for the end of the archive. */
-  readonly to: WallMs | null;
-  /**
-   * Whether the archive extends beyond the target time. If not, nothing was written since, or it is not
-   * archived yet.
-   */
-  readonly isProven: boolean;
-  /** The latest time, up to the target, at which this history is known to have been active. */
-  readonly lastActiveAt: WallMs;
-  /** The history's timeline at `lastActiveAt`. */
-  readonly lastActiveTimeline: number;
+export interface RestorePlan extends BranchPlan {
+  /** The ID of the branch along which it restores. */
+  readonly branch: string;
   /** True if the current data does not descend from this history, and nothing more of it will be archived. */
   readonly isAbandoned: boolean;
-  /** The timeline of its next commit, or Infinity if it has none. */
-  readonly nextCommitTimeline: number;
+  /** Describes each other branch that may have been active at the target time. */
+  readonly alternatives: readonly string[];
   /** The major version at the end of the archive. Defaults to that of `backup`. */
   readonly latestMajor?: number | undefined;
 }
 
+export interface BranchChoice {
+  /** The ID of the branch that the deployment serves, if it is known. */
+  readonly served?: string | undefined;
+  /** The branch to restore along, whichever was active. */
+  readonly branch?: string | undefined;
+  /** Whether the latest branch is chosen if it was active beside others. Only for a restore that replaces nothing. */
+  readonly prefersLatest?: boolean | undefined;
+}
+
 /**
- * A null `to` means the end of the archive. Rejects with HOLDFAST_RESTORE_IMPOSSIBLE, which says what can be
- * restored.
+ * A null `to` means the end of the latest branch. Rejects with HOLDFAST_RESTORE_IMPOSSIBLE, which says what can be
+ * restored, or lists the branches to choose from.
  */
 export async function planRestore(
   place: Objects,
   to: WallMs | null,
   signal: AbortSignal,
+  choice: BranchChoice = {},
 ): Promise<RestorePlan> {
   try {
-    return await planOnce(place, to, signal);
+    return await planOnce(place, to, choice, signal);
   } catch (error) {
-    if (!(error instanceof HoldfastError) || error.code !== "HOLDFAST_ARCHIVE_DAMAGED") throw error;
+    if (!hasCode(error, "HOLDFAST_ARCHIVE_DAMAGED")) throw error;
     await pause(settlesWithinMs, undefined, { signal });
-    return planOnce(place, to, signal);
+    return planOnce(place, to, choice, signal);
   }
 }
 
-async function planOnce(place: Objects, to: WallMs | null, signal: AbortSignal): Promise<RestorePlan> {
-  const catalogue = await readCatalogue(place, signal);
+interface Planning {
+  readonly place: Objects;
+  readonly history: History;
+  readonly choice: BranchChoice;
+  readonly signal: AbortSignal;
+}
+
+interface Candidate extends Activity {
+  readonly plan: BranchPlan;
+  readonly nextBranch: Branch | undefined;
+}
+
+async function planOnce(
+  place: Objects,
+  to: WallMs | null,
+  choice: BranchChoice,
+  signal: AbortSignal,
+): Promise<RestorePlan> {
+  const history = await readHistory(place, signal, choice.served);
   const monthly = await listMonthly(place, signal);
-  const earlier = catalogue.backups.filter(({ endedAt }) => to !== null && endedAt <= to);
+  const earlier = history.backups.filter(({ endedAt }) => to !== null && endedAt <= to);
   const nearest = earlier.at(-1);
-  const planning = planAcrossHistories(place, catalogue, monthly, to, signal);
+  // A monthly backup is restored to its exact end. Other branches may have no WAL of that time any more.
+  const exact = earlier.find(({ name, endedAt }) => endedAt === to && monthly.has(name));
+  const planning = planAcrossBranches(
+    { place, history, choice, signal },
+    to,
+    exact && retainingBranchOf(history, exact),
+  );
   if (!nearest || nearest.endedAt === to || earlier.some(({ name }) => !monthly.has(name))) return planning;
   // Beyond the retention period, the end of the WAL is neither damage nor the end of its timeline.
   const plan = await planning.catch((error: unknown) => {
-    if (error instanceof HoldfastError && error.code === "HOLDFAST_ARCHIVE_DAMAGED") return null;
+    if (hasCode(error, "HOLDFAST_ARCHIVE_DAMAGED")) return null;
     throw error;
   });
   if (plan?.isProven) return plan;
-  throw new HoldfastError(
-    "HOLDFAST_RESTORE_IMPOSSIBLE",
+  throw impossible(
     `${place.title} keeps only monthly backups of that time: "--to ${new Date(nearest.endedAt).toISOString()}" restores the last one before it`,
   );
 }
 
-/** RESTORE-7 */
-async function planAcrossHistories(
-  place: Objects,
-  catalogue: Catalogue,
-  monthly: ReadonlySet<string>,
+/** RESTORE-7. `only`: the one branch that has WAL of that time, if there is just one. */
+async function planAcrossBranches(
+  planning: Planning,
   to: WallMs | null,
-  signal: AbortSignal,
+  only: Branch | undefined,
 ): Promise<RestorePlan> {
-  const newest = [...catalogue.timelines.keys()].at(-1) ?? "";
-  // A monthly backup is restored to its exact end. Other histories may have no WAL of that time any more.
-  const exact = catalogue.backups.find(({ endedAt }) => endedAt === to);
-  const hasBackup = (id: string) =>
-    exact && monthly.has(exact.name)
-      ? id === retainedTimelineOf(catalogue, exact)
-      : backupsInLineage(catalogue, id).some((one) => (exact ? one === exact : one.endedAt <= (to ?? 0)));
-  const left = to === null ? [] : abandonedTimelines(catalogue, to).filter(hasBackup);
-  // No backup of the newest cluster reaches back before a major upgrade.
-  const [first = newest, ...others] = hasBackup(newest) ? [newest, ...left] : left;
-  let plan = { ...(await planOnWay(place, catalogue, first, to, signal)), isAbandoned: first !== newest };
-  for (const id of others) {
-    const other = await planOnWay(place, catalogue, id, to, signal);
-    if (plan.lastActiveAt < other.lastActiveAt) plan = { ...other, isAbandoned: true };
+  const { place, history, choice, signal } = planning;
+  const { latest, rivals } = history;
+  if (latest === undefined)
+    throw impossible(`${place.title} has no base backup yet, and nothing can be restored from it`);
+  const named = choice.branch === undefined ? only : findBranch(history, choice.branch);
+  if (choice.branch !== undefined && named === undefined)
+    throw impossible(
+      `${place.title} has no branch ${choice.branch}; it has:${listBranches(history, branchesToList(history))}`,
+    );
+  if (named === undefined && to === null && rivals.length > 0)
+    throw impossible(
+      `several branches in ${place.title} may be the latest; choose one:${listBranches(history, [latest, ...rivals])}`,
+    );
+  const [found, ...others] =
+    named === undefined && to !== null
+      ? await findActive(planning, latest, to)
+      : [await planAlong(planning, named ?? latest, to)];
+  const isDefault = choice.prefersLatest && found.branch === latest && found.isOngoing && rivals.length === 0;
+  if (others.length > 0 && !isDefault)
+    throw impossible(
+      `several branches in ${place.title} may have been active at ${new Date(to ?? 0).toISOString()}; choose one:${listBranches(
+        history,
+        [found, ...others].map(({ branch }) => branch),
+      )}`,
+    );
+  const isAbandoned = found.branch !== latest && !rivals.includes(found.branch);
+  if (found.plan.stop.isIncluded && !isAbandoned) await requireNewest(place, history, signal);
+  if (choice.branch === undefined) requireWitnessed(planning, found);
+  return {
+    ...found.plan,
+    branch: found.branch.id,
+    isAbandoned,
+    alternatives: others.map(({ branch }) => describeBranch(history, branch)),
+    latestMajor: latest.record.major,
+  };
+}
+
+/** HISTORY-3. Rejects if a branch that cannot be restored to that time may have been the active one. */
+async function findActive(
+  planning: Planning,
+  latest: Branch,
+  to: WallMs,
+): Promise<readonly [Candidate, ...Candidate[]]> {
+  const { history } = planning;
+  const candidates: Candidate[] = [];
+  const failures = new Map<Branch, HoldfastError>();
+  for (const branch of [latest, ...history.abandoned]) {
+    const own = candidates.find((one) => one.branch === latest);
+    // It had finished by then, or it has the same WAL up to the next commit.
+    const isOver = own && branch.writtenAt + clockErrorMs < own.at;
+    if (isOver || (own?.plan.stop.nextCommit ?? Number.POSITIVE_INFINITY) < sharedUntil(branch, latest))
+      continue;
+    try {
+      candidates.push(await planAlong(planning, branch, to));
+    } catch (error) {
+      const isDamaged = hasCode(error, "HOLDFAST_ARCHIVE_DAMAGED");
+      if (isDamaged ? branch === latest : !hasCode(error, "HOLDFAST_RESTORE_IMPOSSIBLE")) throw error;
+      failures.set(branch, error as HoldfastError);
+    }
   }
-  if (plan.stop.isIncluded && !plan.isAbandoned) await requireNewest(place, catalogue, signal);
-  requireWitnessed(place, catalogue, plan);
-  return { ...plan, latestMajor: catalogue.timelines.get(newest)?.major };
+  const [found, ...others] = activeAmong(history, candidates);
+  const isDamaged = (error: unknown) => hasCode(error, "HOLDFAST_ARCHIVE_DAMAGED");
+  if (found === undefined) throw [...failures.values()].find(isDamaged) ?? failures.get(latest);
+  for (const [branch, error] of failures) {
+    // The damage may be in the abandoned end of a branch that `found` passes through.
+    const hidesEnd =
+      isDamaged(error) && !found.isOngoing && branch.lineage.some(({ id }) => id === found.on.id);
+    if (hidesEnd || mayHaveReplaced(history, branch, found, to))
+      throw new HoldfastError(
+        error.code,
+        `${error.message} (on a branch that may have been active at that time); another branch has an older state:${listBranches(history, [found.branch])}`,
+      );
+  }
+  return [found, ...others];
+}
+
+async function planAlong(
+  { place, history, signal }: Planning,
+  branch: Branch,
+  to: WallMs | null,
+): Promise<Candidate> {
+  const plan = await planOnBranch(place, history, branch, to, signal);
+  const branchAt = (lsn: number) =>
+    history.branches.get(branch.lineage.findLast(({ begin }) => begin <= lsn)?.id ?? "");
+  const { backup, stop, segments } = plan;
+  const [last, before] = stop.commits;
+  // Restored data makes its first commit while the former primary is still active. A branch is archived only once it serves.
+  const isEarly =
+    last &&
+    before &&
+    branchAt(before.lsn) !== branchAt(last.lsn) &&
+    (to ?? 0) < (branchAt(last.lsn)?.record.startedAt ?? 0);
+  const stored = segments.findLast(({ storedAt }) => storedAt <= (to ?? 0));
+  const seen = (isEarly ? before : last) ?? { at: stored?.storedAt ?? 0, lsn: stored?.begin ?? 0 };
+  const { at, lsn } =
+    seen.at < backup.endedAt && seen.lsn < backup.end ? { at: backup.endedAt, lsn: backup.end - 1 } : seen;
+  const on = branchAt(lsn) ?? branch;
+  const nextBranch = stop.nextCommit === undefined ? undefined : branchAt(stop.nextCommit);
+  const isServing = on === history.latest && history.rivals.length === 0;
+  return { branch, plan, on, at, nextBranch, isOngoing: nextBranch === on || isServing };
 }
 
 /**
  * A destination that received nothing for a while may have missed a whole timeline, which has left no trace
  * but its number.
  */
-function requireWitnessed({ title }: Objects, { timelines }: Catalogue, plan: RestorePlan): void {
-  const { to, backup, lastActiveAt, lastActiveTimeline, nextCommitTimeline } = plan;
-  const knownAt = lastActiveAt + 1;
+function requireWitnessed({ place, history }: Planning, { plan, on, at, nextBranch }: Candidate): void {
+  const { to, backup } = plan;
+  const knownAt = at + 1;
   if (to === null || to <= knownAt) return;
-  const all = [...timelines.values()].filter(({ systemId }) => systemId === backup.systemId);
+  const all = [...history.branches.values()]
+    .map(({ record }) => record)
+    .filter(({ systemId }) => systemId === backup.systemId);
   const after = all.find(
     ({ timeline, startedAt }) =>
-      lastActiveTimeline < timeline &&
-      timeline <= nextCommitTimeline &&
+      on.record.timeline < timeline &&
+      timeline <= (nextBranch?.record.timeline ?? timeline) &&
       to <= startedAt &&
       all.every((one) => one.timeline !== timeline - 1),
   );
   if (after === undefined) return;
-  throw new HoldfastError(
-    "HOLDFAST_RESTORE_IMPOSSIBLE",
-    `${title} has missed timeline ${after.timeline - 1}, which may have been active at ${new Date(to).toISOString()}: use another archive destination, or "--to ${new Date(knownAt).toISOString()}" to restore to a time before that gap`,
+  throw impossible(
+    `${place.title} has missed timeline ${after.timeline - 1}, which may have been active at ${new Date(to).toISOString()}: use another archive destination, or "--to ${new Date(knownAt).toISOString()}" to restore to a time before that gap`,
   );
 }
 
-/** Plans the restore along the history of the timeline `id`. */
-async function planOnWay(
-  place: Objects,
-  catalogue: Catalogue,
-  id: string,
-  to: WallMs | null,
-  signal: AbortSignal,
-): Promise<RestorePlan> {
-  const lineage = lineageOf(catalogue, id);
-  const usable = backupsInLineage(catalogue, id);
-  const [first] = usable;
-  const { segmentBytes } = catalogue.timelines.get(id) ?? {};
-  if (segmentBytes === undefined || first === undefined)
-    throw new HoldfastError(
-      "HOLDFAST_RESTORE_IMPOSSIBLE",
-      `${place.title} has no base backup yet, and nothing can be restored from it`,
-    );
-  const early = usable.filter(({ endedAt }) => to === null || endedAt <= to);
-  for (const backup of early.toReversed()) {
-    const { segments, gap } = await segmentsFrom(place, lineage, backup.begin, segmentBytes, signal);
-    const isWhole = backup.end <= (segments.at(-1)?.end ?? 0);
-    if (gap && !isWhole) throw gap;
-    if (!isWhole) continue;
-    const stop = await findRecoveryStop(place, segments, to, backup.end, segmentBytes, signal);
-    // What is missing later does not matter.
-    if (stop.isIncluded && gap) throw withWayOut(gap, stop);
-    const next = stop.nextCommit === undefined ? undefined : timelineAt(lineage, stop.nextCommit);
-    // Use the timeline on which recovery stops. Otherwise the restored data would descend from a timeline
-    // that it never reached.
-    const timeline = timelineAt(lineage, stop.lsn) ?? backup.timeline;
-    const replayed = segments.slice(0, segments.findIndex(({ end }) => stop.end <= end) + 1);
-    return {
-      backup,
-      segmentBytes,
-      timeline,
-      stop,
-      to,
-      isProven: to === null || !stop.isIncluded,
-      segments: replayed.map((one) => askedOn(timeline, one, segmentBytes)),
-      histories: historiesOf(catalogue, lineage, timeline),
-      ...lastLed(backup, stop, lineage, replayed, to),
-      isAbandoned: false,
-      nextCommitTimeline: next ?? Number.POSITIVE_INFINITY,
-    };
-  }
-  if (early.length > 0)
-    throw new HoldfastError(
-      "HOLDFAST_RESTORE_IMPOSSIBLE",
-      `${place.title} has a base backup, but not yet the WAL that was written while it was taken: try again in a minute`,
-    );
-  throw new HoldfastError(
-    "HOLDFAST_RESTORE_IMPOSSIBLE",
-    `${place.title} can restore to ${new Date(first.endedAt).toISOString()} or later, but not to ${new Date(to ?? 0).toISOString()}`,
-  );
-}
+const impossible = (because: string) => new HoldfastError("HOLDFAST_RESTORE_IMPOSSIBLE", because);
 
-const timelineAt = (lineage: readonly ArchivedRange[], lsn: Lsn) =>
-  lineage.findLast(({ begin }) => begin <= lsn)?.timeline;
-
-/** The archive has the segment of a fork from the later timeline, and a recovery that ends before the fork asks for that of its own. */
-function askedOn(timeline: number, segment: Segment, segmentBytes: number): Segment {
-  const own = segmentName(timeline, segment.begin, segmentBytes);
-  return own < segment.name ? { ...segment, name: own } : segment;
-}
-
-/**
- * The first commit of a timeline does not count: restored data makes it while the former primary is still
- * active.
- */
-function lastLed(
-  backup: ArchivedBackup,
-  { commits: [last, before] }: RecoveryStop,
-  lineage: readonly ArchivedRange[],
-  segments: readonly Segment[],
-  to: WallMs | null,
-): Pick<RestorePlan, "lastActiveAt" | "lastActiveTimeline"> {
-  const isFirst = last && before && timelineAt(lineage, before.lsn) !== timelineAt(lineage, last.lsn);
-  const stored = segments.findLast(({ storedAt }) => storedAt <= (to ?? 0));
-  const { at = 0, lsn = 0 } = (isFirst ? before : last) ?? { at: stored?.storedAt, lsn: stored?.begin };
-  return at < backup.endedAt
-    ? { lastActiveAt: backup.endedAt, lastActiveTimeline: backup.timeline }
-    : { lastActiveAt: at, lastActiveTimeline: timelineAt(lineage, lsn) ?? backup.timeline };
-}
-
-/** A moment is known to be whole only if a commit follows it. */
-function withWayOut(gap: HoldfastError, { lastCommitAt }: RecoveryStop): HoldfastError {
-  if (lastCommitAt === null) return gap;
-  const before = new Date(Date.parse(lastCommitAt) - 1).toISOString();
-  return new HoldfastError(
-    gap.code,
-    `${gap.message}; "--to ${before}" restores the data from before that gap`,
-  );
-}
+const hasCode = (error: unknown, code: HoldfastError["code"]) =>
+  error instanceof HoldfastError && error.code === code;

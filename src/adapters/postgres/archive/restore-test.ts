@@ -25,6 +25,8 @@ export interface RestoreTestRequest {
   readonly to: WallMs;
   /** Committed before that moment, and begun after it. */
   readonly xids: { readonly before: string; readonly after: string };
+  /** The ID of the branch that has these transactions. If omitted, the one that was active at `to`. */
+  readonly branch?: string;
   /** See `verifyArchive`. If omitted, every backup is checked. */
   readonly since?: WallMs;
   /** Removed afterwards. Its parent must exist. */
@@ -51,8 +53,8 @@ export async function testArchiveRestore(
   request: RestoreTestRequest,
   signal: AbortSignal,
 ): Promise<RestoreTestResult> {
-  const { place, to, folder } = request;
-  const plan = await planRestore(place, to, signal);
+  const { place, to, folder, branch } = request;
+  const plan = await planRestore(place, to, signal, { served: branch, branch });
   // A missing parent may be a disk that is not mounted.
   await stat(dirname(folder));
   await rm(folder, { recursive: true, force: true });
@@ -79,7 +81,14 @@ async function restoreAndCheck(
   await using restored = server;
   const marks = await checkMarks(restored, request.xids, signal);
   const { tables, rows, damages } = await checkRestored(restored, `${folder}/data`, signal);
-  const others = await verifyArchive(place, () => undefined, signal, request.since, routineSample);
+  const others = await verifyArchive(
+    place,
+    () => undefined,
+    signal,
+    request.since,
+    routineSample,
+    request.branch,
+  );
   return {
     ...took,
     tables,

@@ -12,13 +12,19 @@
  *     the two.
  * SHIP-4. Data that returns to a history that it had left continues from what the destination has of it,
  *     since that WAL may no longer be on any member.
+ * SHIP-5. WAL is added to a branch only if that branch starts as the member's own timeline does (HISTORY-1).
  */
 
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
+import { quietMs } from "../../../core/archive/history.ts";
 import { historyFileName, recordName, timelineId, timelineOf } from "../../../core/archive/layout.ts";
-import type { ArchivedTimeline, WalShipResult } from "../../../core/model/archive.ts";
-import type { Lsn } from "../../../core/model/database/lsn.ts";
+import type {
+  ArchivedTimeline,
+  ArchivedUpTo,
+  BranchStart,
+  WalShipResult,
+} from "../../../core/model/archive.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { WallMs } from "../../../core/model/time.ts";
@@ -29,13 +35,21 @@ import { readLocalHistory, type TimelineRange } from "../replication/local-timel
 import { segmentSize } from "../replication/wal-files.ts";
 import { readControlFile } from "../server/hot-standby-limits.ts";
 import type { Server } from "../server/server.ts";
-import { readTimelines } from "./catalogue.ts";
-import { abandonTimeline, completeSegmentsEnd, findChild, lastIn, lossOf, originOf } from "./shipped.ts";
+import { isSameStart, readBranchStart } from "./branch-start.ts";
+import { readRecord, readTimelines } from "./catalogue.ts";
+import {
+  abandonTimeline,
+  completeSegmentsEnd,
+  findChild,
+  lastIn,
+  lossOf,
+  originOf,
+  startOfBranch,
+} from "./shipped.ts";
+import { readLocalWal, readWal } from "./wal-bytes.ts";
 import { WalUploader } from "./wal-upload.ts";
 import { unlessWriteOnly } from "./write-only.ts";
 
-/** Even an idle cluster archives a mark every hour. */
-const quietMs = 2 * 3_600_000;
 /** Primaries in a row that may turn out to have had no successor. */
 const lineageMax = 8;
 
@@ -43,7 +57,7 @@ export class WalShipper {
   readonly #server: Server;
   readonly #wall: () => WallMs;
   readonly #uploader: WalUploader;
-  /** The timelines that are known to exist, each with the title of its destination. */
+  /** The branches that are known to exist and to be the primary's, each after the title of its destination. */
   readonly #begun = new Set<string>();
 
   constructor(server: Server, wall: () => WallMs) {
@@ -64,44 +78,51 @@ export class WalShipper {
 
   async #ship(request: ShipRequest, signal: AbortSignal): Promise<WalShipResult> {
     const { dataDir } = this.#server;
-    const { place, end, timeline, writer } = request;
+    const { place, end, timeline } = request;
     const segmentBytes = segmentSize(join(dataDir, "pg_wal"));
     const systemId = readControlFile(dataDir)?.systemId;
     const history = readLocalHistory(dataDir, end);
     const last = history.at(-1);
     if (systemId === undefined || last?.timeline !== timeline)
       throw new Error(`${this.#server.context.conf.member.name} is switching to timeline ${timeline}`);
-    const idOf = (stretch: TimelineRange) => timelineId(systemId, stretch.timeline, writer.incarnation);
-    const startOf = (lsn: Lsn) => lsn - (lsn % segmentBytes);
-    const newest = idOf(last);
-    let { upTo } = request;
+    const job = { ...request, systemId, segmentBytes, history, last, signal };
+    const { upTo } = request;
     // Another cluster has its own directory, and begins anew.
-    if (upTo !== null && !upTo.timeline.startsWith(`${systemId}-`)) upTo = null;
-    if (upTo === null) {
-      const found = await unlessWriteOnly(place, lastIn(place, systemId, segmentBytes, signal), signal);
-      if (found !== null) {
-        const shipped = await this.#ship({ ...request, upTo: found.upTo }, signal);
-        return { ...shipped, begins: shipped.begins ?? found.from };
-      }
-      if (request.upTo === null) await unlessWriteOnly(place, this.#requireAlone(place, signal), signal);
-      upTo = { timeline: newest, position: startOf(end), lineage: [{ id: newest, begin: last.begin }] };
-      await this.#begin(request, last, null, segmentBytes, signal);
-      const shipped = await this.#uploader.upload(place, upTo, end, { timeline, segmentBytes }, true, signal);
-      return { ...shipped, begins: shipped.begins ?? upTo.position };
+    if (upTo?.timeline.startsWith(`${systemId}-`)) return this.#continue(job, upTo);
+    const found = await unlessWriteOnly(
+      place,
+      lastIn(place, systemId, idsOf(job, last), segmentBytes, signal),
+      signal,
+    );
+    if (found !== null) {
+      const shipped = await this.#continue(job, found.upTo);
+      return { ...shipped, begins: shipped.begins ?? found.from };
     }
-    if (upTo.timeline === newest) {
-      await this.#begin(request, last, undefined, segmentBytes, signal);
+    if (upTo === null) await unlessWriteOnly(place, this.#requireAlone(place, signal), signal);
+    return this.#beginAnew(job);
+  }
+
+  async #continue(job: Job, upTo: ArchivedUpTo): Promise<WalShipResult> {
+    const { place, end, timeline, history, last, segmentBytes, signal } = job;
+    if (await this.#isCurrent(job, upTo))
       return this.#uploader.upload(place, upTo, end, { timeline, segmentBytes }, true, signal);
-    }
-    const number = timelineOf(upTo.timeline);
-    const index = history.findIndex((one) => one.timeline === number);
+    const index = history.findIndex((one) => one.timeline === timelineOf(upTo.timeline));
     const [old, next] = [history[index], history[index + 1]];
-    const { begin } = await originOf(place, upTo, signal);
-    // Two primaries that do not know each other choose the same number.
-    if (old === undefined || next === undefined || old.begin !== begin)
-      return abandonTimeline(place, upTo, history, segmentBytes, signal);
+    const origin = await originOf(place, upTo, signal);
+    // SHIP-5. A member keeps all WAL while the destination follows another branch, so its own files suffice.
+    if (
+      old === undefined ||
+      next === undefined ||
+      !isSameStart(origin, await this.#startOf(job, old, "local"))
+    )
+      return (
+        (await abandonTimeline(place, upTo, history, segmentBytes, signal)) ?? {
+          ...(await this.#beginAnew(job)),
+          forkedAt: 0,
+        }
+      );
     // The next timeline has the segment of the fork from its start on.
-    const until = startOf(old.end);
+    const until = old.end - (old.end % segmentBytes);
     if (upTo.position < until) {
       // SHIP-4
       const had = await unlessWriteOnly(
@@ -110,24 +131,72 @@ export class WalShipper {
         signal,
       );
       const from = { ...upTo, position: Math.min(until, Math.max(upTo.position, had ?? 0)) };
-      return this.#uploader.upload(place, from, until, { timeline: number, segmentBytes }, false, signal);
+      return this.#uploader.upload(
+        place,
+        from,
+        until,
+        { timeline: old.timeline, segmentBytes },
+        false,
+        signal,
+      );
     }
+    const start = await this.#startOf(job, next, "any");
     const known =
       next === last
         ? null
-        : await unlessWriteOnly(place, findChild(place, upTo.timeline, next, signal), signal);
-    if (known === null) await this.#begin(request, next, upTo.timeline, segmentBytes, signal);
-    const id = known ?? idOf(next);
+        : await unlessWriteOnly(place, findChild(place, upTo.timeline, next.timeline, start, signal), signal);
+    const id = known ?? (await this.#begin(job, next, start, upTo.timeline));
+    const lineage = [...(upTo.lineage ?? []), { id, ...start }].slice(-lineageMax);
     return {
-      upTo: {
-        timeline: id,
-        position: startOf(next.begin),
-        lineage: [...(upTo.lineage ?? []), { id, begin: next.begin }].slice(-lineageMax),
-      },
+      upTo: { timeline: id, position: until, lineage },
       isComplete: false,
       gap: null,
       begins: null,
+      forkedAt: old.end,
     };
+  }
+
+  /** Begins a branch without a parent, at the member's last segment. */
+  async #beginAnew(job: Job): Promise<WalShipResult> {
+    const { place, end, timeline, last, segmentBytes, signal } = job;
+    const start = await this.#startOf(job, last, "local");
+    const id = await this.#begin(job, last, start, null);
+    const upTo = { timeline: id, position: end - (end % segmentBytes), lineage: [{ id, ...start }] };
+    const shipped = await this.#uploader.upload(place, upTo, end, { timeline, segmentBytes }, true, signal);
+    return { ...shipped, begins: shipped.begins ?? upTo.position };
+  }
+
+  /** SHIP-2, SHIP-5. Whether `upTo` is on the primary's own branch. */
+  async #isCurrent(job: Job, upTo: ArchivedUpTo): Promise<boolean> {
+    const { place, last, signal } = job;
+    if (!idsOf(job, last).includes(upTo.timeline)) return false;
+    if (this.#begun.has(keyOf(job, upTo.timeline))) return true;
+    // Looked for and not written, because some stores overwrite what is there.
+    const listed = await unlessWriteOnly(
+      place,
+      place.list(recordName("timelines", upTo.timeline), signal),
+      signal,
+    );
+    if (listed?.length === 0) throw lossOf(place);
+    // A member that has lost its history file does not know where its timeline begins.
+    const origin =
+      last.begin === 0 ? null : await unlessWriteOnly(place, originOf(place, upTo, signal), signal);
+    if (origin !== null && !isSameStart(origin, await this.#startOf(job, last, "local"))) return false;
+    this.#begun.add(keyOf(job, upTo.timeline));
+    return true;
+  }
+
+  /** `where`: whether other members are asked for WAL that this one lacks. */
+  #startOf(
+    { history, segmentBytes, signal }: Job,
+    range: TimelineRange,
+    where: "local" | "any",
+  ): Promise<BranchStart> {
+    return readBranchStart(history, range, segmentBytes, (timeline, lsn, length) =>
+      where === "local"
+        ? readLocalWal(this.#server.dataDir, timeline, lsn, length, segmentBytes)
+        : readWal(this.#server, timeline, lsn, length, segmentBytes, signal).catch(() => null),
+    );
   }
 
   /** SHIP-3 */
@@ -144,26 +213,11 @@ export class WalShipper {
       );
   }
 
-  /** SHIP-1, SHIP-2. `parent`: undefined if the destination should have the timeline already. */
-  async #begin(
-    { place, writer }: ShipRequest,
-    { timeline }: TimelineRange,
-    parent: string | null | undefined,
-    segmentBytes: number,
-    signal: AbortSignal,
-  ): Promise<void> {
+  /** SHIP-1. Resolves with the ID of the branch. */
+  async #begin(job: Job, range: TimelineRange, start: BranchStart, parent: string | null): Promise<string> {
+    const { place, writer, systemId, segmentBytes, signal } = job;
+    const { timeline } = range;
     const { dataDir, context: own } = this.#server;
-    const systemId = readControlFile(dataDir)?.systemId ?? "";
-    const id = timelineId(systemId, timeline, writer.incarnation);
-    const key = `${place.title} ${id}`;
-    if (this.#begun.has(key)) return;
-    const name = recordName("timelines", id);
-    if (parent === undefined) {
-      // Looked for and not written, because some stores overwrite what is there.
-      if ((await unlessWriteOnly(place, place.list(name, signal), signal))?.length === 0) throw lossOf(place);
-      this.#begun.add(key);
-      return;
-    }
     const historyFile = historyFileName(timeline);
     const history = await readFile(join(dataDir, "pg_wal", historyFile), textNoFollow).catch(
       (error: NodeJS.ErrnoException) => {
@@ -179,13 +233,47 @@ export class WalShipper {
       ...writer,
       parent,
       history,
+      firstRecordCrc: start.firstRecordCrc,
       segmentBytes,
       major: own.binaries.major,
       startedAt: this.#wall(),
     };
-    if (history !== "") await place.put(`wal/${id}/${historyFile}`, Buffer.from(history), signal);
-    // `differs`: another agent was first, at another time.
-    await place.put(name, Buffer.from(`${JSON.stringify(record, null, 2)}\n`), signal);
-    this.#begun.add(key);
+    const store = async (id: string) => {
+      if (history !== "") await place.put(`wal/${id}/${historyFile}`, Buffer.from(history), signal);
+      return place.put(
+        recordName("timelines", id),
+        Buffer.from(`${JSON.stringify(record, null, 2)}\n`),
+        signal,
+      );
+    };
+    const [plain, withEpoch] = idsOf(job, range);
+    if ((await store(plain)) === "stored") return plain;
+    // Either another agent was first, or this data directory has had the same timeline number before.
+    const other = await unlessWriteOnly(
+      place,
+      readRecord<ArchivedTimeline>(place, recordName("timelines", plain), signal),
+      signal,
+    );
+    if (other ? isSameStart(startOfBranch(other), start) : parent === null) return plain;
+    await store(withEpoch);
+    return withEpoch;
   }
 }
+
+/** A request, and what the member's files say. */
+interface Job extends ShipRequest {
+  readonly systemId: string;
+  readonly segmentBytes: number;
+  readonly history: readonly TimelineRange[];
+  /** The primary's timeline. */
+  readonly last: TimelineRange;
+  readonly signal: AbortSignal;
+}
+
+/** The second is used only if the first is taken, because versions before 0.7.0 write only to the first. */
+function idsOf({ systemId, writer }: Job, { timeline }: TimelineRange): readonly [string, string] {
+  const id = timelineId(systemId, timeline, writer.incarnation);
+  return [id, `${id}-${writer.epoch}`];
+}
+
+const keyOf = ({ place, writer }: Job, id: string) => `${place.title} ${id} ${writer.epoch}`;

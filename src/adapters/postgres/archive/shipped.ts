@@ -7,12 +7,17 @@ import {
   withoutCovered,
   withoutGap,
 } from "../../../core/archive/layout.ts";
-import type { ArchivedTimeline, ArchivedUpTo, WalShipResult } from "../../../core/model/archive.ts";
-import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
+import type {
+  ArchivedTimeline,
+  ArchivedUpTo,
+  BranchStart,
+  WalShipResult,
+} from "../../../core/model/archive.ts";
+import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
-import type {} from "../../../ports/member-wal.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { parseHistory, type TimelineRange } from "../replication/local-timeline.ts";
+import { isSameStart } from "./branch-start.ts";
 import { readTimelines } from "./catalogue.ts";
 import { listStoredWal } from "./wal-listing.ts";
 import { unlessWriteOnly } from "./write-only.ts";
@@ -22,7 +27,7 @@ export const concurrentUploads = 2;
 
 /**
  * Called when the primary that the archive followed had no successor, or after a PITR. Goes back to where the
- * current history diverged from that primary's, across any number of timelines.
+ * current history diverged from that primary's, across any number of timelines. Returns null if the destination has nothing from before that point.
  */
 export async function abandonTimeline(
   place: Objects,
@@ -30,23 +35,20 @@ export async function abandonTimeline(
   history: readonly TimelineRange[],
   segmentBytes: number,
   signal: AbortSignal,
-): Promise<WalShipResult> {
+): Promise<WalShipResult | null> {
   for (let at = upTo; ; ) {
-    const { begin = at.position, parent } = await originOf(place, at, signal);
-    if (!parent || timelineOf(at.timeline) <= timelineOf(parent)) break;
+    const { begin, parent } = await originOf(place, at, signal);
+    if (!parent || timelineOf(at.timeline) <= timelineOf(parent)) return null;
     const shared = history.find((one) => one.timeline === timelineOf(parent));
-    const position = Math.min(at.position, begin, shared?.end ?? begin);
+    const forkedAt = Math.min(begin, shared?.end ?? begin);
+    const position = Math.min(at.position, forkedAt);
     at = {
       timeline: parent,
       position: position - (position % segmentBytes),
       ...(at.lineage && { lineage: at.lineage.slice(0, -1) }),
     };
-    if (shared) return { upTo: at, isComplete: false, gap: null, begins: null };
+    if (shared) return { upTo: at, isComplete: false, gap: null, begins: null, forkedAt };
   }
-  throw new HoldfastError(
-    "HOLDFAST_ARCHIVE_DAMAGED",
-    `${place.title} has WAL of a history that this data store does not share, up to ${formatLsn(upTo.position)} in ${upTo.timeline}: rename the archive destination in the topology to start a new archive`,
-  );
 }
 
 /** Where the timeline of `upTo` begins, and after which one. */
@@ -54,21 +56,33 @@ export async function originOf(
   place: Objects,
   { timeline, lineage = [] }: ArchivedUpTo,
   signal: AbortSignal,
-): Promise<{ readonly begin: Lsn | undefined; readonly parent: string | null }> {
+): Promise<BranchStart & { readonly parent: string | null }> {
   const read = async () => {
     const record = await place.get(recordName("timelines", timeline), signal);
     if (record === null) throw lossOf(place);
-    const { history = "", parent = null } = JSON.parse(record.toString("utf8")) as Partial<ArchivedTimeline>;
-    return { begin: parseHistory(timelineOf(timeline), history).at(-1)?.begin, parent };
+    const {
+      history = "",
+      parent = null,
+      firstRecordCrc,
+    } = JSON.parse(record.toString("utf8")) as Partial<ArchivedTimeline>;
+    return { ...startOfBranch({ timeline: timelineOf(timeline), history, firstRecordCrc }), parent };
   };
   const last = lineage.at(-1);
   if (last?.id !== timeline) return read();
   return (
     (await unlessWriteOnly(place, read(), signal)) ?? {
-      begin: last.begin,
+      ...last,
       parent: lineage.at(-2)?.id ?? null,
     }
   );
+}
+
+export function startOfBranch({
+  timeline,
+  history,
+  firstRecordCrc,
+}: Pick<ArchivedTimeline, "timeline" | "history" | "firstRecordCrc">): BranchStart {
+  return { begin: parseHistory(timeline, history).at(-1)?.begin ?? 0, firstRecordCrc };
 }
 
 /** SHIP-2 */
@@ -81,16 +95,19 @@ export function lossOf({ title }: Objects): HoldfastError {
 
 /**
  * Finds where a destination's WAL ends, and from where it has no gap, when no record says so, as after the
- * loss of the control store. Returns null if it has no WAL.
+ * loss of the control store. Returns null if it has no WAL. `own`: the IDs that the current primary's branch may have.
  */
 export async function lastIn(
   place: Objects,
   systemId: string,
+  own: readonly string[],
   segmentBytes: number,
   signal: AbortSignal,
 ): Promise<{ readonly upTo: ArchivedUpTo; readonly from: Lsn } | null> {
   const timelines = await readTimelines(place, signal);
-  const [timeline] = [...timelines.keys()].filter((id) => id.startsWith(`${systemId}-`)).slice(-1);
+  const timeline =
+    own.findLast((id) => timelines.has(id)) ??
+    [...timelines.keys()].findLast((id) => id.startsWith(`${systemId}-`));
   if (timeline === undefined) return null;
   const objects = await listWal(place, timeline, 0, segmentBytes, signal);
   const starts = objects.map(({ from }) => from - (from % segmentBytes)).sort((a, b) => b - a);
@@ -118,15 +135,13 @@ export async function completeSegmentsEnd(
 export async function findChild(
   place: Objects,
   parent: string,
-  { timeline, begin }: TimelineRange,
+  timeline: number,
+  start: BranchStart,
   signal: AbortSignal,
 ): Promise<string | null> {
   const timelines = await readTimelines(place, signal);
   const same = [...timelines].filter(
-    ([, one]) =>
-      one.parent === parent &&
-      one.timeline === timeline &&
-      parseHistory(timeline, one.history).at(-1)?.begin === begin,
+    ([, one]) => one.parent === parent && one.timeline === timeline && isSameStart(startOfBranch(one), start),
   );
   return same.toSorted(([, a], [, b]) => a.startedAt - b.startedAt).at(-1)?.[0] ?? null;
 }

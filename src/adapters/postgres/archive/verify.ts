@@ -4,21 +4,16 @@
  */
 import { createHash } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
+import { retainingBranchOf } from "../../../core/archive/history.ts";
 import { historyFileName, plainName, recordName } from "../../../core/archive/layout.ts";
+import { abandonedSince } from "../../../core/archive/retention.ts";
 import type { BackupDamage } from "../../../core/model/database/backup.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { pieceName } from "./base-backup.ts";
-import {
-  abandonedTimelines,
-  backupsInLineage,
-  findUnrecorded,
-  lineageOf,
-  readCatalogue,
-  requireNewest,
-} from "./catalogue.ts";
-import { listMonthly, retainedTimelineOf } from "./monthly.ts";
+import { findUnrecorded, readHistory, requireNewest } from "./catalogue.ts";
+import { listMonthly } from "./monthly.ts";
 import { readArchived, type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
 
 export interface Verified {
@@ -48,7 +43,7 @@ const takenAgainMs = 900_000;
 
 /**
  * `since`: backups that ended before it, and their WAL, are not read. Without `sample`, everything is
- * downloaded.
+ * downloaded. `served`: see `readHistory`.
  */
 export async function verifyArchive(
   place: Objects,
@@ -56,6 +51,7 @@ export async function verifyArchive(
   signal: AbortSignal,
   since: WallMs = 0,
   sample?: Sample,
+  served?: string,
 ): Promise<Verified> {
   const damages: BackupDamage[] = [];
   const keyless: BackupDamage[] = [];
@@ -70,8 +66,8 @@ export async function verifyArchive(
       else throw error;
     }
   };
-  const catalogue = await readCatalogue(place, signal);
-  const backups = catalogue.backups.filter(({ endedAt }) => since <= endedAt);
+  const history = await readHistory(place, signal, served);
+  const backups = history.backups.filter(({ endedAt }) => since <= endedAt);
   const pieces: { readonly name: string; readonly stored: string; readonly sum: string }[] = [];
   for (const backup of backups) {
     const listed = await place.list(`base/${backup.name}/`, signal);
@@ -97,26 +93,24 @@ export async function verifyArchive(
         bytes += piece.length;
       }),
   );
-  const [id = "", newest] = [...catalogue.timelines].at(-1) ?? [];
-  const lineage = lineageOf(catalogue, id);
-  await check("timelines", () => requireNewest(place, catalogue, signal));
-  if (newest === undefined && backups.length > 0)
+  const { latest } = history;
+  await check("timelines", () => requireNewest(place, history, signal));
+  if (latest === undefined && backups.length > 0)
     damages.push({ file: "timelines", because: "every record is missing" });
-  for (const { id: one, timeline } of lineage) {
-    const history = catalogue.timelines.get(one)?.history;
-    const file =
-      history === undefined ? recordName("timelines", one) : `wal/${one}/${historyFileName(timeline)}`;
+  for (const { id, timeline } of latest?.lineage ?? []) {
+    const text = history.branches.get(id)?.record.history;
+    const file = text === undefined ? recordName("timelines", id) : `wal/${id}/${historyFileName(timeline)}`;
     await check(file, async () => {
-      if (history === undefined) throw damage("it is missing");
-      const stored = history === "" ? "" : (await place.get(file, signal))?.toString("utf8");
-      if (stored !== history)
+      if (text === undefined) throw damage("it is missing");
+      const stored = text === "" ? "" : (await place.get(file, signal))?.toString("utf8");
+      if (stored !== text)
         throw damage(stored === undefined ? "it is missing" : "it differs from the record of its timeline");
     });
   }
   for (const { name, isWhole, storedAt } of await findUnrecorded(place, signal)) {
     const file = recordName("backups", name);
     // An agent that was killed just before the record has taken the next one by then.
-    const isReplaced = catalogue.backups.some(
+    const isReplaced = history.backups.some(
       ({ takenAt }) => storedAt < takenAt && takenAt < storedAt + takenAgainMs,
     );
     if (!isWhole || isReplaced || storedAt < since) continue;
@@ -126,23 +120,31 @@ export async function verifyArchive(
     });
   }
   const monthly = await listMonthly(place, signal);
-  const wal = new Map<string | undefined, Segment>();
-  // RESTORE-7. An abandoned timeline may end before the WAL of its last backup was archived.
-  for (const last of [id, ...abandonedTimelines(catalogue, since)]) {
-    const onWay = backupsInLineage(catalogue, last).filter(
+  const wal = new Map<string | undefined, Segment & { readonly segmentBytes: number }>();
+  const regular = latest?.backups.filter(({ name }) => !monthly.has(name)) ?? [];
+  if (regular.length === 0 && latest && backups.length > 0)
+    damages.push({
+      file: "backups",
+      because: `no base backup leads to the latest branch, ${latest.id}: run "holdfast backup now"`,
+    });
+  const oldest = Math.min(...backups.filter(({ name }) => !monthly.has(name)).map(({ endedAt }) => endedAt));
+  const live = [latest, ...abandonedSince(history, Math.max(since, oldest))];
+  for (const branch of history.branches.values()) {
+    const onWay = branch.backups.filter(
       (one) =>
-        backups.includes(one) && (!monthly.has(one.name) || retainedTimelineOf(catalogue, one) === last),
+        backups.includes(one) &&
+        (monthly.has(one.name) ? retainingBranchOf(history, one) === branch : live.includes(branch)),
     );
-    const way = lineageOf(catalogue, last);
     // Behind a gap, the next backup begins again.
-    for (let [from] = onWay; from && newest; ) {
+    for (let [from] = onWay; from; ) {
       const { name, begin, end } = from;
-      const list = () => segmentsFrom(place, way, begin, newest.segmentBytes, signal);
+      const list = () => segmentsFrom(place, branch.lineage, begin, branch.record.segmentBytes, signal);
       const seen = await list();
       const lacks = ({ segments, gap }: typeof seen) => {
         const reached = segments.at(-1)?.end ?? 0;
         const isShort = reached < end;
-        if (!monthly.has(name)) return gap !== null || (last === id && isShort);
+        // An abandoned branch may end before the WAL of its last backup was archived.
+        if (!monthly.has(name)) return gap !== null || (branch === latest && isShort);
         // The WAL after a monthly backup ends early on purpose, unless a regular backup needs it.
         return (
           isShort || (gap !== null && onWay.some((one) => !monthly.has(one.name) && one.begin <= reached))
@@ -153,7 +155,8 @@ export async function verifyArchive(
       const because = gap?.message ?? `the WAL that ${name} needs is missing`;
       if (lacks(found) && !damages.some((one) => one.because === because))
         damages.push({ file: "wal", because });
-      for (const segment of segments) wal.set(segment.objects[0]?.stored, segment);
+      for (const segment of segments)
+        wal.set(segment.objects[0]?.stored, { ...segment, segmentBytes: branch.record.segmentBytes });
       const reached = Math.max(begin, segments.at(-1)?.end ?? 0);
       from = gap ? onWay.find((one) => reached < one.begin) : undefined;
     }
@@ -162,7 +165,7 @@ export async function verifyArchive(
   const segments = choose([...wal.values()], sample);
   await eachOf(segments, progress(segments.length, "WAL segments", onProgress), (segment) =>
     check(segment.name, async () => {
-      await readArchived(place, segment, newest?.segmentBytes ?? 0, signal);
+      await readArchived(place, segment, segment.segmentBytes, signal);
       count += 1;
     }),
   );

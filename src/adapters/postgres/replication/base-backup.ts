@@ -60,6 +60,8 @@ export interface BackupStream {
 export interface BackupWalRange {
   readonly begin: Lsn;
   readonly end: Lsn;
+  /** The timeline at `end`. A standby may follow a new primary while it is copied. */
+  readonly endTimeline: number;
 }
 
 export async function takeBaseBackup(request: BackupRequest, signal: AbortSignal): Promise<void> {
@@ -104,6 +106,7 @@ export async function streamBaseBackup(
   }, stallTimeoutMs);
   let totalBytes = 0;
   const boundaries: Lsn[] = [];
+  let endTimeline = 0;
   let hasStarted = false;
   try {
     const options = [
@@ -120,7 +123,10 @@ export async function streamBaseBackup(
       onRow: (fields, resultSet) => {
         // The three result sets contain the start LSN, the tablespaces and the end LSN.
         if (resultSet === 1) totalBytes += Number(fields[2] ?? 0) * 1024;
-        else boundaries.push(parseLsn(fields[0] ?? ""));
+        else {
+          boundaries.push(parseLsn(fields[0] ?? ""));
+          endTimeline = Number(fields[1]);
+        }
       },
       onCopy: async (message) => {
         isWriting = true;
@@ -137,7 +143,7 @@ export async function streamBaseBackup(
       },
     });
     const [begin = 0, end = 0] = boundaries;
-    return { begin, end };
+    return { begin, end, endTimeline };
   } finally {
     clearTimeout(stallTimer);
     connection.close();

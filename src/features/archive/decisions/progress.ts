@@ -1,7 +1,7 @@
 /** What shipped WAL changes in the record of a destination, which task is due there, and which WAL a member keeps for it. */
 import { timelineOf } from "../../../core/archive/layout.ts";
 import type { ArchiveRecord, KeyHistory, WalShipResult } from "../../../core/model/archive.ts";
-import type { RegionName } from "../../../core/model/id.ts";
+import { type Epoch, type RegionName, recoveriesBefore } from "../../../core/model/id.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { ArchivePolicy } from "../../../core/model/topology.ts";
 import { keylessUntil } from "./keys.ts";
@@ -16,25 +16,37 @@ import {
 export interface Shipment extends WalShipResult {
   readonly startedAt: WallMs;
   readonly keys: KeyHistory | undefined;
-  /** The current epoch began with a restore in place. */
-  readonly isRestored: boolean;
+  /** The primary's epoch and timeline. */
+  readonly epoch: Epoch;
+  readonly timeline: number;
+  /** The current epoch began with a restore in place, or may lack acknowledged writes. */
+  readonly isRewound: boolean;
   /** The data store has had a major upgrade, so another cluster continues its history. */
   readonly isUpgraded: boolean;
 }
 
 export function afterShipping(before: ArchiveRecord, shipment: Shipment): Partial<ArchiveRecord> {
-  const { upTo, begins, gap, keys, isRestored, startedAt } = shipment;
+  const { upTo, begins, gap, keys, epoch, forkedAt = Number.POSITIVE_INFINITY, startedAt } = shipment;
   const isKeyless = keylessUntil(before.keys) < keylessUntil(keys);
   const isRekeyed = before.keys !== undefined && before.keys.recipients.join() !== keys?.recipients.join();
   const isOtherCluster =
     before.upTo !== null && before.upTo.timeline.split("-")[0] !== upTo.timeline.split("-")[0];
+  const isOtherBranch = upTo.timeline !== before.upTo?.timeline;
+  const isRecovered =
+    recoveriesBefore(before.upTo ? (before.upTo.epoch ?? epoch) : 0) < recoveriesBefore(epoch);
+  const isLeft =
+    isOtherBranch && (shipment.isRewound || isRecovered || forkedAt < (before.upTo?.position ?? 0));
   return {
-    upTo,
+    upTo: timelineOf(upTo.timeline) === shipment.timeline ? { ...upTo, epoch } : upTo,
     keys,
     problem: "",
     isPlaceFault: undefined,
-    // Backups and marks of the time that the restore has undone are not in this history.
-    ...(isRestored && upTo.timeline !== before.upTo?.timeline && { backups: undefined, marks: [] }),
+    // What lies in the abandoned WAL does not lead to the new branch. The next backup task asks the archive what does.
+    ...(isLeft && { marks: [] }),
+    ...(forkedAt < (before.backups?.last.end ?? 0) && { backups: undefined }),
+    ...(forkedAt < (before.walFrom ?? 0) && { walFrom: upTo.position }),
+    // The lost regions may have archived more than this control store knows.
+    ...(isRecovered && { backupRequestedAt: startedAt }),
     ...(isOtherCluster && { backups: undefined, marks: [], walFrom: upTo.position }),
     ...(isOtherCluster && shipment.isUpgraded && { earlier: withLastRange(before) }),
     ...(begins !== null && { walFrom: begins }),
@@ -105,11 +117,14 @@ function dueChecks(
   ];
 }
 
-/** The record after a base backup, which says nothing about a failing trial restore. */
+/** The record after a base backup of `branch`, which says nothing about a failing trial restore. */
 export function afterBackup(
   before: ArchiveRecord,
   backups: ArchiveRecord["backups"],
+  branch?: string,
 ): Partial<ArchiveRecord> {
+  // The task stays due, and finds out whether this backup leads to the new branch.
+  if (branch !== undefined && branch !== before.upTo?.timeline) return { backingUp: undefined };
   const afterGap = oldestUsableBackup(before);
   return {
     backups:
@@ -120,16 +135,18 @@ export function afterBackup(
 }
 
 /**
- * ARCHIVESLOT-1: the position from which a member on `timeline` keeps WAL, or null if no destination has
+ * ARCHIVESLOT-1: the position from which a member keeps WAL, or null if no destination has
  * begun.
  */
 export function walNeededFrom(
   records: readonly (ArchiveRecord | undefined)[],
-  timeline: number,
+  { timeline, epoch }: { readonly timeline: number; readonly epoch: Epoch | null },
 ): number | null {
   const needed = records
     .flatMap((record) => record?.upTo ?? [])
     // After a failover the archive goes back to where the new timeline begins, which may be before what it had of the old one.
-    .map((upTo) => (timelineOf(upTo.timeline) === timeline ? upTo.position : 0));
+    .map((upTo) =>
+      timelineOf(upTo.timeline) === timeline && (upTo.epoch ?? epoch) === epoch ? upTo.position : 0,
+    );
   return needed.length === 0 ? null : Math.min(...needed);
 }

@@ -1,0 +1,75 @@
+/**
+ * Decides which base backups and which WAL an archive keeps.
+ *
+ * RETAIN-1. Every time since the oldest reported backup stays restorable, on whichever branch was active then.
+ */
+import type { ArchivedBackup } from "../model/archive.ts";
+import type { Lsn } from "../model/database/lsn.ts";
+import type { WallMs } from "../model/time.ts";
+import { type Branch, clockErrorMs, type History, ownPartOf, succeeds } from "./history.ts";
+
+export interface Retention {
+  /** The backups to keep, apart from monthly ones. */
+  readonly backups: readonly ArchivedBackup[];
+  /** The backups of the latest branch after which every time can be restored. */
+  readonly reported: readonly ArchivedBackup[];
+  /** The name of the backup with which the retention period begins, if one is that old. */
+  readonly expiredBefore?: string | undefined;
+  /** Branch ID -> the position from which its WAL is needed. No WAL of another branch is needed. */
+  readonly walFrom: ReadonlyMap<string, Lsn>;
+}
+
+/** `monthly`: the names of the backups whose later WAL was removed. `keptSince`: where the retention period begins. */
+export function retentionOf(history: History, monthly: ReadonlySet<string>, keptSince: WallMs): Retention {
+  const regular = (backups: readonly ArchivedBackup[]) => backups.filter(({ name }) => !monthly.has(name));
+  const { latest } = history;
+  if (latest === undefined) return { backups: regular(history.backups), reported: [], walFrom: new Map() };
+  const first = regular(latest.backups).findLast(({ endedAt }) => endedAt <= keptSince);
+  const isRecent = ({ takenAt }: ArchivedBackup) => first === undefined || first.takenAt <= takenAt;
+  const from = first?.endedAt ?? 0;
+  const abandoned = abandonedSince(history, from);
+  const bases = abandoned.map((one) =>
+    regular(one.backups).findLast((backup) => backup.endedAt <= from && backup.end <= reachOf(one)),
+  );
+  const backups = regular(history.backups).filter((one) => isRecent(one) || bases.includes(one));
+  const walFrom = new Map<string, Lsn>();
+  for (const branch of [latest, ...abandoned]) {
+    const begins = branch.backups.filter((one) => backups.includes(one)).map(({ begin }) => begin);
+    // A backup may be running, and begin anywhere.
+    const needed = begins.length === 0 ? 0 : Math.min(...begins);
+    for (const { id } of branch.lineage) walFrom.set(id, Math.min(needed, walFrom.get(id) ?? needed));
+  }
+  const isFollowedByHole = (backup: ArchivedBackup) =>
+    abandoned.some((one) => hasHoleAfter(history, latest, one, regular(one.backups), backup));
+  const reported = regular(latest.backups).filter((one) => isRecent(one) && !isFollowedByHole(one));
+  return { backups, reported, expiredBefore: first?.name, walFrom };
+}
+
+/** The abandoned branches that may have been active at `since` or later. */
+export function abandonedSince({ abandoned }: History, since: WallMs): readonly Branch[] {
+  return abandoned.filter(({ writtenAt }) => since <= writtenAt + clockErrorMs);
+}
+
+/** A branch may have been abandoned before the WAL of its last backup was archived. */
+const reachOf = ({ extent, lineage }: Branch) => extent?.end ?? lineage.at(-1)?.begin ?? 0;
+
+/** Whether `branch` was active after `backup` of the latest branch, at a time when none of its own `backups` had ended. */
+function hasHoleAfter(
+  history: History,
+  latest: Branch,
+  branch: Branch,
+  backups: readonly ArchivedBackup[],
+  backup: ArchivedBackup,
+): boolean {
+  const [start] = ownPartOf(history, branch, latest);
+  const holeUntil = backups.find(({ end }) => end <= reachOf(branch))?.endedAt ?? branch.writtenAt;
+  if (
+    start?.record.systemId !== backup.systemId ||
+    holeUntil <= Math.max(start.record.startedAt, backup.endedAt)
+  )
+    return false;
+  const then = latest.lineage
+    .flatMap(({ id }) => history.branches.get(id) ?? [])
+    .findLast(({ record }) => record.startedAt <= start.record.startedAt);
+  return then === undefined || !succeeds(then, start);
+}
