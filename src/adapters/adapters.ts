@@ -73,6 +73,7 @@ export { prepareRelease, releaseCluster } from "./postgres/adopt/release.ts";
 export type { Survey } from "./postgres/adopt/survey.ts";
 export { takeArchivedBase } from "./postgres/archive/base-backup.ts";
 export { bootstrapFromRestored, requireEmpty } from "./postgres/archive/bootstrap.ts";
+export { branchesToList, describeBranch } from "./postgres/archive/branch-text.ts";
 export { type Catalogue, readCatalogue, readHistory } from "./postgres/archive/catalogue.ts";
 export { listMonthly } from "./postgres/archive/monthly.ts";
 export { planRestore, type RestorePlan } from "./postgres/archive/plan-restore.ts";

@@ -4,6 +4,8 @@ import { existsSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import {
+  branchesToList,
+  describeBranch,
   FileJournal,
   findBackup,
   listBackups,
@@ -16,7 +18,6 @@ import {
   testBackup,
 } from "../../adapters/adapters.ts";
 import { backupTls } from "../../agent/process/backup-tls.ts";
-import { branchesToList, describeBranch } from "../../core/archive/branch-text.ts";
 import { rateBackups } from "../../core/config/analysis/backup-rating.ts";
 import type { Verdict } from "../../core/config/analysis/ratings.ts";
 import type { BackupTest, StoredBackup } from "../../core/model/database/backup.ts";

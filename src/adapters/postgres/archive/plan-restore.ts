@@ -5,7 +5,6 @@
  *     a restore in place or a major upgrade has abandoned it since.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { branchesToList, describeBranch, listBranches } from "../../../core/archive/branch-text.ts";
 import {
   type Activity,
   activeAmong,
@@ -20,6 +19,7 @@ import {
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
+import { branchesToList, describeBranch, listBranches } from "./branch-text.ts";
 import { readHistory, requireNewest } from "./catalogue.ts";
 import { listMonthly } from "./monthly.ts";
 import { type BranchPlan, planOnBranch } from "./plan-branch.ts";

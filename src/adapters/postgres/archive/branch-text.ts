@@ -1,6 +1,13 @@
 /** Describes the branches of an archive for an operator who chooses one. */
-import { formatLsn } from "../model/database/lsn.ts";
-import { type Branch, findBranch, type History, sharedUntil, shortBranchId } from "./history.ts";
+
+import {
+  type Branch,
+  findBranch,
+  type History,
+  sharedUntil,
+  shortBranchId,
+} from "../../../core/archive/history.ts";
+import { formatLsn } from "../../../core/model/database/lsn.ts";
 
 /** The latest branch, and the abandoned ones that can still be restored. */
 export function branchesToList({ latest, abandoned }: History): readonly Branch[] {
