@@ -160,7 +160,7 @@ function dataStoreOf(composition: Composition): object {
   return {
     replication:
       replication?.kind === "asynchronous"
-        ? { asynchronous: { rpo: formatDuration(replication.rpoMs) } }
+        ? { asynchronous: { rpo: formatDuration(replication.rpoMs), strict: false } }
         : replication && keyedByKind(replication),
     // Small, because the regions are short-lived and share one host with other work.
     settings: { shared_buffers: "32MB", max_wal_size: "512MB" },

@@ -70,6 +70,15 @@ interface Environment extends ProbedWorld {
   ): void;
 }
 
+/** The state machine of one release of Holdfast. */
+export interface Release {
+  readonly initialState: typeof initialState;
+  readonly transition: typeof transition;
+  readonly ownVersionInfo: typeof ownVersionInfo;
+}
+
+const thisRelease: Release = { initialState, transition, ownVersionInfo };
+
 export interface AgentOptions {
   readonly world: Environment;
   readonly site: RegionParts;
@@ -78,6 +87,8 @@ export interface AgentOptions {
   readonly hasher: Hasher;
   /** Whether the agent reports no version, like 0.1.0. The others then write nothing to the store that 0.1.0 would refuse. */
   readonly isFirstVersion: boolean;
+  /** Returns an earlier release that the agent runs at its n-th start, if any. */
+  readonly releaseIn?: (life: number) => Release | undefined;
 }
 
 export class Agent {
@@ -94,6 +105,8 @@ export class Agent {
   readonly #topologyIn: AgentOptions["topologyIn"];
   readonly #hasher: Hasher;
   readonly #isFirstVersion: boolean;
+  readonly #releaseIn: AgentOptions["releaseIn"];
+  #release = thisRelease;
   readonly #random: Random;
   #wakeAt: Micros = Number.POSITIVE_INFINITY;
   #spins = 0;
@@ -114,6 +127,7 @@ export class Agent {
     this.#topologyIn = options.topologyIn;
     this.#hasher = options.hasher;
     this.#isFirstVersion = options.isFirstVersion;
+    this.#releaseIn = options.releaseIn;
     this.region = options.site.region;
     this.#random = this.#kernel.chance(`agent ${this.region}`);
   }
@@ -131,10 +145,11 @@ export class Agent {
     this.#detectDuplicate = createDuplicateAgentWatch(this.region, boot);
     const at = this.#host.monotonicMs();
     const { hours, longestMs } = this.state?.delays ?? initialDelays;
-    this.state = initialState({
+    this.#release = this.#releaseIn?.(this.boots) ?? thisRelease;
+    this.state = this.#release.initialState({
       self: this.region,
       boot,
-      ...(!this.#isFirstVersion && { speaks: ownVersionInfo, stampsUptime: true }),
+      ...(!this.#isFirstVersion && { speaks: this.#release.ownVersionInfo, stampsUptime: true }),
       topology: this.#topologyIn(this.boots),
       at,
       delays: { hours, longestMs, ranMs: 0 },
@@ -248,7 +263,7 @@ export class Agent {
     const before = this.state;
     if (before === null) return;
     const event = { ...body, at: this.#host.monotonicMs(), wall: this.#host.wallMs() } as AgentEvent;
-    const { state, commands } = transition(before, event, this.#hasher);
+    const { state, commands } = this.#release.transition(before, event, this.#hasher);
     this.state = state;
     this.#world.onTransition(this, before, event, state, commands);
     for (const command of commands) {

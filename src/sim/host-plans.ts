@@ -101,7 +101,7 @@ function oneLoss({ chance: random, world: { shape }, at, where }: ScenarioContex
         : fault("cut", at - millis(150), { b: 1, lasts }),
     );
   const after = scope === "other region" ? at + seconds(3) : at;
-  const mayWait = scope === "other region" && (shape.strict || !isSynchronous);
+  const mayWait = scope === "other region" && shape.strict;
   return {
     faults,
     healAt: at + lasts,

@@ -9,6 +9,7 @@ import { firstHostSeed, hostPlan } from "./host-plans.ts";
 import { millis, seconds } from "./kernel.ts";
 import { isFair, noTimingGuarantees, type Plan } from "./plan.ts";
 import { excludedFaults, faultFor } from "./random-faults.ts";
+import { firstRpoSeed, rpoPlan } from "./rpo-plans.ts";
 import { plainShape, type Shape } from "./shapes.ts";
 import { withStorageFaults } from "./storage-plans.ts";
 import { firstTwoRegionSeed, twoRegionPlan } from "./two-regions/plans.ts";
@@ -16,6 +17,7 @@ import type { WorldOptions } from "./world.ts";
 
 /** `profile` overrides the seed's own profile. */
 export function planFor(seed: number, tellStory = false, profile?: ProfileName): Plan {
+  if (firstRpoSeed <= seed) return rpoPlan(seed, tellStory);
   if (firstTwoRegionSeed <= seed) return twoRegionPlan(seed, tellStory);
   if (firstHostSeed <= seed) return hostPlan(seed, tellStory);
   const random = new Random(seed, "plan");

@@ -48,7 +48,7 @@ export const hostMutants = [
   {
     name: "hosts: a neighbour advances the RPO position",
     file: "machine/followers.ts",
-    find: "region !== primaryRegion && ",
+    find: "isRemote(draft, name) && ",
     replace: "",
   },
   {
@@ -59,14 +59,14 @@ export const hostMutants = [
   },
   {
     name: "hosts: the RPO position is not enforced",
-    file: "machine/fencing.ts",
-    find: "one?.record.durable.rpo ?? []",
-    replace: "[]",
+    file: "machine/rpo-bound.ts",
+    find: "return durable.rpo;",
+    replace: "return undefined;",
   },
   {
     name: "hosts: the RPO position is never withdrawn",
     file: "machine/followers.ts",
-    find: "isDue && !isAdvancing",
+    find: "!hasTimelyRemote(context, draft) && mayRunUnprotected(context, draft)",
     replace: "false",
   },
   {

@@ -120,6 +120,7 @@ test("an RPO of five minutes is enforced", () => {
     members: 2,
     witnesses: 1,
     replication: "asynchronous",
+    strict: true,
     rpoMs: 300_000,
   } as const;
   const { oracle } = play(shape, [fault("kill-region", seconds(10), { a: 1, lasts: forever })], 180);

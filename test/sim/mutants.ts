@@ -1,6 +1,7 @@
 /** Deliberate faults in the machine, one a row: what is changed where, and which invariants may find it out. */
 
 import { hostMutants } from "./host-mutants.ts";
+import { rpoMutants } from "./rpo-mutants.ts";
 
 export interface Mutant {
   readonly name: string;
@@ -28,9 +29,9 @@ export const mutants: readonly Mutant[] = [
     replace: "if (holdAt <= context.at) scheduleWakeUp(draft, context.at + 1000);",
     also: [
       {
-        file: "machine/fencing.ts",
-        find: "return (oldestUnreplicated?.[0] ?? holderState.walSampledAt) + bound.maxMs / 2;",
-        replace: "return Number.POSITIVE_INFINITY;",
+        file: "machine/rpo-bound.ts",
+        find: "if (!bound || !facts.holderState) return NEVER;",
+        replace: "return NEVER;",
       },
     ],
   },
@@ -807,4 +808,5 @@ export const mutants: readonly Mutant[] = [
     replace: "",
   },
   ...hostMutants,
+  ...rpoMutants,
 ];

@@ -160,7 +160,7 @@ function dataStore(
           rpoMs: replication.rpo ?? 0,
           ...(replication.survive === "zone" && { survive: replication.survive }),
         }
-      : { acknowledgements: 0, strict: false, rpoMs: replication.rpo };
+      : { acknowledgements: 0, strict: replication.strict ?? true, rpoMs: replication.rpo };
   const store: DataStore = {
     name: nameOf(draft),
     engine,

@@ -238,7 +238,7 @@ const dataStoreKind = object({
         strict: byDefault(
           flag,
           "false",
-          "What happens when fewer standbys are left. `true`: writes stop. `false`: writes continue with less redundancy, which Holdfast records and reports.",
+          "What happens when fewer standbys are left, or with `survive: zone` no other region is within `rpo`. `true`: writes wait. `false`: writes continue with less redundancy, which Holdfast records and reports.",
         ),
         survive: optional(
           choice("zone", "region"),
@@ -246,13 +246,14 @@ const dataStoreKind = object({
         ),
         rpo: optional(
           duration("5s"),
-          "With `survive: zone`: the most that a failover to another region may lose. Writes wait while all other regions are further behind.",
+          "With `survive: zone`: the most that an automatic failover to another region may lose.",
         ),
       }),
       asynchronous: object({
-        rpo: required(
-          duration("5s"),
-          "Greatest age of the newest transaction on the best standby. Beyond it, writes wait.",
+        rpo: required(duration("5s"), "The most that an automatic failover may lose."),
+        strict: optional(
+          flag,
+          "What happens when every standby in another region is lost or lags. `false`: writes continue with an alert, and a failover to those standbys needs an operator. `true`: writes wait, and reads continue. Absent: `true`, with a warning.",
         ),
       }),
     }),

@@ -8,7 +8,7 @@
 import { effectiveProfile, holderDeadlines } from "../lease/lease.ts";
 import type { HostName } from "../model/id.ts";
 import type { LeaseProfile } from "../model/profile.ts";
-import { diskEpochOf, type RpoBound } from "../model/record.ts";
+import { diskEpochOf } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import type { GateMode } from "../model/traffic/data-plane.ts";
 import {
@@ -20,6 +20,7 @@ import {
   scheduleWakeUp,
   type TransitionContext,
 } from "./context.ts";
+import { rpoHoldAt } from "./rpo-bound.ts";
 import type { HolderState, PlannedChange } from "./state.ts";
 
 /** The instant from which the holder's deadlines count (HOLDER-4). */
@@ -119,42 +120,6 @@ function lostHostsOf({ at, state }: TransitionContext): HostName[] {
   const others = Object.entries(state.agents).filter(([host]) => host !== state.self);
   const lost = others.filter(([, { seenAt }]) => state.timing.lostMs < at - seenAt);
   return lost.length < others.length ? lost.map(([host]) => host).sort() : [];
-}
-
-/** The RPO bound that the primary must enforce, or null. An unconfirmed write may be in the store, so its bound counts too. */
-export function rpoBoundOf(draft: DataStoreDraft): RpoBound | null {
-  const { dataStore, lease, write, holderState } = draft;
-  const bounds = [lease, write, ...(holderState?.unconfirmedWrites ?? [])].flatMap(
-    (one) => one?.record.durable.rpo ?? [],
-  );
-  if (dataStore.replication === "asynchronous" && lease)
-    bounds.push({ position: lease.record.durable.position, maxMs: dataStore.rpoMs });
-  if (bounds.length === 0) return null;
-  return {
-    position: Math.min(...bounds.map(({ position }) => position)),
-    maxMs: Math.min(...bounds.map(({ maxMs }) => maxMs)),
-  };
-}
-
-/**
- * When the gate must hold writes to keep the RPO (P3), even if the agent or PostgreSQL hangs. The time counts from the oldest
- * unreplicated position, or else from the last inspection, after which more writes may have been acknowledged. Half of the
- * RPO is reserved for publishing and freezing.
- */
-export function rpoHoldAt(draft: DataStoreDraft): InstantMs {
-  const { dataStore, lease, holderState } = draft;
-  const bound = rpoBoundOf(draft);
-  const hasNoStandby =
-    dataStore.replication === "asynchronous" && lease?.record.durable.standbys.length === 0;
-  if (
-    !holderState ||
-    !bound ||
-    hasNoStandby ||
-    (dataStore.replication === "synchronous" && lease?.record.phase !== "committed")
-  )
-    return Number.POSITIVE_INFINITY;
-  const oldestUnreplicated = holderState.walSamples.find(([, lsn]) => lsn > bound.position);
-  return (oldestUnreplicated?.[0] ?? holderState.walSampledAt) + bound.maxMs / 2;
 }
 
 /** In the first step of a planned change, the primary writes its dirty buffers. It can last minutes, and the gate stays open. */

@@ -16,6 +16,7 @@ import { promotionOf } from "../lease/promotion-wal.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { isChosenByOperator, type LeaseRecord, type MemberRef } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
+import { advanceAsynchronous } from "./asynchronous.ts";
 import { whyDataUnusable } from "./bootstrap.ts";
 import {
   type DataStoreDraft,
@@ -37,11 +38,12 @@ import { watchDiskSpace } from "./moves/disk-space.ts";
 import { isBlockedByStorage, movesToRecord, recordedStallOf, watchStorage } from "./moves/storage.ts";
 import { afterProbation, watchUsability } from "./moves/usability.ts";
 import { relinquish } from "./relinquish.ts";
-import { advanceQuorum, publishedPosition, tracksRpo, withFlushed } from "./replication-quorum.ts";
+import { advanceQuorum, publishedPosition, withFlushed } from "./replication-quorum.ts";
 import { acceptReseed } from "./reseed.ts";
 import { isRestoring } from "./restore.ts";
 import { invalidateRouting } from "./routing.ts";
-import { rpoDueAt, trackUnreplicatedWrites } from "./rpo.ts";
+import { trackWrites } from "./rpo.ts";
+import { rpoDueAt } from "./rpo-bound.ts";
 import { advanceChange } from "./switchover.ts";
 
 /** `configured`: the commit quorum that PostgreSQL has, or gets at the promotion. Recordings store the field names. */
@@ -363,7 +365,7 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
   const confirmed = confirmedAt(holderState);
   const isLeaseFresh =
     confirmed !== Number.NEGATIVE_INFINITY && context.at < confirmed + profileOf(context, draft).freezeMs;
-  if (tracksRpo(context, draft, record)) trackUnreplicatedWrites(context, draft);
+  trackWrites(context, draft);
   const isStaleFreeze =
     holderState.frozen === "" && inspection.frozen && draft.local.inspectionStartedAt > holderState.since;
   const { fencingOp, fencingRetryAt } = draft.local;
@@ -379,7 +381,8 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
   }
   if (isLeaseFresh && !holderState.gateOpen && gateModeOf(holderState) !== "closed")
     sendGateMode(context, draft);
-  advanceQuorum(context, draft, record);
+  if (draft.dataStore.replication === "asynchronous") advanceAsynchronous(context, draft, record);
+  else advanceQuorum(context, draft, record);
   advanceChange(context, draft, record);
   // The writes above renew the lease too. They come first, because a slow store leaves no gap between renewals.
   renew();

@@ -10,6 +10,7 @@ import { hostsOf, listsHosts } from "../model/hosts.ts";
 import type { HostName } from "../model/id.ts";
 import type { LeaseRecord } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
+import { standbysAndFollowers } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { soleVoterOf, votersNext } from "../model/voters.ts";
 import {
@@ -95,15 +96,19 @@ function isConfirmedAlive(context: TransitionContext, host: HostName): boolean {
 /** The holder sends two writes before it freezes, and some more if the store stalls and then continues. */
 const unconfirmedWritesMax = 8;
 
-/** Any unconfirmed write may be in the store, so at least one is retained for each set of voters (VOTER-2). */
+/**
+ * Any unconfirmed write may be in the store, so the first is retained for each set of voters (VOTER-2) and of members that may
+ * take over (RPO-1). Later ones add no obligation.
+ */
 function withoutOldest(writes: readonly LeaseWrite[]): readonly LeaseWrite[] {
-  return writes.filter(({ record }, index) => {
-    const later = writes.slice(index + 1);
-    return (
-      later.length < unconfirmedWritesMax ||
-      !later.some((one) => one.record.voters?.join() === record.voters?.join())
-    );
-  });
+  const obligations = writes.map(({ record: { voters, durable } }) =>
+    JSON.stringify([voters, standbysAndFollowers(durable).map(({ member }) => member), durable.rpo?.maxMs]),
+  );
+  return writes.filter(
+    (_, index) =>
+      writes.length - index <= unconfirmedWritesMax ||
+      obligations.indexOf(obligations[index] ?? "") === index,
+  );
 }
 
 /** Handles the outcome of the lease write in flight. Returns that write if it succeeded. */

@@ -35,13 +35,12 @@ import { hasUnconfirmedWrite, writeLease } from "./lease-write.ts";
 import { isOutdated, nextPublication } from "./publication.ts";
 import { hasFlappingLinks, recentReports } from "./reachability.ts";
 import { isReseedRequested } from "./reseed.ts";
-import { enforceRpo } from "./rpo.ts";
+import { mayBeListed } from "./rpo-standbys.ts";
 
 export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
   const { local, holderState } = draft;
   const { inspection } = local;
   if (!holderState || isGivingUpLease(holderState) || inspection?.state !== "primary") return;
-  if (draft.dataStore.replication === "asynchronous") return advanceAsynchronous(context, draft, record);
   advanceRemoteRpo(context, draft, record);
   if (suspendsQuorum(holderState) || holderState.frozen || draft.local.fencingOp || inspection.frozen) return;
   const actual = inspection.waitsFor;
@@ -196,9 +195,10 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
     if (role === "fallback" && healthTier === spare) continue;
     const tier = role === "fallback" ? fallback : healthTier;
     const published = record.durable.standbys.find((standby) => standby.member === member.name);
-    if (isAttached && report.incarnation) {
+    const incarnation = isAttached ? report.incarnation : null;
+    if (incarnation && mayBeListed(draft, { member: member.name, incarnation })) {
       tier.attached++;
-      tier.standbys.push({ member: member.name, incarnation: report.incarnation });
+      tier.standbys.push({ member: member.name, incarnation });
       if (!isManaged && !isPastGrace) scheduleWakeUp(draft, until);
     } else if (published && !isPastGrace) {
       tier.standbys.push(published);
@@ -275,7 +275,7 @@ export function publishedPosition(draft: DataStoreDraft): Lsn {
   const { inspection } = draft.local;
   if (!durable || inspection?.state !== "primary") return 0;
   const count = draft.dataStore.replication === "asynchronous" ? 1 : durable.acknowledgements;
-  if (count === 0) return inspection.position;
+  if (count === 0 || durable.standbys.length === 0) return inspection.position;
   // The RPO covers the loss of the region, so a standby in the same region does not advance the position.
   const primaryRegion = regionOf(draft.dataStore, draft.member ?? "");
   const remote = durable.standbys.filter(({ member }) => regionOf(draft.dataStore, member) !== primaryRegion);
@@ -300,59 +300,4 @@ export function withFlushed(
     const flushed = Math.max(published?.flushed ?? 0, stream?.flushed ?? 0);
     return flushed > 0 ? { ...standby, flushed } : standby;
   });
-}
-
-/** The asynchronous standbys that stream or are already published. A corrupt one counts only if no intact one streams. */
-function asynchronousStandbys(
-  context: TransitionContext,
-  draft: DataStoreDraft,
-  record: LeaseRecord,
-): readonly MemberRef[] {
-  const { dataStore, local, holderState } = draft;
-  const { inspection } = local;
-  const intact: MemberRef[] = [];
-  const damaged: MemberRef[] = [];
-  let intactStreams = false;
-  for (const member of dataStore.members) {
-    if (member.name === draft.member) continue;
-    const report = context.state.agents[hostOf(member)]?.record.members[member.name];
-    const standbys = report?.damaged ? damaged : intact;
-    const streaming = inspection?.replicas.some(
-      (replica) => replica.member === member.name && replica.streaming,
-    );
-    const published = record.durable.standbys.find((standby) => standby.member === member.name);
-    if (streaming && report?.incarnation && report.epoch === holderState?.epoch) {
-      standbys.push({ member: member.name, incarnation: report.incarnation });
-      intactStreams ||= !report.damaged;
-    } else if (published) standbys.push(published);
-  }
-  return intactStreams ? intact : [...intact, ...damaged];
-}
-
-/** An asynchronous primary that has never had a standby enforces no RPO. */
-export function tracksRpo(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): boolean {
-  return (
-    draft.dataStore.replication === "synchronous" || asynchronousStandbys(context, draft, record).length > 0
-  );
-}
-
-/** Publishes the standbys, and enforces the RPO. */
-function advanceAsynchronous(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
-  const { holderState } = draft;
-  if (!holderState) return;
-  const standbys = asynchronousStandbys(context, draft, record);
-  const wanted: QuorumSet = { acknowledgements: 0, standbys };
-  const isNew = !sameSet(record.durable, wanted) || isOutdated(context, draft, record);
-  if (isNew && !draft.write && !suspendsQuorum(holderState))
-    writeLease(context, draft, "publish", {
-      ...record,
-      renewal: record.renewal + 1,
-      durable: withFollowers(context, draft, {
-        ...record.durable,
-        acknowledgements: 0,
-        standbys: withFlushed(draft, standbys),
-        publication: nextPublication(context, draft, record),
-      }),
-    });
-  if (standbys.length > 0) enforceRpo(context, draft, publishedPosition(draft));
 }

@@ -1,7 +1,7 @@
-/** Enforces an RPO at the primary (TRAP-1): tracks the age of writes that no published position covers, and holds writes before they are too old. */
+/** Enforces an RPO at the primary (TRAP-1): tracks the age of its writes, and holds new ones before unreplicated ones are too old. */
 
 import type { Lsn } from "../model/database/lsn.ts";
-import type { InstantMs } from "../model/time.ts";
+import type { InstantMs, SpanMs } from "../model/time.ts";
 import {
   type DataStoreDraft,
   isGivingUpLease,
@@ -10,64 +10,69 @@ import {
   scheduleWakeUp,
   type TransitionContext,
 } from "./context.ts";
-import { freeze, gateModeOf, rpoBoundOf, sendGateMode, suspendsQuorum } from "./fencing.ts";
+import { freeze, gateModeOf, sendGateMode, suspendsQuorum } from "./fencing.ts";
+import { firstWriteAfter, publishedBoundOf, rpoDueAt } from "./rpo-bound.ts";
+import { trackProgress } from "./rpo-standbys.ts";
 import type { WalSamples } from "./state.ts";
 
 const samplesMax = 600;
 
-/** Records when unreplicated writes may have been acknowledged. Must run before the steps that enforce the RPO. */
-export function trackUnreplicatedWrites(context: TransitionContext, draft: DataStoreDraft): void {
-  const { local, holderState } = draft;
-  const { inspection } = local;
+/** Records when writes may have been acknowledged, and how far each standby is. Must run before the steps that enforce the RPO. */
+export function trackWrites(context: TransitionContext, draft: DataStoreDraft): void {
+  const { dataStore, local, holderState } = draft;
+  const { inspection, inspectionStartedAt } = local;
   if (!holderState || isGivingUpLease(holderState) || inspection?.state !== "primary") return;
-  const bound = rpoBoundOf(draft);
-  if (!bound) return;
+  const bound = publishedBoundOf(draft);
+  const rpoMs = Math.max(dataStore.rpoMs, bound?.maxMs ?? 0);
+  if (rpoMs === 0) return;
+  const { walSamples, walSampledAt, progress } = holderState;
+  const isNewInspection = walSampledAt < inspectionStartedAt;
+  if (progress && !isNewInspection && inspection.position <= (walSamples.at(-1)?.[1] ?? 0)) return;
   // New writes count from the previous inspection, because they may have been acknowledged right after it (P3).
-  const samples = withSample(
-    holderState.walSamples,
-    holderState.walSampledAt,
-    inspection.position,
-    bound.maxMs / samplesMax,
-  ).filter(([, lsn]) => lsn > bound.position);
-  const isNewInspection = holderState.walSampledAt < local.inspectionStartedAt;
-  patchHolderState(draft, { walSamples: samples, walSampledAt: local.inspectionStartedAt });
+  const samples = withSample(walSamples, walSampledAt, inspection.position, rpoMs / samplesMax);
+  patchHolderState(draft, {
+    walSamples: withOldSamplesJoined(samples, inspectionStartedAt - rpoMs),
+    walSampledAt: inspectionStartedAt,
+  });
+  trackProgress(context, draft);
   // The gate uses the latest measurement.
-  if (isNewInspection && holderState.gateOpen && gateModeOf(holderState) === "open")
+  if (bound && isNewInspection && holderState.gateOpen && gateModeOf(holderState) === "open")
     sendGateMode(context, draft);
 }
 
 /** The oldest entry decides when writes are held, so none is dropped. Instead, new writes join the last entry and count as that old. */
-function withSample(samples: WalSamples, since: InstantMs, position: Lsn, stepMs: number): WalSamples {
+function withSample(samples: WalSamples, since: InstantMs, position: Lsn, stepMs: SpanMs): WalSamples {
   const last = samples.at(-1);
   if (last && position <= last[1]) return samples;
-  if (last && (since < last[0] + stepMs || samplesMax <= samples.length))
-    return samples.with(-1, [last[0], position]);
+  if (last && since < last[0] + stepMs) return samples.with(-1, [last[0], position]);
   return [...samples, [since, position]];
 }
 
-/** When writes must be held. Half of the RPO is reserved for publishing and freezing. */
-export function rpoDueAt(draft: DataStoreDraft): InstantMs {
-  const bound = rpoBoundOf(draft);
-  const oldestUnreplicated = bound && draft.holderState?.walSamples.find(([, lsn]) => lsn > bound.position);
-  return bound && oldestUnreplicated ? oldestUnreplicated[0] + bound.maxMs / 2 : Number.POSITIVE_INFINITY;
+/** Writes that are older than the RPO need no exact age, so they share the first entry. This bounds the list. */
+function withOldSamplesJoined(samples: WalSamples, before: InstantMs): WalSamples {
+  const lastOld = samples.findLastIndex(([at]) => at < before);
+  const [first, last] = [samples[0], samples[lastOld]];
+  return first && last && first !== last ? [[first[0], last[1]], ...samples.slice(lastOld + 1)] : samples;
 }
 
 /** Holds or releases writes. `replicated` is the position that the next renewal would publish. */
 export function enforceRpo(context: TransitionContext, draft: DataStoreDraft, replicated: Lsn): void {
   const { holderState } = draft;
   if (!holderState) return;
-  const bound = rpoBoundOf(draft);
-  // Compare the instant and not the age: with another rounding the timer would fire too early again and again.
-  const holdAt = rpoDueAt(draft);
-  // Publish new positions well before the limit. Otherwise each renewal would begin with a freeze.
+  // The published position stays recent, because only it reveals a standby that was rolled back (PROOF-3).
+  const published = publishedBoundOf(draft);
   const shouldPublish =
-    bound !== null && holdAt - bound.maxMs / 4 <= context.at && replicated > bound.position;
+    published !== null &&
+    published.position < replicated &&
+    firstWriteAfter(draft, published.position) + published.maxMs / 4 <= context.at;
   if (shouldPublish && context.at < holderState.nextRenewAt && !draft.write) {
     patchHolderState(draft, { nextRenewAt: context.at });
     scheduleWakeUp(draft, context.at);
   }
   // A planned change holds writes itself. Until it does, only the gate enforces the RPO.
   if (suspendsQuorum(holderState)) return;
+  // Compare the instant and not the age: with another rounding the timer would fire too early again and again.
+  const holdAt = rpoDueAt(draft);
   if (holdAt <= context.at) freeze(context, draft, "rpo");
   else scheduleWakeUp(draft, holdAt);
   const { fencingOp, fencingRetryAt } = draft.local;

@@ -318,15 +318,25 @@ export interface HolderState {
   /** When the holder last wrote a reason for waiting into a request. */
   readonly waitReportedAt?: InstantMs;
   readonly gateOpen: boolean;
-  /**
-   * Samples of the primary's unreplicated WAL positions with their times, oldest first. Recorded only while an RPO is
-   * enforced.
-   */
+  /** The primary's WAL positions, oldest first, each with the earliest time of its writes. Recorded only with an RPO. */
   readonly walSamples: WalSamples;
   /** When the position was last measured. */
   readonly walSampledAt: InstantMs;
-  /** The highest position of a standby in another region, and when it last advanced. Only with `survive: zone`. */
-  readonly remote?: { readonly position: Lsn; readonly since: InstantMs };
+  /** How far each other member is, as the primary sees it. Recorded only with an RPO. */
+  readonly progress?: Readonly<Record<MemberName, StandbyProgress>>;
+  /** When this agent began to record that. */
+  readonly trackedSince?: InstantMs;
+}
+
+export interface StandbyProgress {
+  /** The position that the standby confirmed last, or 0. */
+  readonly flushed: Lsn;
+  /** Whether it is too far behind to stay published (RPO-3). */
+  readonly isLagging: boolean;
+  /** When it last lagged although it was streaming (RPO-4). */
+  readonly laggedAt?: InstantMs;
+  /** It has every write from before this instant. Absent if it has all writes, or the instant is unknown. */
+  readonly lacksSince?: InstantMs;
 }
 
 export type WalSamples = readonly (readonly [InstantMs, Lsn])[];

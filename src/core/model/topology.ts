@@ -137,14 +137,14 @@ export interface DataStore extends PostgresConfig {
   readonly replication: "synchronous" | "asynchronous";
   /** Standbys that must have flushed a commit before it is acknowledged (synchronous only): 1 or more. */
   readonly acknowledgements: number;
-  /** Whether writes stop when fewer standbys than that are left (`true`), or redundancy is given up, recorded and announced (`false`). */
+  /** Whether writes wait when too few standbys are left or within the RPO (`true`), or redundancy is given up, recorded and announced (`false`). */
   readonly strict: boolean;
   /**
    * With synchronous replication, `zone` makes commits wait for another zone of the primary's region. By default they wait
    * for another region.
    */
   readonly survive?: "zone";
-  /** Asynchronous, or surviving a zone: how old the newest transaction on the best standby of another region may be before writes wait. */
+  /** Asynchronous, or surviving a zone: the most that an automatic failover to another region may lose. */
   readonly rpoMs: SpanMs;
   /** The jurisdictions where the data store's rows may be kept. An empty list allows all jurisdictions (SAFE-14). */
   readonly jurisdictions: readonly string[];

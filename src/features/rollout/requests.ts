@@ -29,6 +29,9 @@ interface Facts {
   readonly seal: RecordSigner;
 }
 
+const continuesWithoutStandby = ({ dataStores }: Topology) =>
+  dataStores.some(({ replication, strict }) => replication === "asynchronous" && !strict);
+
 const conflict = (detail: string) => problem("HOLDFAST_REQUEST_CONFLICT", detail);
 
 /** The first step of a rollout, or why there is none. */
@@ -85,6 +88,10 @@ export function beginRollout(
   if (isTooNew(hasDeclaredRoutes, "declared-routes"))
     return conflict(
       'longRunning and readOnly classes need version 0.7.0 of every agent and edge: "holdfast status" shows which to upgrade',
+    );
+  if (isTooNew(continuesWithoutStandby, "asynchronous-strict"))
+    return conflict(
+      'asynchronous.strict needs version 0.7.0 of every agent: "holdfast status" shows which to upgrade',
     );
   const loser = serviceLosingRequests(topology.services, next.services);
   if (loser !== null)

@@ -281,7 +281,7 @@ export const topologyArb: fc.Arbitrary<Omit<Topology, "digest">> = fc.noShrink(
         engine: "postgresql",
         replication: synchronous ? "synchronous" : "asynchronous",
         acknowledgements: synchronous ? gen(() => fc.integer({ min: 1, max: 3 })) : 0,
-        strict: synchronous && gen(() => fc.boolean()),
+        strict: gen(() => fc.boolean()),
         rpoMs: synchronous ? 0 : gen(() => spanArb(1)),
         jurisdictions: gen(() => fc.boolean())
           ? [

@@ -44,7 +44,11 @@ check(
 check("fewer acknowledgements are a warning", three, []);
 check(
   "going asynchronous is a warning",
-  edit(three, "    synchronous:\n      acknowledgements: 1", "    asynchronous:\n      rpo: 5s"),
+  edit(
+    three,
+    "    synchronous:\n      acknowledgements: 1",
+    "    asynchronous:\n      rpo: 5s\n      strict: false",
+  ),
   [
     [
       "changed",

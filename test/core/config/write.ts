@@ -96,7 +96,7 @@ function dataStore(store: DataStore): string {
     replication:
       store.replication === "synchronous"
         ? { synchronous: { acknowledgements, strict } }
-        : { asynchronous: { rpo: formatDuration(store.rpoMs) } },
+        : { asynchronous: { rpo: formatDuration(store.rpoMs), strict: store.strict } },
     sovereignty: { jurisdictions: store.jurisdictions },
     ...(store.seedMegabytesPerSecondMax !== undefined && {
       seeding: { megabytesPerSecondMax: store.seedMegabytesPerSecondMax },

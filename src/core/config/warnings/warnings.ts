@@ -185,6 +185,12 @@ function members(draft: Draft<"DataStore">): readonly DraftWarning[] {
     const hint = `write ${Math.max(1, others - 1)}, or add members`;
     found.push({ severity: "warning", cause: `acknowledgements ${draft.name}`, draft, path, message, hint });
   }
+  if (draft.spec.replication?.kind === "asynchronous" && draft.spec.replication.strict === null) {
+    const path = ["spec", "replication", "asynchronous"];
+    const message = "without strict, writes wait whenever every standby in another region is lost or lags";
+    const hint = 'add "strict: false" to keep writing, or "strict: true" to keep this behaviour';
+    found.push({ severity: "warning", cause: `strict ${draft.name}`, draft, path, message, hint });
+  }
   const rate = draft.spec.seeding?.megabytesPerSecondMax ?? 0;
   if (0 < rate && rate < 0.04) {
     const path = ["spec", "seeding", "megabytesPerSecondMax"];

@@ -1,0 +1,41 @@
+/** Runs simulated plans in which some agents have the state machine of an earlier release, taken from the Git history. */
+
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { Random } from "../../src/core/model/primitives/random.ts";
+import { Agent, type Release } from "../../src/sim/agent.ts";
+import { noTimingGuarantees, type Plan } from "../../src/sim/plan.ts";
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
+
+/** The last release that holds writes instead of withdrawing an asynchronous standby. */
+export const version060 = "c9a134437";
+
+export async function loadRelease(commit: string): Promise<Release> {
+  const directory = mkdtempSync(join(tmpdir(), "holdfast-release-"));
+  try {
+    const input = execFileSync("git", ["archive", commit, "src/core"], { cwd: root, maxBuffer: 2 ** 26 });
+    execFileSync("tar", ["-x", "-C", directory], { input });
+    writeFileSync(join(directory, "package.json"), '{ "type": "module" }');
+    const modules = await Promise.all(
+      ["machine/machine.ts", "machine/state.ts", "model/formats.ts"].map(
+        (file) => import(pathToFileURL(join(directory, "src/core", file)).href),
+      ),
+    );
+    return Object.assign({}, ...modules) as Release;
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
+}
+
+/** Each start of an agent draws its release, so a restart may be an upgrade or a downgrade. Only safety is checked. */
+export function withRelease(plan: Plan, release: Release): Plan {
+  const createAgent: Plan["world"]["createAgent"] = (options) => {
+    const random = new Random(plan.world.seed, `release ${options.site.region}`);
+    return new Agent({ ...options, releaseIn: () => (random.chance(0.5) ? release : undefined) });
+  };
+  return { ...plan, ...noTimingGuarantees, world: { ...plan.world, createAgent } };
+}

@@ -1,0 +1,112 @@
+/** Data stores with an RPO, on the production state machine: lost and lagging standbys, and outages of the control store. */
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { viewStatus } from "../../src/agent/status/view.ts";
+import { nothingAblated } from "../../src/sim/ablation.ts";
+import { type Fault, fault, forever } from "../../src/sim/fault.ts";
+import { FaultInjector } from "../../src/sim/fault-injector.ts";
+import { shapeWith } from "../../src/sim/host-plans.ts";
+import { millis, seconds } from "../../src/sim/kernel.ts";
+import { firstRpoSeed } from "../../src/sim/rpo-plans.ts";
+import { run } from "../../src/sim/run.ts";
+import { plainShape, type Shape } from "../../src/sim/shapes.ts";
+import { planFor } from "../../src/sim/swarm.ts";
+import { World } from "../../src/sim/world.ts";
+import { isThorough } from "../thorough.ts";
+
+const common = { profile: "fast", rpoMs: 3000 } as const;
+const pair: Shape = { ...plainShape, ...common, members: 2, witnesses: 1, replication: "asynchronous" };
+const zones: Shape = { ...shapeWith(["ab", "a", "a"], "zone"), ...common };
+
+/** The world after `untilS` seconds, and the status of the witness. Faults begin after 3 s. */
+function play(shape: Shape, faults: readonly Fault[], untilS: number) {
+  const world = new World({
+    seed: 1,
+    shape,
+    store: "etcd",
+    clients: 2,
+    thinkMs: 50,
+    ablation: nothingAblated,
+    tellStory: false,
+    drift: 0,
+  });
+  new FaultInjector(world).plan(faults);
+  world.run(seconds(3));
+  world.oracle.longestGap = 0;
+  world.kernel.run(seconds(untilS));
+  assert.equal(world.kernel.violation, null);
+  const { state } = world.site("east").agent;
+  assert.ok(state);
+  const view = viewStatus(state, state.lastStoreWriteAt);
+  const [store] = view.dataStores;
+  assert.ok(store);
+  const { longestGap, lastAckAt } = world.oracle;
+  return { view, store, longestPause: Math.max(longestGap, seconds(untilS) - lastAckAt) };
+}
+
+for (const [name, shape, remote] of [
+  ["asynchronous", pair, 1],
+  ["survive: zone", zones, 2],
+] as const) {
+  const at = seconds(3);
+  const remoteLost = (lasts = forever) => fault("kill-region", at, { a: remote, lasts });
+  const homeLost = (lostAt: number) =>
+    Array.from({ length: remote }, (_, a) => fault("kill-region", lostAt, { a, lasts: forever }));
+
+  test(`${name}: the loss of the remote standby pauses no write, and ends automatic failover (RPO-3)`, () => {
+    const { longestPause, store } = play(shape, [remoteLost()], 9);
+    assert.ok(longestPause < millis(300), `${longestPause} µs`);
+    assert.equal(store.takeover?.needs, "repair");
+  });
+
+  test(`${name}: the return of the remote standby pauses no write, and restores automatic failover (RPO-4)`, () => {
+    const { longestPause, store } = play(shape, [remoteLost(seconds(3))], 12);
+    assert.ok(longestPause < millis(300), `${longestPause} µs`);
+    assert.equal(store.takeover?.needs, "nothing");
+  });
+
+  test(`${name}: a withdrawn standby takes over only if an operator accepts data loss (RPO-3)`, () => {
+    const blocked = fault("replication-blocked", at, { b: remote, lasts: forever });
+    const { store } = play(shape, [blocked, ...homeLost(seconds(6))], 12);
+    assert.equal(store.primary, null);
+    assert.equal(store.asks?.kind, "loss");
+  });
+
+  test(`${name}: a strict data store holds writes while its remote standby is lost (RPO-3)`, () => {
+    const { longestPause } = play({ ...shape, strict: true }, [remoteLost()], 9);
+    assert.ok(seconds(4) < longestPause, `${longestPause} µs`);
+  });
+
+  test(`${name}: an outage of the control store pauses no write, even if the data store is strict (RPO-2)`, () => {
+    const { longestPause } = play(
+      { ...shape, strict: true },
+      [fault("store-down", at, { lasts: seconds(6) })],
+      10,
+    );
+    assert.ok(longestPause < millis(300), `${longestPause} µs`);
+  });
+
+  test(`${name}: a standby that lags during an outage of the control store holds writes (RPO-1)`, () => {
+    const faults = [
+      fault("store-down", at, { lasts: forever }),
+      fault("replication-blocked", at, { b: remote, lasts: forever }),
+    ];
+    assert.ok(seconds(4) < play(shape, faults, 9).longestPause);
+  });
+}
+
+test("a standby that was lost earlier holds no write during an outage of the control store (RPO-2)", () => {
+  const faults = [
+    fault("pause-postgres", seconds(3), { a: 1, lasts: forever }),
+    fault("store-down", seconds(5), { lasts: seconds(5) }),
+  ];
+  const { longestPause, store } = play({ ...pair, members: 3, witnesses: 0, strict: true }, faults, 11);
+  assert.ok(longestPause < millis(300), `${longestPause} µs`);
+  assert.deepEqual(store.durable.standbys, ["pg-east"]);
+});
+
+test("seeds with an RPO break no invariant", () => {
+  for (let seed = firstRpoSeed; seed < firstRpoSeed + (isThorough ? 1000 : 10); seed++)
+    assert.equal(run(planFor(seed)).violation, null, `seed ${seed}`);
+});
