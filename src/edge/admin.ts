@@ -72,6 +72,8 @@ const gateCommandSchema = z.object({
   mode: openEnum(["open", "login", "hold", "closed"], "hold"),
   holdAt: instant,
   cutAt: instant,
+  readsUntil: z.number().optional(),
+  frozenAt: z.number().optional(),
   lostRegions: z.array(z.string()).default([]),
 });
 

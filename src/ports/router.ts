@@ -63,6 +63,10 @@ export interface GateOrder {
   readonly mode: GateMode;
   readonly holdAt: InstantMs;
   readonly cutAt: InstantMs;
+  /** GATE-6. Logins and reads pass from `holdAt` until then. */
+  readonly readsUntil?: InstantMs;
+  /** GATE-6. Since when PostgreSQL is frozen. */
+  readonly frozenAt?: InstantMs;
   /** Regions with unresponsive agents. The gate closes their sessions if their edges are unresponsive too. */
   readonly lostRegions?: readonly RegionName[];
 }

@@ -6,6 +6,7 @@ import {
   forwardingModeAt,
   type GateCommand,
   type GateState,
+  holdsWrites,
   observeEpoch,
   startDrain,
 } from "../core/sql/gate.ts";
@@ -46,7 +47,10 @@ export class Gate {
   verdict(): ForwardingMode {
     if (this.disabled)
       return this.state.mode === "open" ? "pass" : this.state.mode === "closed" ? "cut" : "hold";
-    return forwardingModeAt(this.state, this.#host.monotonicMs());
+    const now = this.#host.monotonicMs();
+    const mode = forwardingModeAt(this.state, now);
+    // Simulated clients only write.
+    return mode !== "cut" && holdsWrites(this.state, now) ? "hold" : mode;
   }
 
   order(command: GateCommand): void {

@@ -40,7 +40,14 @@ export function rpoPlan(seed: number, tellStory: boolean): Plan {
   const random = new Random(seed, "rpo");
   const layout = random.pick(layouts);
   const rpoMs = random.pick([1500, 2000]);
-  const shape: Shape = { ...layout.shape, profile: "fast", rpoMs, strict: random.chance(0.2), edges: 2 };
+  const shape: Shape = {
+    ...layout.shape,
+    profile: "fast",
+    rpoMs,
+    strict: random.chance(0.2),
+    edges: 2,
+    probesPorts: random.chance(0.5),
+  };
   const world: WorldOptions = {
     seed,
     shape,
@@ -48,7 +55,7 @@ export function rpoPlan(seed: number, tellStory: boolean): Plan {
     store: "etcd",
     ablation: nothingAblated,
     asText: seed % 50 === 0,
-    clients: 2,
+    clients: 3,
     thinkMs: random.pick([50, 100]),
     drift: random.pick([0, 0.0049]),
   };

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { viewStatus } from "../../src/agent/status/view.ts";
+import { conditionsOf } from "../../src/core/review/conditions.ts";
 import { nothingAblated } from "../../src/sim/ablation.ts";
 import { type Fault, fault, forever } from "../../src/sim/fault.ts";
 import { FaultInjector } from "../../src/sim/fault-injector.ts";
@@ -25,7 +26,7 @@ function play(shape: Shape, faults: readonly Fault[], untilS: number) {
     seed: 1,
     shape,
     store: "etcd",
-    clients: 2,
+    clients: 3,
     thinkMs: 50,
     ablation: nothingAblated,
     tellStory: false,
@@ -55,15 +56,20 @@ for (const [name, shape, remote] of [
     Array.from({ length: remote }, (_, a) => fault("kill-region", lostAt, { a, lasts: forever }));
 
   test(`${name}: the loss of the remote standby pauses no write, and ends automatic failover (RPO-3)`, () => {
-    const { longestPause, store } = play(shape, [remoteLost()], 9);
+    const { longestPause, store, view } = play(shape, [remoteLost()], 9);
     assert.ok(longestPause < millis(300), `${longestPause} µs`);
     assert.equal(store.takeover?.needs, "repair");
+    assert.equal(store.rpo?.state, "off");
+    assert.ok(6000 <= (store.rpo?.lagMs ?? 0) && (store.rpo?.lagMs ?? 0) <= 7000, `${store.rpo?.lagMs} ms`);
+    const page = conditionsOf(view).find(({ code }) => code === "unprotected");
+    assert.deepEqual([page?.severity, page?.params.variant], ["error", "commits-alone"]);
   });
 
   test(`${name}: the return of the remote standby pauses no write, and restores automatic failover (RPO-4)`, () => {
     const { longestPause, store } = play(shape, [remoteLost(seconds(3))], 12);
     assert.ok(longestPause < millis(300), `${longestPause} µs`);
     assert.equal(store.takeover?.needs, "nothing");
+    assert.equal(store.rpo, undefined);
   });
 
   test(`${name}: a withdrawn standby takes over only if an operator accepts data loss (RPO-3)`, () => {
@@ -74,7 +80,10 @@ for (const [name, shape, remote] of [
   });
 
   test(`${name}: a strict data store holds writes while its remote standby is lost (RPO-3)`, () => {
-    const { longestPause } = play({ ...shape, strict: true }, [remoteLost()], 9);
+    const { longestPause, store, view } = play({ ...shape, strict: true }, [remoteLost()], 9);
+    assert.equal(store.rpo?.state, "held");
+    const held = conditionsOf(view).find(({ code }) => code === "writes-held");
+    assert.match(held?.advice ?? "", /holdfast maintenance central\S* --begin --alone/);
     assert.ok(seconds(4) < longestPause, `${longestPause} µs`);
   });
 
@@ -104,6 +113,24 @@ test("a standby that was lost earlier holds no write during an outage of the con
   const { longestPause, store } = play({ ...pair, members: 3, witnesses: 0, strict: true }, faults, 11);
   assert.ok(longestPause < millis(300), `${longestPause} µs`);
   assert.deepEqual(store.durable.standbys, ["pg-east"]);
+});
+
+const lostAt = seconds(8);
+const withProbes: Shape = { ...zones, profile: "balanced", rpoMs: 5000, probesPorts: true };
+
+test("with zones, the loss of the primary's region costs one lease (SURVIVE-4)", () => {
+  const faults = [0, 1].map((a) => fault("kill-region", lostAt, { a, lasts: forever }));
+  const { longestPause, store } = play(withProbes, faults, 17);
+  assert.equal(store.primary?.member, "pg-central");
+  assert.ok(longestPause < seconds(7), `${longestPause} µs`);
+});
+
+test("with zones, a neighbour whose gate responds keeps its turn although its agent is late (SURVIVE-4)", () => {
+  const faults = [
+    fault("kill-region", lostAt, { lasts: forever }),
+    fault("pause-agent", lostAt, { a: 1, lasts: seconds(8) }),
+  ];
+  assert.equal(play(withProbes, faults, 19).store.primary?.member, "pg-west-2");
 });
 
 test("seeds with an RPO break no invariant", () => {

@@ -15,7 +15,7 @@ import { World } from "../../src/sim/world.ts";
 import { isThorough } from "../thorough.ts";
 
 const witness = { members: 2, witnesses: 1, hasWalCopy: true };
-const asynchronous = { replication: "asynchronous", rpoMs: 2000 } as const;
+const asynchronous = { replication: "asynchronous", rpoMs: 2000, strict: true } as const;
 const inRegion = (kind: FaultKind, a = 0, from = 12, lasts = forever) => [
   fault(kind, seconds(from), { a, lasts }),
 ];

@@ -121,10 +121,15 @@ const dataStore = z.looseObject({
     .describe("how the current primary got its role"),
   isPausePlanned: z.literal(true).optional().describe("a major upgrade holds clients, within its time limit"),
   isRpoZero: z.literal(true).optional().describe("the topology allows no loss of acknowledged writes"),
-  isStrict: z
-    .boolean()
+  rpo: z
+    .looseObject({
+      state: openEnum("off", "held", "unknown"),
+      lagMs: millis.optional(),
+      lagBytes: z.number().optional(),
+    })
     .optional()
-    .describe("commits block instead of continuing without synchronous standbys"),
+    .describe("remote protection is off, or writes are held for the RPO; what the best remote standby lacks"),
+  isStrict: z.boolean().optional().describe("commits block instead of continuing without their standbys"),
   frozen: z.boolean(),
   durable: z.looseObject({ acknowledgements: wholeNumber, standbys: z.array(text) }),
   members: z.array(member),

@@ -161,7 +161,7 @@ export async function runOp(
     case "set-quorum":
       return plain(await database.setQuorum(op, signal));
     case "freeze":
-      return plain(await database.freeze(signal));
+      return plain(await database.freeze(signal, op.sparesQueries));
     case "thaw":
       return plain(await database.thaw(signal));
     case "prepare-stop":

@@ -154,7 +154,7 @@ function ofStore(
   // The primary cannot continue without the control store.
   const atBest = ofVotes(topology, view, lost).some(({ severity }) => severity === "down") ? "at best " : "";
   if (atBest && losesStore(topology, view, lost)) return [];
-  return wanted.strict || isAsynchronous
+  return wanted.strict
     ? [{ severity: "down", text: `writes to ${name} wait until another standby streams` }]
     : [
         {

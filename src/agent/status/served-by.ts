@@ -20,7 +20,7 @@ import {
   memberAndWalCopyViews,
   type TakeoverView,
 } from "../../core/model/status.ts";
-import { hasMultiHostRegion } from "../../core/model/survival.ts";
+import { hasMultiHostRegion, unreplicatedText } from "../../core/model/survival.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { whyNotPermitted } from "../../core/model/topology.ts";
 import { countVotes, majorityOf, votersOn } from "../../core/model/voters.ts";
@@ -148,6 +148,10 @@ function standbyTakeoverOf(
   );
   const isProvable =
     0 < acknowledgements && sealsNeeded(store.durable) <= store.durable.standbys.filter(isLeft).length;
+  if (store.rpo?.state === "off" && !(dataStore.survive ? isProvable : store.durable.standbys.some(isLeft)))
+    return none(
+      `no member can take over without an operator: remote protection is off, and a forced failover would lose ${unreplicatedText(store.rpo)}`,
+    );
   if (dataStore.survive && !isProvable && !rpo)
     return none(
       "no member can take over without an operator: no standby in another region is within the RPO",

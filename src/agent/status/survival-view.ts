@@ -31,7 +31,7 @@ export function viewSurvival(
   const survival = scopes.map(({ scope, name, hosts }): SurvivalView => {
     const outcome = without(hosts);
     // SURVIVE-4
-    const waitMs = dataStore.survive && outcome.lossMaxMs ? profile.leaseMs : 0;
+    const waitMs = dataStore.survive && scope !== "region" && outcome.lossMaxMs ? profile.leaseMs : 0;
     return {
       scope,
       name,

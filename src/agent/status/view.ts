@@ -200,6 +200,9 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     .filter((report) => report?.state === "primary")
     .sort((a, b) => (b?.epoch ?? 0) - (a?.epoch ?? 0));
   const leaseHolder = record?.phase === "committed" && isHeld(state, known, now) ? record.holder : null;
+  // Without the store, the report of another host may be long outdated.
+  const isReportCurrent = leaseHolder === known.member || storeLostFor(state, now) === null;
+  const rpo = isReportCurrent ? reports.get(leaseHolder ?? "")?.rpo : undefined;
   return {
     name: dataStore.name,
     ...(dataStore.shared && { partOf: dataStore.shared.of }),
@@ -220,7 +223,8 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
     ...(record && leaseHolder !== null && fittedText(state, record, hostOfMember(dataStore, leaseHolder))),
     ...(lease && leaseHolder === null && { unledMs: now - lease.seenAt }),
     ...(storeLostFor(state, now) === null && isInPlannedPause(known, now) && { isPausePlanned: true }),
-    frozen: holderState !== null && holderState.frozen !== "",
+    ...(rpo && { rpo }),
+    frozen: holderState ? holderState.frozen !== "" : rpo?.state === "held",
     ...(record && leaseHolder !== null && stalledText(state, dataStore, record, reports, now)),
     ...(dataStore.replication === "synchronous" && dataStore.rpoMs === 0 && { isRpoZero: true }),
     ...(dataStore.strict && { isStrict: true }),

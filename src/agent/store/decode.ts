@@ -124,6 +124,9 @@ export const memberReport = z.object({
       commitWait: z.object({ ms: whole, on: word(["storage", "standbys", "server"]) }).optional(),
     })
     .optional(),
+  rpo: z
+    .object({ state: word(["off", "held"]), lagMs: whole.optional(), lagBytes: whole.optional() })
+    .optional(),
   streamsTo: z.array(z.string()).max(100).optional(),
   freePercent: whole.max(100).optional(),
   leastFree: z.string().optional(),

@@ -97,7 +97,7 @@ export function costsOf(
     const { heir, lossMaxMs } = outcomeOf(topology, store, primary, hosts);
     return heir === null
       ? { scope, downtimeMs: null, lossMaxMs: store.rpoMs }
-      : { scope, downtimeMs: downtimeOf(topology, store, lossMaxMs, assumptions), lossMaxMs };
+      : { scope, downtimeMs: downtimeOf(topology, store, { scope, lossMaxMs }, assumptions), lossMaxMs };
   });
   return { commit, losses };
 }

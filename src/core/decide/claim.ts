@@ -61,6 +61,8 @@ export interface ClaimFacts extends RpoFacts, Omit<RankingFacts, "lease"> {
   readonly evidenceAt: InstantMs;
   /** The earliest time for a takeover that loses writes within the RPO (SURVIVE-4). */
   readonly lossAllowedAt: InstantMs;
+  /** Whether every host of the last primary's region is silent, so that such a takeover need not wait (SURVIVE-4). */
+  readonly isRegionLost?: boolean;
   readonly now: InstantMs;
   /** How long each candidate waits for the one ranked before it. */
   readonly candidateDelayMs: SpanMs;
@@ -168,7 +170,7 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   const isAcceptedLoss = proof.kind === "unproven" || outdatedReason !== "";
   const maxMs = proof.kind === "proven" ? proof.lossMaxMs : undefined;
   const earliestAt =
-    maxMs === undefined
+    maxMs === undefined || facts.isRegionLost
       ? facts.leaseEndedAt + (isAcceptedLoss ? facts.candidateDelayMs : 0)
       : Math.max(facts.lossAllowedAt, facts.evidenceAt + facts.candidateDelayMs);
   if (now < earliestAt)

@@ -2,7 +2,9 @@
  * Allows a failover that loses writes within the RPO, when a failure exceeds what commits were configured to survive.
  *
  * SURVIVE-4. A standby takes over by the RPO position only if a lossless failover would be impossible even with the seals of
- *   all responding hosts. It first waits one more lease, so that other hosts can respond.
+ *   all responding hosts. It first waits one more lease, so that other hosts can respond, unless the primary's whole region is
+ *   silent: no heartbeat for a lease, and no response from its gates. A neighbour that returns then fails to claim the same
+ *   record.
  */
 
 import { hostOfMember } from "../model/hosts.ts";

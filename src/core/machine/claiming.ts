@@ -12,13 +12,13 @@ import {
 import { effectiveProfile, type ObservedLease, sealRevisionOfLease } from "../lease/lease.ts";
 import { withoutPromotion } from "../lease/promotion-wal.ts";
 import { unusableAfterMs } from "../model/database/reachability.ts";
-import { hostOfMember } from "../model/hosts.ts";
-import type { HostName, Revision } from "../model/id.ts";
+import { hostOf, hostOfMember } from "../model/hosts.ts";
+import type { HostName, MemberName, Revision } from "../model/id.ts";
 import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
 import { hostRank, sealsNeeded } from "../model/promotion.ts";
 import { abandonedPrimaryOf, awaitsPromotion, diskEpochOf, type LeaseRecord } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
-import { whyNotPermitted } from "../model/topology.ts";
+import { membersAndWalCopy, regionOf, whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
 import {
   type DataStoreDraft,
@@ -295,8 +295,16 @@ function overdueHosts({ at, state }: TransitionContext, draft: DataStoreDraft, {
   const othersDueAt = (heartbeat.unknownOutcomeAt ?? state.startedAt) + 2 * state.timing.heartbeatMs;
   const isOverdue = (host: HostName) =>
     Math.max((agents[host]?.seenAt ?? state.startedAt) + leaseMs, othersDueAt) < lastHeartbeatAt;
+  const { dataStore, reachability } = draft;
+  const home = regionOf(dataStore, record.primary?.member ?? "");
+  const gates = reachability?.epoch === record.primary?.epoch ? reachability?.gate : undefined;
+  // A gate that responds reveals a host whose agent is only late, or cannot reach the store.
+  const isSilent = (name: MemberName) =>
+    name === dataStore.walCopy?.name || gates?.[name] === "failing" || gates?.[name] === "down";
+  const atHome = membersAndWalCopy(dataStore).filter(({ region }) => region === home);
   return {
     overdue: new Set(votersOf(topology).filter(isOverdue)),
+    isRegionLost: atHome.length > 0 && atHome.every((one) => isOverdue(hostOf(one)) && isSilent(one.name)),
     lossAllowedAt:
       Math.max(draft.leaseEndedAt ?? at, heartbeat.unknownOutcomeAt ?? state.startedAt) + leaseMs,
   };

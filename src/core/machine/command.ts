@@ -51,6 +51,10 @@ export type Command =
       readonly mode: GateMode;
       readonly holdAt: InstantMs;
       readonly cutAt: InstantMs;
+      /** GATE-6. Logins and reads pass from `holdAt` until then. */
+      readonly readsUntil?: InstantMs;
+      /** GATE-6. Since when PostgreSQL is frozen. */
+      readonly frozenAt?: InstantMs;
       /** Hosts whose agents have stopped sending heartbeats. */
       readonly lostRegions?: readonly RegionName[];
     }
@@ -167,7 +171,8 @@ export type MemberOp =
       readonly acknowledgements: number;
       readonly standbys: readonly MemberName[];
     }
-  | { readonly kind: "freeze" }
+  /** Blocks commits. With `sparesQueries` it terminates no running statement, and leaves commits in flight to the gate. */
+  | { readonly kind: "freeze"; readonly sparesQueries?: true }
   | { readonly kind: "thaw" }
   /** Waits until no session of the gate has an open transaction. */
   | { readonly kind: "drain" }

@@ -39,7 +39,8 @@ export function freeze(context: TransitionContext, draft: DataStoreDraft, why: "
   if (!holderState || holderState.frozen || fencingOp || draft.lease?.record.phase !== "committed") return;
   if (context.at < fencingRetryAt) return scheduleWakeUp(draft, fencingRetryAt);
   patchHolderState(draft, { frozen: why });
-  runOp(context, draft, { kind: "freeze" }, context.state.timing.endWithinMs);
+  const op = { kind: "freeze", ...(why === "rpo" && { sparesQueries: true as const }) } as const;
+  runOp(context, draft, op, context.state.timing.endWithinMs);
   note(
     context,
     "warning",
@@ -109,10 +110,18 @@ export function sendGateMode(context: TransitionContext, draft: DataStoreDraft, 
     mode: wanted,
     holdAt: wanted === "closed" ? context.at : holdAt,
     cutAt: wanted === "closed" ? context.at : stopAt,
+    ...(wanted !== "closed" && holdAt < freezeAt && { readsUntil: freezeAt, ...confirmedFreezeOf(draft) }),
     ...(lostRegions.length > 0 && { lostRegions }),
   });
   if (holderState.gateOpen !== (wanted !== "closed"))
     patchHolderState(draft, { gateOpen: wanted !== "closed" });
+}
+
+/** GATE-6 */
+function confirmedFreezeOf({ holderState, local }: DataStoreDraft): { readonly frozenAt?: InstantMs } {
+  const frozenAt = holderState?.frozenAt;
+  const isFrozen = holderState?.frozen && !local.fencingOp && local.inspection?.frozen;
+  return isFrozen && frozenAt !== undefined ? { frozenAt } : {};
 }
 
 /** Hosts whose heartbeats have stopped. If all have, this agent is the one that is partitioned, and the list is empty. */

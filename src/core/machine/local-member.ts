@@ -249,8 +249,8 @@ function applyOperation(
       });
     case "freeze":
       patchInspection({ frozen: ok });
-      if (!ok) patchHolderState(draft, { frozen: "" });
-      return;
+      if (ok && op.sparesQueries) invalidateRouting(context);
+      return patchHolderState(draft, ok ? { frozenAt: context.at } : { frozen: "" });
     case "thaw":
       return patchInspection({ frozen: !ok });
     case "prepare-stop":

@@ -22,6 +22,7 @@ import { unsuitedRegions } from "../traffic/failover/region-fit.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import { drainedRegions } from "./drains.ts";
 import { unreachableMembers } from "./reachability.ts";
+import { rpoReportOf } from "./rpo-standbys.ts";
 import type { AgentState } from "./state.ts";
 
 /** Notifies the other agents that the local standby is sealed, or that the local primary has stopped (FOLLOWER-6). */
@@ -99,6 +100,7 @@ function reportedInspection({
 export function localReport(draft: DataStoreDraft): MemberReport | null {
   const inspection = reportedInspection(draft.local);
   if (!inspection) return null;
+  const rpo = rpoReportOf(draft);
   return {
     state: inspection.state,
     incarnation: inspection.incarnation,
@@ -114,6 +116,7 @@ export function localReport(draft: DataStoreDraft): MemberReport | null {
     streaming: inspection.streaming,
     // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
     ...(inspection.state === "primary" && inspection.waitsFor && { streamsTo: streamingFrom(inspection) }),
+    ...(rpo && { rpo }),
     ...(inspection.full && { full: true }),
     ...(draft.local.storage && { storage: draft.local.storage.report }),
     ...(typeof inspection.freePercent === "number" && { freePercent: inspection.freePercent }),

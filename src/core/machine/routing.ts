@@ -256,7 +256,9 @@ function factsOf(context: TransitionContext): RoutingFacts {
     };
     const holdMs = extraHoldMs(current);
     // Only HTTP requests are held for a stall, so a topology without services needs no new table.
-    const isStalled = 0 < topology.services.length && current.local.inspection?.areCommitsStalled;
+    const isStalled =
+      0 < topology.services.length &&
+      (current.holderState?.frozen === "rpo" || current.local.inspection?.areCommitsStalled);
     // During a claim the table still names the last primary. It is fenced, and edges need its name to hold requests.
     stores[current.dataStore.name] = committed
       ? {

@@ -65,10 +65,13 @@ export function rpoDueAt(facts: BoundFacts): InstantMs {
 
 /**
  * When the gate must hold writes to keep the RPO (P3), even if the agent or PostgreSQL hangs. The time counts from the oldest
- * unreplicated write, or else from the last inspection, after which more writes may have been acknowledged.
+ * unreplicated write, or else from the last inspection, after which more writes may have been acknowledged. It is later than
+ * the freeze, because the gate must hold reads that call volatile functions until that is confirmed (GATE-6).
  */
 export function rpoHoldAt(facts: BoundFacts): InstantMs {
   const bound = rpoBoundOf(facts);
   if (!bound || !facts.holderState) return NEVER;
-  return Math.min(firstWriteAfter(facts, bound.position), facts.holderState.walSampledAt) + bound.maxMs / 2;
+  return (
+    Math.min(firstWriteAfter(facts, bound.position), facts.holderState.walSampledAt) + 0.75 * bound.maxMs
+  );
 }

@@ -12,9 +12,9 @@
 
 import { hostOf } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
-import type { MemberRef } from "../model/record.ts";
+import type { MemberRef, RpoReport } from "../model/record.ts";
 import { isInAnyScope } from "../model/scope.ts";
-import { standbysAndFollowers } from "../model/survival.ts";
+import { protectorsOf, standbysAndFollowers } from "../model/survival.ts";
 import { NEVER, type SpanMs } from "../model/time.ts";
 import { type DataStore, type Member, membersAndWalCopy, regionOf } from "../model/topology.ts";
 import { type DataStoreDraft, note, patchHolderState, type TransitionContext } from "./context.ts";
@@ -95,13 +95,38 @@ export function mayBeListed(draft: DataStoreDraft, { member, incarnation }: Memb
 }
 
 /** RPO-3: whether writes may continue without any standby in another region. */
-export function mayRunUnprotected(
-  { state }: TransitionContext,
-  { dataStore, member }: DataStoreDraft,
-): boolean {
-  if (!dataStore.strict) return true;
+export function mayRunUnprotected({ state }: TransitionContext, draft: DataStoreDraft): boolean {
+  if (!draft.dataStore.strict) return true;
   const excluded = regionsExcludedFromQuorum(state);
-  return dataStore.members.some((one) => one.name !== member && isInAnyScope(excluded, one));
+  return protectorsOf(draft.dataStore, draft.member ?? "").some((one) => isInAnyScope(excluded, one));
+}
+
+/** The primary's report while remote protection is off, or writes are held for the RPO. */
+export function rpoReportOf({
+  dataStore,
+  member,
+  lease,
+  holderState,
+  local,
+}: DataStoreDraft): RpoReport | undefined {
+  const { inspection, inspectionStartedAt } = local;
+  if (!holderState?.progress || !inspection || lease?.record.phase !== "committed") return undefined;
+  const protectors = protectorsOf(dataStore, member ?? "");
+  const { rpo, standbys } = lease.record.durable;
+  const isProtected = dataStore.survive
+    ? rpo !== undefined
+    : standbys.some((standby) => protectors.some(({ name }) => name === standby.member));
+  const isHeld = holderState.frozen === "rpo";
+  if (protectors.length === 0 || (isProtected && !isHeld)) return undefined;
+  const [best] = protectors
+    .flatMap(({ name }) => holderState.progress?.[name] ?? [])
+    .sort((a, b) => b.flushed - a.flushed);
+  const { flushed = 0, lacksSince } = best ?? {};
+  return {
+    state: isProtected ? "held" : "off",
+    ...(flushed > 0 && { lagBytes: Math.max(0, inspection.position - flushed) }),
+    ...(lacksSince !== undefined && { lagMs: Math.ceil((inspectionStartedAt - lacksSince) / 1000) * 1000 }),
+  };
 }
 
 export function isRemote({ dataStore, member }: DataStoreDraft, standby: MemberName): boolean {

@@ -11,6 +11,7 @@ import {
   type TransitionContext,
 } from "./context.ts";
 import { freeze, gateModeOf, sendGateMode, suspendsQuorum } from "./fencing.ts";
+import { invalidateRouting } from "./routing.ts";
 import { firstWriteAfter, publishedBoundOf, rpoDueAt } from "./rpo-bound.ts";
 import { trackProgress } from "./rpo-standbys.ts";
 import type { WalSamples } from "./state.ts";
@@ -79,6 +80,9 @@ export function enforceRpo(context: TransitionContext, draft: DataStoreDraft, re
   if (context.at < holdAt && holderState.frozen === "rpo" && !fencingOp) {
     if (context.at < fencingRetryAt) return scheduleWakeUp(draft, fencingRetryAt);
     patchHolderState(draft, { frozen: "" });
+    // The gate must not rely on the freeze any longer (GATE-6).
+    if (holderState.gateOpen && gateModeOf(holderState) !== "closed") sendGateMode(context, draft);
+    invalidateRouting(context);
     runOp(context, draft, { kind: "thaw" }, context.state.timing.endWithinMs);
   }
 }

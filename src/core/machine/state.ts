@@ -258,6 +258,8 @@ export interface HolderState {
   readonly nextRenewAt: InstantMs;
   /** Why writes are frozen: the lease was not renewed, or the RPO would be exceeded. Empty if they are not frozen. */
   readonly frozen: "" | "lease" | "rpo";
+  /** When the last freeze was confirmed. */
+  readonly frozenAt?: InstantMs;
   /** Why the holder is giving up the lease, or empty. Once this is set, the holder stops renewing, kills its member and then writes `vacant`. */
   readonly giveUpReason: string;
   /** Whether the member is confirmed to have stopped, so that the holder may vacate the lease. */

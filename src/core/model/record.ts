@@ -315,12 +315,23 @@ export interface MemberReport extends MemberFacts {
   readonly storage?: StorageReport | undefined;
   /** On a primary: the standbys that stream from it, if known. */
   readonly streamsTo?: readonly MemberName[] | undefined;
+  /** On a primary whose standbys in other regions are lost or lag. */
+  readonly rpo?: RpoReport | undefined;
   /** Usable free disk space in whole percent, rounded down. */
   readonly freePercent?: number | undefined;
   /** Why the member is neither primary nor streaming: the running operation, or the last one's error. */
   readonly because?: string | undefined;
   /** Set if `because` describes a failure, rather than work in progress. */
   readonly isFailing?: true | undefined;
+}
+
+/** What a primary does about standbys that are lost or lag (RPO-3), and what the best of them lacks, as far as that is known. */
+export interface RpoReport {
+  /** `off`: remote protection is off, and writes continue. `held`: writes wait. */
+  readonly state: "off" | "held" | "unknown";
+  /** The age of the oldest write that it lacks, in whole seconds. */
+  readonly lagMs?: SpanMs | undefined;
+  readonly lagBytes?: number | undefined;
 }
 
 /** A primary that Holdfast does not manage, and the local standby's lag behind it. Both lags are null while disconnected. */

@@ -161,7 +161,7 @@ function dataStoreBlockers(
       (durable.acknowledgements === 0 || durable.standbys.includes(member.name)),
   );
   const needed = Math.max(1, durable.acknowledgements);
-  if (needed <= healthy.length) return [];
+  if (needed <= healthy.length) return rpoBlockers(store, primary, scope, offline);
   const remainingText =
     healthy.length === 0 ? "no standby" : `${healthy.length} of ${needed} standbys that commits wait for`;
   return [
@@ -173,12 +173,27 @@ function dataStoreBlockers(
   ];
 }
 
+/** A strict data store with an RPO holds writes without a standby in another region, even if a neighbour streams (RPO-3). */
+function rpoBlockers(
+  { name, members, isStrict, isRpoZero }: DataStoreView,
+  primary: HostLocation,
+  scope: Scope,
+  offline: ReadonlySet<Scope>,
+): readonly ShutdownBlocker[] {
+  const remote = members.filter(({ region }) => region !== primary.region);
+  const left = remote.filter((member) => !isInScope(scope, member));
+  if (!isStrict || isRpoZero || left.length === remote.length) return [];
+  if (left.some((member) => member.streaming && !isInAnyScope(offline, member))) return [];
+  const because = `${name} is strict, and would have no standby in another region`;
+  return [{ because, isPermanent: left.length === 0, isWaivable: true }];
+}
+
 /** Standbys in the scope that are still in the commit quorum. Shutting them down would briefly prevent a failover. */
 export function quorumStandbysIn(
   { dataStores }: Pick<StatusView, "dataStores">,
   scope: Scope,
 ): readonly ShutdownBlocker[] {
-  // Asynchronous standbys stay published while they are down.
+  // No commit waits for an asynchronous standby.
   const synchronous = dataStores.filter(({ durable }) => durable.acknowledgements > 0);
   return synchronous.flatMap((store) =>
     memberAndWalCopyViews(store)

@@ -15,7 +15,7 @@ import type { DiagnosticFields, MemberDiagnostic } from "./member-diagnostic.ts"
 import type { PendingDecision } from "./pending-decision.ts";
 import type { PlanProblem } from "./plan.ts";
 import type { LeaseProfile } from "./profile.ts";
-import type { LeaseRecord, MemberState, RequestRecord, RestoreTarget } from "./record.ts";
+import type { LeaseRecord, MemberState, RequestRecord, RestoreTarget, RpoReport } from "./record.ts";
 import type { DependencyView } from "./review/checks.ts";
 import type { FaultOrder } from "./review/fault.ts";
 import type { OutcomesView } from "./review/outcomes.ts";
@@ -221,6 +221,8 @@ export interface DataStoreView {
   readonly isStrict?: boolean;
   /** Set if the topology allows no loss of acknowledged writes. */
   readonly isRpoZero?: true;
+  /** Set while the standbys in other regions are lost or lag. */
+  readonly rpo?: RpoReport;
   readonly frozen: boolean;
   readonly durable: { readonly acknowledgements: number; readonly standbys: readonly MemberName[] };
   /**

@@ -9,8 +9,8 @@
 import type { Regions } from "./hosts.ts";
 import { separationOf } from "./hosts.ts";
 import type { MemberName } from "./id.ts";
-import { describeSpan } from "./primitives/describe.ts";
-import type { DurableSet, MemberRef, RequestRecord } from "./record.ts";
+import { describeSize, describeSpan } from "./primitives/describe.ts";
+import type { DurableSet, MemberRef, RequestRecord, RpoReport } from "./record.ts";
 import type { SurvivalView } from "./status.ts";
 import type { DataStore, HostLocation, Member } from "./topology.ts";
 import { membersAndWalCopy } from "./topology.ts";
@@ -42,6 +42,22 @@ export function hasMultiHostRegion(dataStore: DataStore): boolean {
 /** The standbys and the followers: every member whose position can be compared with the primary's. */
 export function standbysAndFollowers({ standbys, followers }: DurableSet): readonly MemberRef[] {
   return followers ? [...standbys, ...followers] : standbys;
+}
+
+/** The members that the RPO relies on: those outside the primary's region, or all others of an asynchronous data store in one region. */
+export function protectorsOf({ members, replication }: DataStore, primary: MemberName): readonly Member[] {
+  const home = members.find(({ name }) => name === primary)?.region;
+  const remote = members.filter(({ region }) => region !== home);
+  return remote.length > 0 || replication === "synchronous"
+    ? remote
+    : members.filter(({ name }) => name !== primary);
+}
+
+/** "the last 43 s of writes (12 MB)": what the best of those members lacks. */
+export function unreplicatedText({ lagMs, lagBytes }: RpoReport): string {
+  if (lagBytes === 0) return "no write so far";
+  const size = lagBytes === undefined ? "" : ` (${describeSize(lagBytes)} of WAL)`;
+  return `${lagMs === undefined ? "the latest writes" : `the last ${describeSpan(lagMs)} of writes`}${size}`;
 }
 
 /** Whether a request names this member, or only its region. */

@@ -7,9 +7,11 @@
  * - GATE-4. During a drain only sessions with something under way may continue, and only as long as GATE-1 allows.
  * - GATE-5. `login` forwards only the messages of a log-in. So a member that is promoted but not committed yet can learn who its clients
  *   are, while they learn nothing from it.
+ * - GATE-6. An order with `readsUntil` holds for the RPO: from `holdAt` until then, logins and reads pass, but no response that may
+ *   acknowledge a write. An older gate ignores the field, and holds everything.
  */
 import type { Epoch } from "../model/id.ts";
-import type { InstantMs } from "../model/time.ts";
+import { type InstantMs, NEVER } from "../model/time.ts";
 import type { GateMode } from "../model/traffic/data-plane.ts";
 
 export interface GateState {
@@ -19,6 +21,8 @@ export interface GateState {
   readonly draining: boolean;
   readonly holdAt: InstantMs;
   readonly cutAt: InstantMs;
+  /** GATE-6. Set if writes are held before `holdAt`. */
+  readonly writeHold?: { readonly from: InstantMs; readonly frozenAt: InstantMs };
 }
 
 /** The part of a port's `GateOrder` that the rules need. */
@@ -27,6 +31,9 @@ export interface GateCommand {
   readonly mode: GateMode;
   readonly holdAt: InstantMs;
   readonly cutAt: InstantMs;
+  readonly readsUntil?: InstantMs | undefined;
+  /** With `readsUntil`: since when PostgreSQL blocks all synchronous commits. Absent unless that is confirmed. */
+  readonly frozenAt?: InstantMs | undefined;
 }
 
 /** What a gate forwards. `pass`: everything. `finish`: only work in progress (a drain). `hold`: nothing. `cut`: it closes all sessions. */
@@ -46,6 +53,7 @@ export function applyCommand(state: GateState, command: GateCommand): GateOutcom
       because: `epoch ${command.epoch} is below ${state.epoch}, which the gate has already seen`,
     };
   const risen = state.epoch < command.epoch;
+  const { holdAt, readsUntil, frozenAt = NEVER } = command;
   return {
     kind: "obeyed",
     closesSessions: risen || command.mode === "closed",
@@ -54,8 +62,9 @@ export function applyCommand(state: GateState, command: GateCommand): GateOutcom
       mode: command.mode,
       // A holder that renews its lease repeats `hold` during a drain: that must not stop the drain.
       draining: command.mode === "hold" && !risen && state.draining,
-      holdAt: command.holdAt,
+      holdAt: readsUntil ?? holdAt,
       cutAt: command.cutAt,
+      ...(readsUntil !== undefined && { writeHold: { from: holdAt, frozenAt } }),
     },
   };
 }
@@ -64,7 +73,19 @@ export function applyCommand(state: GateState, command: GateCommand): GateOutcom
 export function isRenewal(state: GateState, command: GateCommand, now: InstantMs): boolean {
   const staysOpen =
     forwardingModeAt(state, now) === "pass" && command.mode === "open" && command.epoch === state.epoch;
-  return staysOpen && state.holdAt <= command.holdAt && state.cutAt <= command.cutAt;
+  const { from = state.holdAt, frozenAt = NEVER } = state.writeHold ?? {};
+  return (
+    staysOpen &&
+    from <= command.holdAt &&
+    state.holdAt <= (command.readsUntil ?? command.holdAt) &&
+    state.cutAt <= command.cutAt &&
+    (command.frozenAt ?? NEVER) <= frozenAt
+  );
+}
+
+/** GATE-6: whether responses that may acknowledge a write must wait, even if others are forwarded. */
+export function holdsWrites({ writeHold }: GateState, now: InstantMs): boolean {
+  return writeHold !== undefined && writeHold.from <= now;
 }
 
 /** Takes an epoch from a table or another gate. A gate with a lower one closes (SAFE-5). */

@@ -88,14 +88,6 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
     return refusal(
       `${strict.name} is strict: its writes would wait until ${region} is back; allow them without a standby (strict: false) before the hosts are switched off`,
     );
-  const bound = topology.dataStores.find(
-    ({ replication, members }) =>
-      replication === "asynchronous" && members.length === 2 && members.some((one) => isInScope(region, one)),
-  );
-  if (body.alone && bound)
-    return refusal(
-      `${bound.name} keeps its RPO by holding writes that no standby has: they would wait until ${region} is back; give it a third member before the hosts are switched off`,
-    );
   const decision = decideDrain(state, { region, service, percent, number: 0 });
   if (decision.kind === "drain") return null;
   const most = decision.percentMax > 0 ? `; ${decision.percentMax} percent would fit` : "";

@@ -5,6 +5,7 @@ import type { Client } from "pg";
 import type { SessionMoveSettings } from "../../../src/core/model/session.ts";
 import type { Address } from "../../../src/core/model/topology.ts";
 import type { EdgeConfig } from "../../../src/edge/config.ts";
+import { monotonicNow } from "../../../src/host/monotonic.ts";
 import { type EdgeHere, edgeConfig, type Folder, folder, startHere } from "./edges.ts";
 import { clientOf, type Postgres, startPostgres } from "./postgres.ts";
 import { RepeatingGate } from "./repeating-gate.ts";
@@ -129,6 +130,13 @@ export class SqlWorld {
 
   get #member(): string {
     return members[this.#epoch % 2] as string;
+  }
+
+  /** Holds writes for the RPO from now on (GATE-6). `cancel` ends the hold. */
+  async holdWrites({ isFrozen }: { readonly isFrozen: boolean }): Promise<void> {
+    const now = monotonicNow();
+    const hold = { holdAt: now, readsUntil: now + 600_000, ...(isFrozen && { frozenAt: now }) };
+    await this.gate.order({ member: this.#member, epoch: this.#epoch, mode: "open", cutAt: hold.readsUntil, ...hold });
   }
 
   async #order(mode: "open" | "closed"): Promise<void> {

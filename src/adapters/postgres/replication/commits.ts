@@ -105,7 +105,7 @@ export class Commits {
     await this.#awaitClientsBlocked(signal);
   }
 
-  /** Like `freeze`, for a primary without clients. */
+  /** Like `freeze`, without waiting for the commits that were just released (COMMIT-4). */
   async blockCommits(signal: AbortSignal): Promise<void> {
     // An operator may have cleared `synchronous_standby_names`, which also clears the flag.
     if (this.#isSyncRepDefined && (await this.syncStandbyNames()) === "") this.#isSyncRepDefined = false;

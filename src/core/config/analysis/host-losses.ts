@@ -49,7 +49,7 @@ export function hostLossFindings(
           `${lost} stops writes until it is back: too few members or votes remain`,
           `add a host outside that ${scope}`,
         );
-      const downtimeMs = downtimeOf(topology, store, lossMaxMs, assumptions);
+      const downtimeMs = downtimeOf(topology, store, { scope, lossMaxMs }, assumptions);
       const isShort = store.survive && scope !== "region" && lossMaxMs > 0;
       const text = `${lost}: ${heir} takes over, ${costText(downtimeMs, lossMaxMs)}`;
       return finding(
@@ -68,11 +68,11 @@ export function hostLossFindings(
 export function downtimeOf(
   topology: Topology,
   store: DataStore,
-  lossMaxMs: number,
+  { scope, lossMaxMs }: { readonly scope: string; readonly lossMaxMs: number },
   assumptions: Assumptions,
 ) {
   const { recoverMs } = recoveryFrom("silence", topology, assumptions);
-  return recoverMs + (store.survive && lossMaxMs > 0 ? topology.profile.leaseMs : 0);
+  return recoverMs + (store.survive && scope !== "region" && lossMaxMs > 0 ? topology.profile.leaseMs : 0);
 }
 
 /** Who takes over when the hosts `lost` fail, including the primary's. `heir` is null if that needs an operator. */

@@ -50,9 +50,7 @@ function objectives(topology: Topology, service: Service, assumptions: Assumptio
   const silence = recoveryFrom("silence", topology, assumptions);
   const crash = recoveryFrom("crash", topology, assumptions);
   const statelessMs = service.rules.tryTimeoutMs + assumptions.roundTripMs;
-  // SURVIVE-4
-  const waits = topology.dataStores.some(({ name, survive }) => survive && service.dataStores.includes(name));
-  const worstMs = stateful ? silence.recoverMs + (waits ? topology.profile.leaseMs : 0) : statelessMs;
+  const worstMs = stateful ? silence.recoverMs : statelessMs;
   const { rtoMs, availability } = service.objectives;
   const numbers = { worstMs, rtoMs, detectMs: stateful ? silence.detectMs : service.rules.tryTimeoutMs };
   const crashMs = stateful ? crash.recoverMs : statelessMs;

@@ -9,6 +9,7 @@ import { livenessOf } from "../../model/liveness.ts";
 import { hasError, memberDiagnostics, readOnlyStateOf } from "../../model/member-diagnostic.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { lowFreePercent } from "../../model/record.ts";
+import { hostScope } from "../../model/scope.ts";
 import { isInMaintenance, isUnserved } from "../../model/shutdown-blockers.ts";
 import {
   type DataStoreView,
@@ -84,17 +85,7 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
     );
   if (frozen && primary !== null)
     found.push(
-      diagnostic(
-        "writes-held",
-        name,
-        "error",
-        `writes to ${name} are held`,
-        // Otherwise the lease was not renewed in time. Either a renewal follows shortly, or another region
-        // takes over.
-        store.durable.acknowledgements === 0 || takeover?.lossMaxMs
-          ? "bring back its standbys: they are too far behind"
-          : "",
-      ),
+      diagnostic("writes-held", name, "error", `writes to ${name} are held`, holdAdvice(store, view)),
     );
   if (isBlocked(store) && !frozen)
     found.push(
@@ -122,6 +113,7 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
   const worst = (isRegional && store.survival?.[1]) || takeover;
   if (worst?.needs === "repair" && !isStuck && !isStoreLost) {
     const isAlone = commitsAlone(store, view);
+    const isOff = store.rpo?.state === "off";
     // A broken objective is not listed as a mere effect of a lost region, which can wait until morning.
     const region = isAlone ? undefined : missingWith(store, view);
     found.push(
@@ -129,10 +121,12 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
         "unprotected",
         name,
         isPlannedAlone(store, view) || isPlannedLack(store, view) ? "notice" : "error",
-        `${name} is not protected: ${isAlone ? "its RPO is zero, but commits wait for no standby; " : ""}${worst.text}`,
+        `${name} is not protected: ${isAlone && !isOff ? "its RPO is zero, but commits wait for no standby; " : ""}${worst.text}`,
         view.regions.some((one) => !["heard", "none"].includes(livenessOf(one)))
           ? "bring back the agents and standbys that are missing, unless they are already starting"
-          : "after a start or a change of primary, wait until the standbys stream again; else bring them back",
+          : isOff
+            ? "it is protected again once a standby in another region keeps up: check that standby, its link, and the rate of writes"
+            : "after a start or a change of primary, wait until the standbys stream again; else bring them back",
         { ...(region !== undefined && { region }), ...(isAlone && { variant: "commits-alone" }) },
       ),
     );
@@ -144,13 +138,28 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
   return found;
 }
 
-/** Whether acknowledged writes exist only on the primary, against the objective. Hosts that have yet to join are not missed. */
-function commitsAlone({ isRpoZero, durable, members, primary }: DataStoreView, view: StatusView): boolean {
+/** Empty for a lease that was not renewed in time: either a renewal follows shortly, or another region takes over. */
+function holdAdvice(store: DataStoreView, view: StatusView): string {
+  const { rpo, isStrict, members, primary } = store;
+  if (rpo?.state !== "held") return "";
+  const cause = "its standbys are too far behind for the RPO, and reads continue";
+  if (view.isStoreLost) return `${cause}; bring back those standbys, or the control store`;
+  const standbys = members.filter(({ name }) => name !== primary?.member);
+  const standby = standbys.find(({ region }) => region !== primary?.region) ?? standbys[0];
+  if (!isStrict || !standby) return cause;
+  return `${cause}; to continue without automatic failover, run: holdfast maintenance ${hostScope(view, hostOf(standby))} --begin --alone --reason "standby is behind"`;
+}
+
+/** Whether acknowledged writes exist only on the primary or in its region, against the objective. Hosts that have yet to join are not missed. */
+function commitsAlone(
+  { isRpoZero, rpo, durable, members, primary }: DataStoreView,
+  view: StatusView,
+): boolean {
   const joined = hostViews(view).flatMap((host) => (livenessOf(host) === "new" ? [] : host.name));
   const hasStandby = members.some(
     (member) => member.name !== primary?.member && joined.includes(hostOf(member)),
   );
-  return isRpoZero === true && durable.acknowledgements === 0 && hasStandby;
+  return hasStandby && (rpo?.state === "off" || (isRpoZero === true && durable.acknowledgements === 0));
 }
 
 /** Finds a silent region whose return would restore the data store's redundancy. */

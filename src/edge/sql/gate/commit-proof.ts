@@ -11,6 +11,8 @@
  * - PROOFSQL-2. Without that knowledge a session has one request in flight at a time, so that the gate can query it after each.
  * - PROOFSQL-3. No proof is possible inside a transaction block, on a replication connection, or for a role that may call none of the
  *   proof's functions. Such a session is closed if its client has sent a cancel request and warnings may be hidden.
+ * - PROOFSQL-4. During a hold for the RPO (GATE-6), a transaction that may have written through a function counts as a read if it
+ *   began after PostgreSQL was frozen and commits synchronously: a write would still be waiting.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
@@ -48,6 +50,7 @@ const messageLevelQueries = [
   calledFunction(2077, messageLevelSetting),
   requestOf(`show ${messageLevelSetting}`),
 ];
+const commitLevelQuery = requestOf("show synchronous_commit");
 /** A commit waits for standbys only if its transaction has written WAL. After the rollback, logical decoding shows nothing of that. */
 const proofTransactions = [
   "pg_logical_emit_message(true, 'holdfast', ''::pg_catalog.text)",
@@ -71,6 +74,8 @@ export interface ProvenSession {
   readonly catalog: CatalogCache;
   /** Whether this session replaces one at another member. */
   readonly hasMoved: boolean;
+  /** GATE-6: whether writes are held now, and if so, whether the last transaction began after PostgreSQL was frozen. */
+  readonly writeHold: "none" | "held" | "frozen";
   /** Forwards the held response. */
   resumeForwarding(): void;
   /** Resets the connection: the outcome of the last statement is unknown. */
@@ -90,6 +95,8 @@ export class CommitProof {
   #messageLevelQueries = messageLevelQueries;
   #proofTransactions = proofTransactions;
   #isInProgress = false;
+  /** GATE-6. Whether the last transaction may have written without a command tag. It is examined only while writes are held. */
+  mayHaveWritten = true;
   /** Whether the session has waited for the catalog at least once. */
   hasCheckedCatalog = false;
   /** Whether the gate must hold the next request in order to read `client_min_messages`, because a pipeline may otherwise never be idle. */
@@ -151,7 +158,9 @@ export class CommitProof {
     const now = monotonicNow();
     const { catalog, history } = this.#session;
     const isLevelOld = this.#messageLevelReadAt + messageLevelValidForMs <= now;
+    const writeHold = this.#examineWrites();
     const needsCheck =
+      (writeHold === "frozen" && this.mayHaveWritten) ||
       this.forbidsPipelining ||
       catalog.needsRefresh(this.#startup.user, now) ||
       (isLevelOld && (hasWriteTag || this.#mayHaveEffect("writes")));
@@ -162,8 +171,23 @@ export class CommitProof {
 
   /** Checks a response that ends a transaction while the next one is open or in flight. Returns false if the session was closed. */
   mayForwardWhileBusy(): boolean {
+    this.#examineWrites();
     this.#isCheckOverdue = this.#messageLevelReadAt + messageLevelValidForMs <= monotonicNow();
     return this.#mayForwardUnproven();
+  }
+
+  #examineWrites(): ProvenSession["writeHold"] {
+    const { writeHold } = this.#session;
+    this.mayHaveWritten = writeHold === "none" || this.#mayHaveEffect("writes");
+    return writeHold;
+  }
+
+  /** PROOFSQL-4 */
+  async #commitsSynchronously(): Promise<boolean> {
+    if (this.#mayHaveEffect("commitsAsynchronously")) return false;
+    const { messages } = await this.#session.query.run(commitLevelQuery);
+    const row = messages.find(({ type }) => type === "D");
+    return row !== undefined && !["off", "local"].includes(valueIn(row.body.subarray(2)) ?? "off");
   }
 
   /** PROOFSQL-3. Closes the session, and returns false, if a cancelled wait for standbys could go unnoticed. */
@@ -183,6 +207,9 @@ export class CommitProof {
     const cancelledAt = this.#cancelledAt;
     if (this.#mayBeCancelled()) this.#startProofTimeout();
     const isConfirmed = await this.#confirm(hasWriteTag);
+    // The check may have read the catalog, or lasted into a hold.
+    if (isConfirmed && this.#examineWrites() === "frozen" && this.mayHaveWritten)
+      this.mayHaveWritten = !(await this.#commitsSynchronously());
     clearTimeout(this.#cancelTimer);
     this.#cancelTimer = undefined;
     if (!isConfirmed) return this.#session.destroy();

@@ -226,6 +226,12 @@ export class GateSession implements ReportedSession, RespondingSession {
     return this.identity.clientCancelKey !== null;
   }
 
+  get writeHold(): "none" | "held" | "frozen" {
+    const hold = this.#owner.writeHold();
+    if (hold === null) return "none";
+    return hold.frozenAt < this.#startedAt ? "frozen" : "held";
+  }
+
   get isActive(): boolean {
     return this.#phase === "active";
   }
@@ -312,6 +318,8 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   /** A drain also lets notifications reach an idle session. With one held back, its state could never be queried. */
   #maySend(): boolean {
+    // GATE-6
+    if (this.#responses.mayAcknowledgeWrite && this.#owner.writeHold() !== null) return false;
     return (
       this.#mayForward() ||
       (this.#protocol.isIdle && !this.#isHeld() && this.#owner.forwardingMode() === forwarding.inProgressOnly)

@@ -35,6 +35,9 @@ export class ResponseQueue {
   readonly #scanner = new ServerMessageScanner();
   #chunks: Buffer[] = [];
   #isFirstChecked = false;
+  /** Whether the current transaction has changed data. */
+  #hasChanged = false;
+  #firstChunk: "read" | "change" | "end-without-change" = "read";
   #staleErrors: Set<string> | undefined;
 
   constructor(session: RespondingSession) {
@@ -43,6 +46,12 @@ export class ResponseQueue {
 
   get isEmpty(): boolean {
     return this.#chunks.length === 0;
+  }
+
+  /** GATE-6. Whether the chunk that `peek` has returned may acknowledge a write. */
+  get mayAcknowledgeWrite(): boolean {
+    if (this.#firstChunk !== "end-without-change") return this.#firstChunk === "change";
+    return this.#session.proof?.mayHaveWritten === true;
   }
 
   /** The queued chunks, bypassing the check. Use this only for the notifications of an idle session. */
@@ -76,6 +85,7 @@ export class ResponseQueue {
     const session = this.#session;
     const found = this.#scanner.scan(chunk);
     if (found.hasUnconfirmedCommit) return this.#reject();
+    this.#classify(found);
     if (session.hasMoved && found.sequenceErrorOffset !== null)
       return this.#closeAt(chunk, found.sequenceErrorOffset, sequenceValueLost);
     if (session.hasMoved && found.staleErrorOffsets !== null) {
@@ -85,6 +95,13 @@ export class ResponseQueue {
     }
     if (found.hasCancelledStatement) session.proof?.statementCancelled();
     return !found.endsTransaction || !session.isActive || this.#checkTransactionEnd(found);
+  }
+
+  #classify({ hasChangeTag, endsTransaction }: ScanResult): void {
+    const isEnd = endsTransaction && this.#session.isActive;
+    if (hasChangeTag || (isEnd && this.#hasChanged)) this.#firstChunk = "change";
+    else this.#firstChunk = isEnd ? "end-without-change" : "read";
+    this.#hasChanged = (this.#hasChanged || hasChangeTag) && !this.#scanner.isIdle;
   }
 
   #checkTransactionEnd({ readyCount }: ScanResult): boolean {

@@ -13,6 +13,7 @@ import {
   type GateCommand,
   type GateOutcome,
   type GateState,
+  holdsWrites,
   mayLogIn,
   observeEpoch,
   startDrain,
@@ -240,6 +241,11 @@ export class SessionGroup implements SessionOwner<GateSession> {
 
   mayLogIn(): boolean {
     return mayLogIn(this.#state, monotonicNow());
+  }
+
+  writeHold(): { readonly frozenAt: InstantMs } | null {
+    const { writeHold } = this.#state;
+    return writeHold && holdsWrites(this.#state, monotonicNow()) ? writeHold : null;
   }
 
   sendDeadline(): InstantMs {

@@ -18,6 +18,8 @@ export interface SessionOwner<Session> extends ReporterOwner {
   /** What may be forwarded at this instant. It reads the clock. */
   forwardingMode(): ForwardingMode;
   mayLogIn(): boolean;
+  /** GATE-6. Null unless writes are held at this instant. `frozenAt` is infinite until PostgreSQL is frozen. */
+  writeHold(): { readonly frozenAt: InstantMs } | null;
   catalogOf(database: string): CatalogCache;
   /** Invalidates the database's cached catalog in all processes of the gate. */
   catalogChanged(database: string): void;

@@ -14,6 +14,8 @@ export interface ScanResult {
   hasCancelledStatement: boolean;
   /** The chunk has a COMMIT tag, or a ReadyForQuery outside a transaction block. */
   endsTransaction: boolean;
+  /** A command that may have changed data has completed. Unlike a write tag, a plain COMMIT does not count. */
+  hasChangeTag: boolean;
   readyCount: number;
   /** The position of the first error that says that `currval` or `lastval` has no value. */
   sequenceErrorOffset: number | null;
@@ -31,6 +33,9 @@ const commitTag = tagWord("COMMIT");
 const otherReadTags = ["RESET", "RELEASE", "ROLLBACK", "DISCARD", "DEALLOCATE", "CLOSE", "UNLISTEN"].map(
   tagWord,
 );
+/** These commands change data only if their text or a function does. */
+const queryTags = ["DECLARE", "MOVE", "EXPLAIN"].map(tagWord);
+const plainCommitLength = "COMMIT\0".length;
 
 /** Whether the body of a NoticeResponse reports a cancelled wait for synchronous replication. */
 export function isSyncRepWaitCancelled(body: Buffer): boolean {
@@ -69,7 +74,9 @@ export class ServerMessageScanner implements MessageObserver {
 
   #begin(type: number): void {
     if (isAsynchronous[type] === 0) this.#isIdle = false;
-    if (type === functionResult) this.#hasWriteTag = true;
+    if (type !== functionResult) return;
+    this.#hasWriteTag = true;
+    this.#result.hasChangeTag = true;
   }
 
   message(type: number, bytes: Buffer, from: number, to: number): void {
@@ -80,7 +87,10 @@ export class ServerMessageScanner implements MessageObserver {
       result.endsTransaction ||= this.#isIdle;
     } else if (type === complete && beginsReadTag[bytes[from] ?? 0] === 0) {
       const tag = from + 4 <= to ? bytes.readUInt32BE(from) : 0;
-      this.#hasWriteTag ||= !otherReadTags.includes(tag);
+      const isWriteTag = !otherReadTags.includes(tag);
+      const isPlainCommit = tag === commitTag && to - from === plainCommitLength;
+      this.#hasWriteTag ||= isWriteTag;
+      result.hasChangeTag ||= isWriteTag && !isPlainCommit && !queryTags.includes(tag);
       result.endsTransaction ||= tag === commitTag;
     } else if (type === notice)
       result.hasUnconfirmedCommit ||= isSyncRepWaitCancelled(bytes.subarray(from, to));
@@ -102,6 +112,7 @@ function emptyResult(): ScanResult {
     hasUnconfirmedCommit: false,
     hasCancelledStatement: false,
     endsTransaction: false,
+    hasChangeTag: false,
     readyCount: 0,
     sequenceErrorOffset: null,
     staleErrorOffsets: null,
