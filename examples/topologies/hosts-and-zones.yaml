@@ -33,7 +33,7 @@ apiVersion: holdfast/v1
 kind: DataStore
 metadata: { name: shop-db }
 spec:
-  replication: { synchronous: { survive: zone, rpo: 5s } }
+  replication: { synchronous: { survive: zone, rpo: 5s, strict: false } }
   sessionContinuity: false
   members:
     - { name: pg-west-a, region: west, host: west-a, address: "10.1.1.5:7434", gate: "10.1.1.5:7433", dataDir: /var/lib/holdfast/pg }
