@@ -186,8 +186,12 @@ const alive = topology.regions.map(({ name }) => ({
   sees: {},
 }));
 
-test("asynchronous writes wait when their last standby is lost", () => {
-  const dataStores = topology.dataStores.map((one) => ({ ...one, replication: "asynchronous" as const }));
+test("strict asynchronous writes wait when their last standby is lost", () => {
+  const dataStores = topology.dataStores.map((one) => ({
+    ...one,
+    replication: "asynchronous" as const,
+    strict: true,
+  }));
   const severity = (...standbys: string[]) => {
     const stores = [{ ...store, durable: { acknowledgements: 0, standbys } }];
     const { regions } = outlookOf(

@@ -218,7 +218,7 @@ test("nobody is asked to do what nobody can, and each advice fits what is wrong"
   const held = about({ ...whole, dataStores: [{ ...led, frozen: true }] });
   assert.deepEqual([held.you, held.now], ["wait", []]);
   const durable = { acknowledgements: 0, standbys: [] };
-  const behind = about({ ...whole, dataStores: [{ ...led, frozen: true, durable }] });
+  const behind = about({ ...whole, dataStores: [{ ...led, frozen: true, durable, rpo: { state: "held" } }] });
   assert.match(behind.now[0]?.advice ?? "", /^bring back its standbys/);
   const lostStore = { isStoreLost: true, storeSeenMsAgo: 30_000 };
   const away = about({ ...whole, ...lostStore, dataStores: [{ ...led, takeover: unprotected }] });

@@ -136,7 +136,13 @@ export class SqlWorld {
   async holdWrites({ isFrozen }: { readonly isFrozen: boolean }): Promise<void> {
     const now = monotonicNow();
     const hold = { holdAt: now, readsUntil: now + 600_000, ...(isFrozen && { frozenAt: now }) };
-    await this.gate.order({ member: this.#member, epoch: this.#epoch, mode: "open", cutAt: hold.readsUntil, ...hold });
+    await this.gate.order({
+      member: this.#member,
+      epoch: this.#epoch,
+      mode: "open",
+      cutAt: hold.readsUntil,
+      ...hold,
+    });
   }
 
   async #order(mode: "open" | "closed"): Promise<void> {

@@ -107,13 +107,14 @@ test("the last copy of strict data is not given up: its writes would wait until 
     String(whyNoDrain(strict(true), first, asked)?.detail),
     /is strict: its writes would wait until west is back/,
   );
-  const bound = strict(false);
+  const bound = strict(true);
   const dataStores = bound.topology.dataStores.map((one) => ({
     ...one,
     replication: "asynchronous" as const,
+    acknowledgements: 0,
   }));
   const away = { ...bound, topology: { ...bound.topology, dataStores } };
-  assert.match(String(whyNoDrain(away, first, asked)?.detail), /keeps its RPO by holding writes/);
+  assert.equal(whyNoDrain(away, first, asked), null, "--alone also ends a hold for the RPO");
 });
 
 test("maintenance is ended as such only, and remembers what was led there when it is begun again", async () => {

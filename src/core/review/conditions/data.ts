@@ -142,12 +142,12 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
 function holdAdvice(store: DataStoreView, view: StatusView): string {
   const { rpo, isStrict, members, primary } = store;
   if (rpo?.state !== "held") return "";
-  const cause = "its standbys are too far behind for the RPO, and reads continue";
-  if (view.isStoreLost) return `${cause}; bring back those standbys, or the control store`;
+  const repair = "bring back its standbys: they are too far behind for the RPO";
+  if (view.isStoreLost) return isStrict ? repair : `${repair}; or bring back the control store`;
   const standbys = members.filter(({ name }) => name !== primary?.member);
   const standby = standbys.find(({ region }) => region !== primary?.region) ?? standbys[0];
-  if (!isStrict || !standby) return cause;
-  return `${cause}; to continue without automatic failover, run: holdfast maintenance ${hostScope(view, hostOf(standby))} --begin --alone --reason "standby is behind"`;
+  if (!isStrict || !standby) return repair;
+  return `${repair}; or, to continue without automatic failover, run: holdfast maintenance ${hostScope(view, hostOf(standby))} --begin --alone --reason "standby is behind"`;
 }
 
 /** Whether acknowledged writes exist only on the primary or in its region, against the objective. Hosts that have yet to join are not missed. */
