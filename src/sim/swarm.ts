@@ -9,7 +9,7 @@ import { firstHostSeed, hostPlan } from "./host-plans.ts";
 import { millis, seconds } from "./kernel.ts";
 import { isFair, noTimingGuarantees, type Plan } from "./plan.ts";
 import { excludedFaults, faultFor } from "./random-faults.ts";
-import { firstRpoSeed, rpoPlan } from "./rpo-plans.ts";
+import { firstRpoSeed, rpoPlan } from "./rpo/plans.ts";
 import { plainShape, type Shape } from "./shapes.ts";
 import { withStorageFaults } from "./storage-plans.ts";
 import { firstTwoRegionSeed, twoRegionPlan } from "./two-regions/plans.ts";

@@ -59,7 +59,7 @@ export const hostMutants = [
   },
   {
     name: "hosts: the RPO position is not enforced",
-    file: "machine/rpo-bound.ts",
+    file: "machine/rpo/bound.ts",
     find: "return durable.rpo;",
     replace: "return undefined;",
   },

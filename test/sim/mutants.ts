@@ -24,12 +24,12 @@ export const mutants: readonly Mutant[] = [
   {
     name: "an asynchronous primary runs on alone, however far it gets ahead",
     trap: 1,
-    file: "machine/rpo.ts",
+    file: "machine/rpo/rpo.ts",
     find: `if (holdAt <= context.at) freeze(context, draft, "rpo");`,
     replace: "if (holdAt <= context.at) scheduleWakeUp(draft, context.at + 1000);",
     also: [
       {
-        file: "machine/rpo-bound.ts",
+        file: "machine/rpo/bound.ts",
         find: "if (!bound || !facts.holderState) return NEVER;",
         replace: "return NEVER;",
       },

@@ -2,7 +2,7 @@
  * `node test/sim/rpo-hunt.ts FIRST COUNT`: runs plans for data stores with an RPO, from the seed `firstRpoSeed + FIRST`. Every
  * third run has agents of version 0.6.0. With a COUNT of 1, it prints the story of the run.
  */
-import { firstRpoSeed, rpoPlan } from "../../src/sim/rpo-plans.ts";
+import { firstRpoSeed, rpoPlan } from "../../src/sim/rpo/plans.ts";
 import { run } from "../../src/sim/run.ts";
 import { loadRelease, version060, withRelease } from "./mixed-releases.ts";
 

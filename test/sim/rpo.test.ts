@@ -9,7 +9,7 @@ import { type Fault, fault, forever } from "../../src/sim/fault.ts";
 import { FaultInjector } from "../../src/sim/fault-injector.ts";
 import { shapeWith } from "../../src/sim/host-plans.ts";
 import { millis, seconds } from "../../src/sim/kernel.ts";
-import { firstRpoSeed } from "../../src/sim/rpo-plans.ts";
+import { firstRpoSeed } from "../../src/sim/rpo/plans.ts";
 import { run } from "../../src/sim/run.ts";
 import { plainShape, type Shape } from "../../src/sim/shapes.ts";
 import { planFor } from "../../src/sim/swarm.ts";

@@ -20,7 +20,7 @@ import {
   scheduleWakeUp,
   type TransitionContext,
 } from "./context.ts";
-import { rpoHoldAt } from "./rpo-bound.ts";
+import { rpoHoldAt } from "./rpo/bound.ts";
 import type { HolderState, PlannedChange } from "./state.ts";
 
 /** The instant from which the holder's deadlines count (HOLDER-4). */

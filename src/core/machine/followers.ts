@@ -16,7 +16,7 @@ import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import { sendGateMode, suspendsQuorum } from "./fencing.ts";
 import { hasUnconfirmedWrite, writeLease } from "./lease-write.ts";
 import { nextPublication } from "./publication.ts";
-import { enforceRpo } from "./rpo.ts";
+import { enforceRpo } from "./rpo/rpo.ts";
 import {
   hasKeptUp,
   isCurrent,
@@ -26,7 +26,7 @@ import {
   mayRunUnprotected,
   noteProtection,
   streamOf,
-} from "./rpo-standbys.ts";
+} from "./rpo/standbys.ts";
 
 /** A standby within this many bytes counts as caught up. One that is further behind, such as a new one, must not hold up writes yet. */
 export const caughtUpBytes = 16 * 1024 * 1024;

@@ -16,7 +16,6 @@ import { promotionOf } from "../lease/promotion-wal.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { isChosenByOperator, type LeaseRecord, type MemberRef } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
-import { advanceAsynchronous } from "./asynchronous.ts";
 import { whyDataUnusable } from "./bootstrap.ts";
 import {
   type DataStoreDraft,
@@ -42,8 +41,9 @@ import { advanceQuorum, publishedPosition, withFlushed } from "./replication-quo
 import { acceptReseed } from "./reseed.ts";
 import { isRestoring } from "./restore.ts";
 import { invalidateRouting } from "./routing.ts";
-import { trackWrites } from "./rpo.ts";
-import { rpoDueAt } from "./rpo-bound.ts";
+import { advanceAsynchronous } from "./rpo/asynchronous.ts";
+import { rpoDueAt } from "./rpo/bound.ts";
+import { trackWrites } from "./rpo/rpo.ts";
 import { advanceChange } from "./switchover.ts";
 
 /** `configured`: the commit quorum that PostgreSQL has, or gets at the promotion. Recordings store the field names. */

@@ -35,7 +35,7 @@ import { hasUnconfirmedWrite, writeLease } from "./lease-write.ts";
 import { isOutdated, nextPublication } from "./publication.ts";
 import { hasFlappingLinks, recentReports } from "./reachability.ts";
 import { isReseedRequested } from "./reseed.ts";
-import { mayBeListed } from "./rpo-standbys.ts";
+import { mayBeListed } from "./rpo/standbys.ts";
 
 export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
   const { local, holderState } = draft;

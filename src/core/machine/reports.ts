@@ -22,7 +22,7 @@ import { unsuitedRegions } from "../traffic/failover/region-fit.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import { drainedRegions } from "./drains.ts";
 import { unreachableMembers } from "./reachability.ts";
-import { rpoReportOf } from "./rpo-standbys.ts";
+import { rpoReportOf } from "./rpo/standbys.ts";
 import type { AgentState } from "./state.ts";
 
 /** Notifies the other agents that the local standby is sealed, or that the local primary has stopped (FOLLOWER-6). */

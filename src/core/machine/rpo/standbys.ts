@@ -10,17 +10,17 @@
  *   are within the RPO themselves.
  */
 
-import { hostOf } from "../model/hosts.ts";
-import type { MemberName } from "../model/id.ts";
-import type { MemberRef, RpoReport } from "../model/record.ts";
-import { isInAnyScope } from "../model/scope.ts";
-import { protectorsOf, standbysAndFollowers } from "../model/survival.ts";
-import { NEVER, type SpanMs } from "../model/time.ts";
-import { type DataStore, type Member, membersAndWalCopy, regionOf } from "../model/topology.ts";
-import { type DataStoreDraft, note, patchHolderState, type TransitionContext } from "./context.ts";
-import { regionsExcludedFromQuorum } from "./drains.ts";
-import { firstWriteAfter } from "./rpo-bound.ts";
-import type { StandbyProgress } from "./state.ts";
+import { hostOf } from "../../model/hosts.ts";
+import type { MemberName } from "../../model/id.ts";
+import type { MemberRef, RpoReport } from "../../model/record.ts";
+import { isInAnyScope } from "../../model/scope.ts";
+import { protectorsOf, standbysAndFollowers } from "../../model/survival.ts";
+import { NEVER, type SpanMs } from "../../model/time.ts";
+import { type DataStore, type Member, membersAndWalCopy, regionOf } from "../../model/topology.ts";
+import { type DataStoreDraft, note, patchHolderState, type TransitionContext } from "../context.ts";
+import { regionsExcludedFromQuorum } from "../drains.ts";
+import type { StandbyProgress } from "../state.ts";
+import { firstWriteAfter } from "./bound.ts";
 
 /** Writes are held at half of the RPO. The difference, 830 ms of an RPO of 5 s, is for the withdrawal's write to the store. */
 function lagMaxMs({ rpoMs }: DataStore): SpanMs {

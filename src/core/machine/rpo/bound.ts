@@ -8,12 +8,12 @@
  *   safe without a write to the store, and an outage of the store holds no commit while they keep up.
  */
 
-import type { Lsn } from "../model/database/lsn.ts";
-import type { LeaseRecord, RpoBound } from "../model/record.ts";
-import { standbysAndFollowers } from "../model/survival.ts";
-import { type InstantMs, NEVER } from "../model/time.ts";
-import type { DataStore } from "../model/topology.ts";
-import type { DataStoreState } from "./state.ts";
+import type { Lsn } from "../../model/database/lsn.ts";
+import type { LeaseRecord, RpoBound } from "../../model/record.ts";
+import { standbysAndFollowers } from "../../model/survival.ts";
+import { type InstantMs, NEVER } from "../../model/time.ts";
+import type { DataStore } from "../../model/topology.ts";
+import type { DataStoreState } from "../state.ts";
 
 type BoundFacts = Pick<DataStoreState, "dataStore" | "lease" | "write" | "holderState">;
 

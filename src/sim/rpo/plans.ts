@@ -1,13 +1,13 @@
 /** Plans for data stores with an RPO: standbys that are lost or lag, outages of the control store, and the loss of the primary. */
 
-import { Random } from "../core/model/primitives/random.ts";
-import { nothingAblated } from "./ablation.ts";
-import { type Fault, fault } from "./fault.ts";
-import { shapeWith } from "./host-plans.ts";
-import { type Micros, millis, seconds } from "./kernel.ts";
-import { noTimingGuarantees, type Plan } from "./plan.ts";
-import { plainShape, type Shape } from "./shapes.ts";
-import type { WorldOptions } from "./world.ts";
+import { Random } from "../../core/model/primitives/random.ts";
+import { nothingAblated } from "../ablation.ts";
+import { type Fault, fault } from "../fault.ts";
+import { shapeWith } from "../host-plans.ts";
+import { type Micros, millis, seconds } from "../kernel.ts";
+import { noTimingGuarantees, type Plan } from "../plan.ts";
+import { plainShape, type Shape } from "../shapes.ts";
+import type { WorldOptions } from "../world.ts";
 
 /** Seeds from here on have these plans. */
 export const firstRpoSeed = 3_000_000_000;

@@ -1,14 +1,14 @@
 /** Publishes the standbys of an asynchronous data store that may take over (RPO-3, RPO-4), and enforces its RPO. */
 
-import { sameSet } from "../act/quorum.ts";
-import { hostOf } from "../model/hosts.ts";
-import type { LeaseRecord, MemberRef } from "../model/record.ts";
-import { type DataStoreDraft, isGivingUpLease, type TransitionContext } from "./context.ts";
-import { sendGateMode, suspendsQuorum } from "./fencing.ts";
-import { withFollowers } from "./followers.ts";
-import { hasUnconfirmedWrite, writeLease } from "./lease-write.ts";
-import { isOutdated, nextPublication } from "./publication.ts";
-import { publishedPosition, withFlushed } from "./replication-quorum.ts";
+import { sameSet } from "../../act/quorum.ts";
+import { hostOf } from "../../model/hosts.ts";
+import type { LeaseRecord, MemberRef } from "../../model/record.ts";
+import { type DataStoreDraft, isGivingUpLease, type TransitionContext } from "../context.ts";
+import { sendGateMode, suspendsQuorum } from "../fencing.ts";
+import { withFollowers } from "../followers.ts";
+import { hasUnconfirmedWrite, writeLease } from "../lease-write.ts";
+import { isOutdated, nextPublication } from "../publication.ts";
+import { publishedPosition, withFlushed } from "../replication-quorum.ts";
 import { enforceRpo } from "./rpo.ts";
 import {
   hasKeptUp,
@@ -18,7 +18,7 @@ import {
   mayRunUnprotected,
   noteProtection,
   streamOf,
-} from "./rpo-standbys.ts";
+} from "./standbys.ts";
 
 export function advanceAsynchronous(
   context: TransitionContext,

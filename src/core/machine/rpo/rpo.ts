@@ -1,7 +1,7 @@
 /** Enforces an RPO at the primary (TRAP-1): tracks the age of its writes, and holds new ones before unreplicated ones are too old. */
 
-import type { Lsn } from "../model/database/lsn.ts";
-import type { InstantMs, SpanMs } from "../model/time.ts";
+import type { Lsn } from "../../model/database/lsn.ts";
+import type { InstantMs, SpanMs } from "../../model/time.ts";
 import {
   type DataStoreDraft,
   isGivingUpLease,
@@ -9,12 +9,12 @@ import {
   runOp,
   scheduleWakeUp,
   type TransitionContext,
-} from "./context.ts";
-import { freeze, gateModeOf, sendGateMode, suspendsQuorum } from "./fencing.ts";
-import { invalidateRouting } from "./routing.ts";
-import { firstWriteAfter, publishedBoundOf, rpoDueAt } from "./rpo-bound.ts";
-import { trackProgress } from "./rpo-standbys.ts";
-import type { WalSamples } from "./state.ts";
+} from "../context.ts";
+import { freeze, gateModeOf, sendGateMode, suspendsQuorum } from "../fencing.ts";
+import { invalidateRouting } from "../routing.ts";
+import type { WalSamples } from "../state.ts";
+import { firstWriteAfter, publishedBoundOf, rpoDueAt } from "./bound.ts";
+import { trackProgress } from "./standbys.ts";
 
 const samplesMax = 600;
 
