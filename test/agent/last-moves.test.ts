@@ -1,0 +1,38 @@
+/** The last change of primary in the status, from the incident records. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { watchLastMoves } from "../../src/agent/history/last-moves.ts";
+import type { AgentState } from "../../src/core/machine/state.ts";
+import { emptyTimeline } from "../../src/core/review/incident.ts";
+import { seen } from "../features/plans/decisions/seen.ts";
+import { manualRuntime } from "../runtime/runtimes.ts";
+
+/** The data store is in epoch 3. */
+function lastMoveAfter(epochs: readonly number[], lossAt?: number) {
+  const store = seen({ leader: "central" }).dataStores[0]!;
+  const runtime = manualRuntime();
+  const state = { dataStores: { [store.name]: { lease: { record: { lossAt } } } } } as unknown as AgentState;
+  const withLastMove = watchLastMoves(runtime, () => state);
+  for (const epoch of epochs) {
+    const id = `${store.name}-${epoch}`;
+    const change = { kind: "failover", epochBefore: epoch - 1, epoch, from: "pg-west", to: "pg-central" };
+    const times = { impactAt: 1000 * epoch, chronicle: { ...emptyTimeline, t5Writable: 500 } };
+    const details = { writtenBy: "central", because: "", steps: [], status: "declared", redundancy: 1 };
+    const value = JSON.stringify({ schema: 1, id, dataStore: store.name, ...change, ...times, ...details });
+    runtime.hear({ key: `incident/${id}`, value, revision: epoch });
+  }
+  return withLastMove(store).lastMove;
+}
+
+test("the last move is that of the current epoch, in whichever order the records arrive", () => {
+  const move = { kind: "failover", from: "west", to: "central", at: 3500, mayHaveLostWrites: false };
+  assert.deepEqual(lastMoveAfter([3, 2]), move);
+  assert.equal(lastMoveAfter([2]), undefined);
+});
+
+test("only a loss in that move is attributed to it", () => {
+  assert.deepEqual(
+    [2, 3].map((lossAt) => lastMoveAfter([3], lossAt)?.mayHaveLostWrites),
+    [false, true],
+  );
+});

@@ -1,0 +1,61 @@
+/** Classes that declare how their routes behave, and responses that break off, through a real edge. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import type { TrafficClass } from "../../../src/core/model/traffic/degradation.ts";
+import { asksForShedding } from "../../../src/core/traffic/classes.ts";
+import { edgeReading } from "../../../src/features/outcomes/routes.ts";
+import { edgeConfig, folder, startHere } from "../parts/edges.ts";
+import { startOrigin } from "../parts/origins.ts";
+import { patient, service, signed, table, target } from "../parts/tables.ts";
+
+const queries: TrafficClass = {
+  name: "queries",
+  priority: "standard",
+  paths: ["/graphql"],
+  isReadOnly: true,
+};
+
+test("a read-only POST is served while writes are refused, and never gets the cached response of a GET", async () => {
+  using state = folder();
+  await using origin = await startOrigin(({ method }, response) => {
+    response.writeHead(200, { "cache-control": "public, max-age=600, immutable" }).end(method);
+  });
+  await using edge = await startHere(edgeConfig(state.path));
+  const orders = service([target("west", origin.port)], { rules: patient, mode: "ro", classes: [queries] });
+  await edge.apply(signed(table(1, { services: { orders } })));
+  const post = (path: string) => fetch(new URL(path, edge.http), { method: "POST", body: "{}" });
+  assert.equal(await (await fetch(new URL("/graphql", edge.http))).text(), "GET");
+  assert.equal(await (await post("/graphql")).text(), "POST");
+  assert.equal((await post("/order")).status, 503);
+});
+
+test("a class that only declares its routes turns on no load shedding", () => {
+  const classes = [
+    queries,
+    { ...queries, priority: "sheddable" },
+    { name: "all", priority: "standard" },
+  ] as const;
+  assert.deepEqual(classes.map(asksForShedding), [false, true, true]);
+});
+
+test("a response that breaks off counts as failed, unless it is an event stream", async () => {
+  using state = folder();
+  let breakOff = (): void => undefined;
+  await using origin = await startOrigin(({ headers }, response) => {
+    response.writeHead(200, { "content-type": headers.accept }).write("first part");
+    breakOff = () => void response.destroy();
+  });
+  await using edge = await startHere(edgeConfig(state.path));
+  const orders = service([target("west", origin.port)], { rules: patient });
+  await edge.apply(signed(table(1, { services: { orders } })));
+  for (const accept of ["text/csv", "text/csv", "text/event-stream"]) {
+    const response = await fetch(edge.http, { headers: { accept } });
+    breakOff();
+    await assert.rejects(response.text());
+  }
+  const { counters } = edgeReading.parse(await (await fetch(new URL("/v1/outcomes", edge.admin))).json());
+  assert.deepEqual(
+    counters.map(({ served, failed }) => [served, failed]),
+    [[1, 2]],
+  );
+});
