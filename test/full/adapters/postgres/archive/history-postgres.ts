@@ -165,7 +165,7 @@ export async function postgresEngine(root: string, signal: AbortSignal): Promise
       }),
     rowsOf: (plan) =>
       withRestored(plan, async (ask) =>
-        (await ask("select id from acked order by id")).map(({ id }) => Number(id)),
+        (await ask("select id from public.acked order by id")).map(({ id }) => Number(id)),
       ),
     async [Symbol.asyncDispose]() {
       for (const database of running) await database.stop();
