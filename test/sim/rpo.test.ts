@@ -115,6 +115,13 @@ test("a standby that was lost earlier holds no write during an outage of the con
   assert.deepEqual(store.durable.standbys, ["pg-east"]);
 });
 
+test("after a switchover in a strict pair, the old primary streams before writes would be held", () => {
+  const shape: Shape = { ...pair, profile: "balanced", rpoMs: 5000, strict: true };
+  const { longestPause, store } = play(shape, [fault("switchover", seconds(6), { a: 1 })], 16);
+  assert.equal(store.primary?.member, "pg-central");
+  assert.ok(longestPause < seconds(1.5), `${longestPause} µs`);
+});
+
 const lostAt = seconds(8);
 const withProbes: Shape = { ...zones, profile: "balanced", rpoMs: 5000, probesPorts: true };
 

@@ -154,7 +154,7 @@ function shouldDelayRejoin({ renewal, durable }: LeaseRecord, member: MemberName
 
 /**
  * After a switchover the old primary delays its restart by one lease (`local-member.ts`). The delay is skipped if the new
- * primary's commits need this member, as they do with two members.
+ * primary's commits or its RPO need this member, as they do with two members.
  */
 function isNeededForCommits(
   context: TransitionContext,
@@ -167,7 +167,7 @@ function isNeededForCommits(
   return (
     draft.local.failures === 0 &&
     others.length < durable.standbys.length &&
-    runningStandbys < durable.acknowledgements
+    runningStandbys < Math.max(1, durable.acknowledgements)
   );
 }
 
