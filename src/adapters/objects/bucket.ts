@@ -50,7 +50,8 @@ export class BucketObjects implements Objects {
 
   async list(prefix: string, signal: AbortSignal, after = ""): Promise<readonly ObjectInfo[]> {
     const what = `list ${prefix}`;
-    const found = new Map<string, ObjectInfo>();
+    const found: ObjectInfo[] = [];
+    let isInOrder = true;
     const seenPages = new Set<string>();
     let page: Record<string, string> = after === "" ? {} : { "start-after": this.#prefix + after };
     for (;;) {
@@ -62,9 +63,13 @@ export class BucketObjects implements Objects {
       const entries = elementsIn(text, "Contents");
       for (const entry of entries) {
         const info = objectInfoOf(entry, this.#prefix);
-        if (info?.name.startsWith(prefix) && after < info.name) found.set(info.name, info);
+        if (!info?.name.startsWith(prefix) || info.name <= after) continue;
+        isInOrder &&= (found.at(-1)?.name ?? "") < info.name;
+        found.push(info);
       }
-      if (fieldIn(text, "IsTruncated") !== "true") return [...found.values()].sort(byName);
+      // Only a store that differs from S3 needs the sort, which blocks the event loop.
+      if (fieldIn(text, "IsTruncated") !== "true")
+        return isInOrder ? found : [...new Map(found.map((one) => [one.name, one])).values()].sort(byName);
       // A store that knows only the first version of the listing sends no token, and continues after `marker`.
       const [token, last] = [fieldIn(text, "NextContinuationToken"), fieldIn(entries.at(-1) ?? "", "Key")];
       page = token === "" ? { marker: last, "start-after": last } : { "continuation-token": token };

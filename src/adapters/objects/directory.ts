@@ -41,7 +41,7 @@ export class DirectoryObjects implements Objects {
   }
 
   list(prefix: string, signal?: AbortSignal, after = ""): Promise<readonly ObjectInfo[]> {
-    return this.#serialize(() => this.#list(prefix, after), signal);
+    return this.#serialize(() => this.#list(prefix, after, signal), signal);
   }
 
   remove(name: string, signal?: AbortSignal): Promise<boolean> {
@@ -130,28 +130,31 @@ export class DirectoryObjects implements Objects {
     }
   }
 
-  async #list(prefix: string, after: string): Promise<readonly ObjectInfo[]> {
+  async #list(prefix: string, after: string, signal?: AbortSignal): Promise<readonly ObjectInfo[]> {
     await this.#requireBase();
     const found: ObjectInfo[] = [];
-    const slash = prefix.lastIndexOf("/");
-    const folders = [slash < 0 ? "" : prefix.slice(0, slash)];
-    for (const directory of folders) {
-      const entries = await readdir(join(this.#root, directory), { withFileTypes: true }).catch((error) => {
+    let isInOrder = true;
+    const visit = async (directory: string) => {
+      const entries = await readdir(join(this.#root, directory)).catch((error) => {
         if (codeOf(error) === "ENOENT") return [];
         throw this.#failure(error);
       });
       for (const entry of entries) {
-        const name = directory === "" ? entry.name : `${directory}/${entry.name}`;
-        const isWanted = name.startsWith(prefix) || (entry.isDirectory() && prefix.startsWith(`${name}/`));
-        if (!isWanted || entry.name.startsWith(".")) continue;
-        if (entry.isDirectory()) folders.push(name);
-        else if (after < name) {
-          const stats = await stat(join(this.#root, name)).catch(() => null);
-          if (stats) found.push({ name, bytes: stats.size, storedAt: stats.mtimeMs });
+        const name = directory + entry;
+        // "0" follows "/", so nothing below this name comes after `after` either.
+        if (!name.startsWith(prefix) || entry.startsWith(".") || `${name}0` <= after) continue;
+        signal?.throwIfAborted();
+        const stats = await stat(join(this.#root, name)).catch(() => null);
+        if (stats?.isDirectory()) await visit(`${name}/`);
+        else if (stats && after < name) {
+          isInOrder &&= (found.at(-1)?.name ?? "") < name;
+          found.push({ name, bytes: stats.size, storedAt: stats.mtimeMs });
         }
       }
-    }
-    return found.sort((a, b) => (a.name < b.name ? -1 : 1));
+    };
+    await visit(prefix.slice(0, prefix.lastIndexOf("/") + 1));
+    // libuv has sorted each directory in another thread.
+    return isInOrder ? found : found.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
   async #makeDirectory(path: string): Promise<void> {

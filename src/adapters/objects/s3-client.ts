@@ -9,6 +9,7 @@ import { whyNotReached } from "../../host/network/certificate-authorities.ts";
 import { outboundRouteTo } from "../../host/network/outbound.ts";
 import { request } from "../../host/network/undici.ts";
 import { type AwsCredentials, awsCredentials } from "./aws-credentials.ts";
+import { RequestLimit } from "./request-limit.ts";
 import { fieldIn } from "./s3-xml.ts";
 
 export interface S3Request {
@@ -46,6 +47,8 @@ const slowBytesPerSecond = 500_000;
 const contentMaxBytes = 32 * 2 ** 20;
 /** Every request gets these attempts, with or without an `OutagePolicy`. */
 const attemptsMin = 3;
+/** Each takes a connection, and so a port of a NAT gateway. */
+const inFlightMax = 16;
 const firstPauseMs = 200;
 const pauseMaxMs = 15_000;
 
@@ -69,6 +72,7 @@ export class S3Client {
   readonly #bucket: ArchiveBucket;
   readonly #credentials: AwsCredentials;
   readonly #outage: OutagePolicy | undefined;
+  readonly #limit = new RequestLimit(inFlightMax);
   /** Only an outage in the middle of a job is waited for. A wrong address, or a bucket that is down already, fails at once. */
   #wasReached = false;
 
@@ -84,7 +88,9 @@ export class S3Client {
     const digests = await digestsOf(s3Request.content);
     const retryForMs = this.#wasReached ? (this.#outage?.retryForMs ?? 0) : 0;
     for (let attempt = 1, pausedMs = 0; ; attempt++) {
-      const outcome = await this.#attempt(s3Request, digests, signal).catch((error: Error) => error);
+      const outcome = await this.#limit
+        .run(() => this.#attempt(s3Request, digests, signal), signal)
+        .catch((error: Error) => error);
       signal.throwIfAborted();
       if (!(outcome instanceof Error) && !isTransient(outcome)) {
         this.#wasReached = true;
@@ -181,9 +187,9 @@ type Digests = Readonly<Record<string, string> & { "x-amz-content-sha256": strin
  * where MD5 is disabled. Neither digest blocks the event loop for long: the agent that calls holds a lease.
  */
 async function digestsOf(content: Buffer | undefined): Promise<Digests> {
-  const sha256 = Buffer.from(await crypto.subtle.digest("SHA-256", new Uint8Array(content ?? [])));
+  if (content === undefined) return { "x-amz-content-sha256": createHash("sha256").digest("hex") };
+  const sha256 = Buffer.from(await crypto.subtle.digest("SHA-256", new Uint8Array(content)));
   const signed = { "x-amz-content-sha256": sha256.toString("hex") };
-  if (content === undefined) return signed;
   if (getFips()) return { ...signed, "x-amz-checksum-sha256": sha256.toString("base64") };
   const md5 = createHash("md5");
   for (let at = 0; at < content.length; at += 2 ** 20) {

@@ -38,6 +38,8 @@ export interface RecoveryStop {
 
 /** Clocks of hosts and of a store of objects may differ by so much. */
 const clockErrorMs = 600_000;
+/** A few milliseconds of work. An agent that holds a lease plans a restore when it seeds a member. */
+const bytesPerTurn = 2 ** 18;
 
 /** A null `to` means the end of the archive. `atLeast` is where the data becomes consistent. */
 export async function findRecoveryStop(
@@ -81,6 +83,7 @@ export async function findRecoveryStop(
     at ??= findFirstRecord(source, segment.begin);
     if (at === null) continue;
     for (const record of readRecords(source, at)) {
+      if (endsTurn(record)) await nextTurn();
       const commit = readCommit(record);
       if (atLeast <= record.lsn) spare ??= { lsn: record.lsn, end: record.end };
       if (commit && spare && wanted < Date.parse(commit.committedAt))
@@ -94,7 +97,6 @@ export async function findRecoveryStop(
       last = record.lsn;
     }
     for (const begin of loaded.keys()) if (begin + segmentBytes <= (at ?? 0)) loaded.delete(begin);
-    await nextTurn();
   }
   const end = segments.at(-1)?.end ?? 0;
   // A restore up to here would look complete, and lack everything after it.
@@ -127,11 +129,16 @@ async function isBefore(
   const at = findFirstRecord(source, segment.begin);
   let hasCommit = false;
   for (const record of at === null ? [] : readRecords(source, at)) {
+    if (endsTurn(record)) await nextTurn();
     const commit = readCommit(record);
     if (commit && moment < Date.parse(commit.committedAt)) return false;
     hasCommit ||= commit !== null;
   }
   return hasCommit;
+}
+
+function endsTurn({ lsn, end }: Pick<RecoveryStop, "lsn" | "end">): boolean {
+  return bytesPerTurn <= (lsn % bytesPerTurn) + (end - lsn);
 }
 
 /** `loaded` maps the start of each segment to its available bytes. */
