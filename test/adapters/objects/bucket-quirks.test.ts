@@ -7,6 +7,7 @@ import { longJobOutagePolicy } from "../../../src/adapters/objects/open.ts";
 import { PackedObjects } from "../../../src/adapters/objects/packed.ts";
 import { keepsItsPromises } from "./contract.ts";
 import { s3Error, startFakeS3 } from "./fake-s3.ts";
+import { MemoryObjects } from "./memory-objects.ts";
 
 const signal = new AbortController().signal;
 const refused = { code: "HOLDFAST_ARCHIVE_PLACE" };
@@ -120,3 +121,6 @@ test("a long job outlasts ten minutes of each passing error, and gives up on an 
   await assert.rejects(place.remove("RequestTimeout", signal), refused);
   assert.ok(longJobOutagePolicy.retryForMs <= pausedMs);
 });
+
+test("the destination in memory keeps the contract", () =>
+  keepsItsPromises(new PackedObjects(new MemoryObjects())));

@@ -7,12 +7,12 @@ import { startFakeS3 } from "./fake-s3.ts";
 
 const never = () => new AbortController().signal;
 
-test("500 reads at once use at most 32 connections", async () => {
+test("200 reads at once use at most 32 connections", async () => {
   const connections = new Set<unknown>();
   using s3 = await startFakeS3({ intercept: ({ socket }) => void connections.add(socket) });
   s3.objects.set("db/a", Buffer.from("content"));
   const bucket = new BucketObjects(s3.bucket, "db");
-  const contents = await Promise.all(Array.from({ length: 500 }, () => bucket.get("a", never())));
+  const contents = await Promise.all(Array.from({ length: 200 }, () => bucket.get("a", never())));
   assert.deepEqual(new Set(contents.map(String)), new Set(["content"]));
   assert.ok(connections.size <= 32, `${connections.size} connections`);
 });

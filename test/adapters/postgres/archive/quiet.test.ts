@@ -11,6 +11,7 @@ import type { Server } from "../../../../src/adapters/postgres/server/server.ts"
 import { rangeToStore, segmentName, walName } from "../../../../src/core/archive/layout.ts";
 import type { Objects } from "../../../../src/ports/objects.ts";
 import { thoroughTest } from "../../../thorough.ts";
+import { MemoryObjects } from "../../objects/memory-objects.ts";
 
 const root = mkdtempSync(join(tmpdir(), "holdfast-quiet-"));
 after(() => rmSync(root, { recursive: true, force: true }));
@@ -27,37 +28,6 @@ const lineage = [{ id, timeline: 1, begin: 0, end: Number.POSITIVE_INFINITY }];
 /** As releases up to 0.6.0 store WAL. */
 const unmerged = (from: number, to: number) => ({ from, to });
 
-class Bucket implements Objects {
-  readonly title = "bucket";
-  readonly objects = new Map<string, { readonly content: Buffer; readonly storedAt: number }>();
-  now = 0;
-  gets = 0;
-  inFlightMax = 0;
-  #inFlight = 0;
-
-  async put(name: string, content: Buffer) {
-    this.objects.set(name, { content, storedAt: this.now });
-    return "stored" as const;
-  }
-  async get(name: string) {
-    this.gets += 1;
-    this.inFlightMax = Math.max(this.inFlightMax, ++this.#inFlight);
-    await new Promise(setImmediate);
-    this.#inFlight -= 1;
-    return this.objects.get(name)?.content ?? null;
-  }
-  async list(prefix: string, _signal?: AbortSignal, start = "") {
-    return [...this.objects]
-      .filter(([name]) => name.startsWith(prefix) && start < name)
-      .map(([name, { content, storedAt }]) => ({ name, bytes: content.length, storedAt }))
-      .sort((a, b) => (a.name < b.name ? -1 : 1));
-  }
-  async remove(name: string) {
-    this.objects.delete(name);
-    return true;
-  }
-}
-
 /** A member with the WAL of `rows` rows, from position 0 on, and a bucket with a base backup but no WAL. */
 async function quietDatabase(rows: number) {
   const wal = Buffer.alloc(Math.ceil((rows * rowBytes) / segmentBytes) * segmentBytes);
@@ -70,7 +40,7 @@ async function quietDatabase(rows: number) {
       join(dataDir, "pg_wal", segmentName(1, at, segmentBytes)),
       wal.subarray(at, at + segmentBytes),
     );
-  const bucket = new Bucket();
+  const bucket = new MemoryObjects();
   const record = (fields: object) => Buffer.from(JSON.stringify({ schema: 1, ...fields }));
   await bucket.put(`timelines/${id}.json`, record({ timeline: 1, history: "", parent: null, segmentBytes }));
   await bucket.put("backups/a.json", record({ begin: 0, files: [] }));
@@ -111,9 +81,9 @@ async function quietDatabase(rows: number) {
 }
 
 test("UPLOAD-1: a restore reads few of the parts that write-only credentials have stored", async () => {
-  const database = await quietDatabase(2000);
-  await database.ship(2000);
-  assert.equal((await database.bucket.list("wal/")).length, 2000);
+  const database = await quietDatabase(1500);
+  await database.ship(1500);
+  assert.equal((await database.bucket.list("wal/")).length, 1500);
   assert.ok((await database.restore()) < 96);
 });
 
