@@ -38,7 +38,7 @@ test("merged parts restore every row, and so do 89,000 parts of an earlier relea
   assert.ok(last);
   const bytes = await readArchived(bucket, last, plan.segmentBytes, signal);
   const directory = `wal/${upTo.timeline}/`;
-  for (const part of await bucket.list(directory + last.name)) await bucket.remove(part.name);
+  for (const part of await memory.list(directory + last.name)) await memory.remove(part.name);
   const offsetOf = (index: number) => Math.floor((index * (last.end - last.begin)) / 89_000);
   for (let index = 0; index < 89_000; index++) {
     const [from, to] = [offsetOf(index), offsetOf(index + 1)];
