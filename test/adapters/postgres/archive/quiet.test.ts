@@ -59,7 +59,7 @@ async function quietDatabase(rows: number) {
     async store(count: number, rangeOf: typeof rangeToStore) {
       for (let row = 0; row < count; row++) {
         const { from, to } = rangeOf(upTo.position, upTo.position + rowBytes, segmentBytes);
-        await bucket.put(`wal/${id}/${walName(1, from, to, segmentBytes)}`, wal.subarray(from, to));
+        await bucket.put(`wal/${id}/${walName(1, from, to, segmentBytes)}.zst`, wal.subarray(from, to));
         upTo = { ...upTo, position: to };
       }
     },
