@@ -16,7 +16,11 @@ type Codec = (
 ) => void;
 
 /** Node 20 and its types lack zstd. */
-const { zstdCompress, zstdDecompress } = zlib as { zstdCompress?: Codec; zstdDecompress?: Codec };
+const { zstdCompress, zstdDecompress, zstdDecompressSync } = zlib as {
+  zstdCompress?: Codec;
+  zstdDecompress?: Codec;
+  zstdDecompressSync?: (packed: Buffer, options: zlib.ZlibOptions) => Buffer;
+};
 const zstd =
   zstdCompress && zstdDecompress
     ? { pack: promisify(zstdCompress), unpack: promisify(zstdDecompress) }
@@ -125,11 +129,25 @@ async function pack(stored: string, content: Buffer): Promise<Buffer> {
 }
 
 async function unpack(stored: string, packed: Buffer): Promise<Buffer> {
-  if (stored.endsWith(".gz")) return gunzip(packed, chunkOptionsFor(packed));
+  if (stored.endsWith(".gz"))
+    return unpackTiny(zlib.gunzipSync, packed) ?? gunzip(packed, chunkOptionsFor(packed));
   if (!stored.endsWith(".zst")) return packed;
-  if (zstd) return zstd.unpack(packed, chunkOptionsFor(packed));
+  if (zstd) return unpackTiny(zstdDecompressSync, packed) ?? zstd.unpack(packed, chunkOptionsFor(packed));
   throw new HoldfastError(
     "HOLDFAST_ARCHIVE_PLACE",
     `this Node (${process.version}) cannot read zstd: use Node 22.15 or later, or the program zstd`,
   );
+}
+
+const tinyBytes = 2048;
+
+/** For one row's WAL, another thread and a large buffer cost more than the work. Returns null for anything else. */
+function unpackTiny(unpackSync: typeof zstdDecompressSync, packed: Buffer): Buffer | null {
+  if (unpackSync === undefined || tinyBytes < packed.length) return null;
+  try {
+    return unpackSync(packed, { chunkSize: tinyBytes, maxOutputLength: tinyBytes });
+  } catch {
+    // The result is larger, or the object is damaged, which the ordinary way reports.
+    return null;
+  }
 }

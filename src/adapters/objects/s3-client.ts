@@ -145,6 +145,8 @@ export class S3Client {
       ),
     });
     const body = Buffer.from(await response.body.arrayBuffer());
+    // undici reuses a connection only from the next turn on. Before, the next request would open another.
+    await nextTurn();
     const declared = Number(response.headers["content-length"] ?? body.length);
     if (declared !== body.length) throw new Error(`only ${body.length} of ${declared} bytes arrived`);
     const status = response.statusCode;
