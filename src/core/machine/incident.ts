@@ -13,6 +13,7 @@ import { isRestoring } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
 import type { LeaseWrite, OpenIncident, PlannedChange } from "./state.ts";
 import { completeRequest } from "./switchover.ts";
+import { recordedWriteGap, writeGapOf } from "./write-gap.ts";
 
 /** Applications have reconnected by then, so a check that still fails needs an operator. */
 const validationMs: SpanMs = 20_000;
@@ -25,10 +26,12 @@ export function openIncident(
   { record: claimed, sentAt }: LeaseWrite,
 ): void {
   const stall = before ? recordedStallOf(before) : undefined;
-  const stuckMs = stall?.stalledMs ?? stuckMsOf(before);
-  const pauseMs = pauseMsIn(
-    before?.phase === "vacant" ? before.because : (draft.holderState?.giveUpReason ?? ""),
-  );
+  const vacant = before?.phase === "vacant" ? before : null;
+  // A restore in place claims the next epoch without a vacant lease.
+  const gap = vacant ? recordedWriteGap(vacant) : draft.holderState && writeGapOf(draft.holderState, sentAt);
+  const stuckMs =
+    stall?.stalledMs ?? (vacant && (abandonedPrimaryOf(vacant)?.unusableMs ?? gap?.stuckMs)) ?? 0;
+  const pauseMs = gap?.pauseMs ?? null;
   const detectedAt = (draft.leaseEndedAt ?? sentAt) - stuckMs;
   const startedAt =
     pauseMs === null ? Math.min(lastPrimaryAt(context, draft), context.at) - stuckMs : detectedAt - pauseMs;
@@ -108,21 +111,10 @@ function whyEnded(lease: LeaseRecord, { dataStore }: DataStoreDraft): string {
   return `${host} did not renew its lease, and the deadlines of the fencer and the gate of ${holder} have passed`;
 }
 
-/** The reason stored in the lease after a clean shutdown. The next holder parses the length of the pause from this text. */
+/** The reason stored in the lease after a clean shutdown. A holder before 0.7.0 parses the pause from this text. */
 export function describeHandover(change: PlannedChange | null, at: InstantMs): string {
   const hold = change?.log.findLast(({ step, event }) => step === "hold" && event === "started");
   return `handed over to ${change?.to ?? "another"}${hold ? ` after a pause of ${Math.round(at - hold.at)} ms` : ""}`;
-}
-
-function pauseMsIn(because: string): SpanMs | null {
-  const [, ms] = /^handed over .* after a pause of (\d+) ms/.exec(because) ?? [];
-  return ms === undefined ? null : Number(ms);
-}
-
-/** How long the primary kept its lease while unusable, hung or out of disk space, according to the vacant lease. */
-function stuckMsOf(before: LeaseRecord | null): SpanMs {
-  const [, ms = 0] = /has (?:been full|not answered) for (\d+) ms/.exec(before?.because ?? "") ?? [];
-  return before?.phase === "vacant" ? (abandonedPrimaryOf(before)?.unusableMs ?? Number(ms)) : 0;
 }
 
 /** When the data store last had a primary. An agent that started during the outage uses the other agents' reports. */

@@ -24,6 +24,7 @@ import { abandonment } from "./moves/usability.ts";
 import { notifyPeers } from "./reports.ts";
 import { claimRestored, isRestoring } from "./restore.ts";
 import type { HolderState } from "./state.ts";
+import { writeGapOf } from "./write-gap.ts";
 
 /** Performs the next step of giving up the lease (HOLDER-2). */
 export function relinquish(context: TransitionContext, draft: DataStoreDraft): void {
@@ -65,6 +66,7 @@ export function relinquish(context: TransitionContext, draft: DataStoreDraft): v
     basis: isCrash ? announceStop(context, draft, holderState, lease.revision) : record.basis,
     renewal: record.renewal + 1,
     durable,
+    writeGap: writeGapOf(holderState, context.at),
     because: holderState.giveUpReason,
   });
   if (final === null) patchLocal(draft, { failures: 0 });

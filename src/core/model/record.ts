@@ -98,8 +98,19 @@ export interface LeaseRecord {
   readonly storageMoves?: readonly StorageMove[] | undefined;
   /** Set from the failover of an unusable primary until its successor has proved usable. */
   readonly abandoned?: AbandonedPrimary | undefined;
+  /** Set when a holder gives up the lease after writes have stopped. Absent before 0.7.0. */
+  readonly writeGap?: WriteGap | undefined;
   /** One sentence that explains the last change other than a renewal. */
   readonly because: string;
+}
+
+/** For how long writes had stopped when the lease of `epoch` became vacant. */
+export interface WriteGap {
+  readonly epoch: Epoch;
+  /** They were held for a planned change. */
+  readonly pauseMs?: SpanMs | undefined;
+  /** The primary hung, or its disk was full. */
+  readonly stuckMs?: SpanMs | undefined;
 }
 
 /**
