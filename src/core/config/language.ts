@@ -221,7 +221,7 @@ const regionKind = object({
   votes: byDefault(
     flag,
     "true",
-    "`false`: its agents have no vote, and its loss stops nothing. For the remote one of exactly two regions.",
+    "`false`: its agents have no vote, and its loss stops nothing. For the remote one of [exactly two regions](../guide/choose-a-layout.md#two-regions).",
   ),
 });
 

@@ -10,7 +10,7 @@ import type { Problem } from "../../core/model/status.ts";
 import { hasServiceChecks } from "../../core/model/synthetic-check.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { hasRoutes } from "../../core/model/traffic/routes.ts";
-import { votersOf } from "../../core/model/voters.ts";
+import { hasNonVotingRegion, votersOf } from "../../core/model/voters.ts";
 import { followsPrimary } from "../../core/traffic/distance/placement.ts";
 import { serviceLosingRequests } from "../../core/traffic/service.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -76,6 +76,10 @@ export function beginRollout(
   if (isTooNew(listsHosts, "hosts"))
     return conflict(
       'hosts need version 0.4.0 of every agent and edge: "holdfast status" shows which to upgrade',
+    );
+  if (isTooNew(hasNonVotingRegion, "region-votes"))
+    return conflict(
+      '"votes: false" needs version 0.7.0 of every agent and edge: "holdfast status" shows which to upgrade',
     );
   if (isTooNew(hasRoutes, "routes"))
     return conflict(
