@@ -76,6 +76,7 @@ export { bootstrapFromRestored, requireEmpty } from "./postgres/archive/bootstra
 export { branchesToList, describeBranch } from "./postgres/archive/branch-text.ts";
 export { type Catalogue, readCatalogue, readHistory } from "./postgres/archive/catalogue.ts";
 export { listMonthly } from "./postgres/archive/monthly.ts";
+export { findArchiveReach } from "./postgres/archive/newest-wal.ts";
 export { planRestore, type RestorePlan } from "./postgres/archive/plan-restore.ts";
 export { pruneArchive } from "./postgres/archive/prune.ts";
 export { restoreFromArchive } from "./postgres/archive/restore.ts";

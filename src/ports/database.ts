@@ -132,6 +132,14 @@ export interface Database {
     signal: AbortSignal,
   ): Promise<Outcome<{ readonly position: Lsn }>>;
   /**
+   * Replays the archived WAL that continues a sealed member's. Call it again while `summary` is null. It then says what each
+   * destination has contributed, or why not.
+   */
+  replayArchive?(
+    request: { readonly basis: number },
+    signal: AbortSignal,
+  ): Promise<Outcome<{ readonly position: Lsn; readonly summary: string | null }>>;
+  /**
    * Makes a running standby stream from `upstream`. Fails with `mustRejoin` if their histories differ, or if
    * the upstream has removed WAL that the standby needs.
    *

@@ -97,6 +97,8 @@ export class Operations {
         });
       case "switch-data":
         return fail("there is no other data");
+      case "replay-archive":
+        return fail("there is no archive");
       case "take-wal":
         if (!this.#member.isStandby) return fail("it is not a running standby");
         return afterDelay(5, 300, () => {

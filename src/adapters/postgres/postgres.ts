@@ -13,6 +13,7 @@ import { completeHandover } from "./adopt/complete-handover.ts";
 import { ExternalStandby } from "./adopt/external-standby.ts";
 import { OldPrimaryWatch } from "./adopt/old-primary-watch.ts";
 import { takeOver } from "./adopt/take-over.ts";
+import { ArchiveReplay } from "./archive/archive-replay.ts";
 import { ArchiveCatchUp } from "./archive/catch-up.ts";
 import { findArchivedCopy, reachableDestinations } from "./archive/copy-archived.ts";
 import { activateStagedRestore, returnRetainedData } from "./archive/restored.ts";
@@ -67,6 +68,7 @@ export class PostgresMember implements Database {
   readonly #seedBackoff: SeedBackoff;
   readonly #archive: SeedingArchive;
   readonly #missingWal: ArchiveCatchUp;
+  readonly #archiveReplay: ArchiveReplay;
   readonly #declared: DeclaredObjects;
   readonly #externalStandby: ExternalStandby;
   readonly #oldPrimary: OldPrimaryWatch;
@@ -115,10 +117,9 @@ export class PostgresMember implements Database {
       ? reachableDestinations(store.archive?.places ?? [], hostOf(member), openDestination)
       : [];
     // Another host's directory may be a mount that this host shares.
-    this.#missingWal = new ArchiveCatchUp(
-      server,
-      store.archive?.places.flatMap((destination) => openDestination?.(destination) ?? []) ?? [],
-    );
+    const places = store.archive?.places.flatMap((destination) => openDestination?.(destination) ?? []) ?? [];
+    this.#missingWal = new ArchiveCatchUp(server, places);
+    this.#archiveReplay = new ArchiveReplay(server, file, places);
     this.#archive = {
       find: (source, isOnly, signal) => findArchivedCopy(destinations, source, isOnly, signal),
       isOutdated: false,
@@ -303,6 +304,13 @@ export class PostgresMember implements Database {
     return this.#operations.run("takeWal", signal, async (operationSignal) => {
       this.#requireRunning("complete its WAL");
       return { position: await fetchMissingWal(this.#server, this.#file, request, operationSignal) };
+    });
+  }
+
+  replayArchive({ basis }: { readonly basis: number }, signal: AbortSignal) {
+    return this.#operations.run("replayArchive", signal, (operationSignal) => {
+      this.#requireRunning("complete its WAL");
+      return this.#archiveReplay.advance(basis, operationSignal);
     });
   }
 

@@ -150,6 +150,13 @@ export async function runOp(
         peers.readWal(region, { copy, from, length }, signal);
       return { ...(await database.takeWal({ ...request, read }, signal)), op: op.kind };
     }
+    case "replay-archive": {
+      const outcome = await database.replayArchive?.(op, signal);
+      if (!outcome) return { kind: "failed", op: op.kind, because: "this member cannot read an archive" };
+      if (outcome.kind !== "succeeded") return { ...outcome, op: op.kind };
+      const { position, summary: detail } = outcome;
+      return { kind: "succeeded", op: op.kind, position, ...(detail !== null && { detail }) };
+    }
     case "promote": {
       const outcome = await database.promote(op, signal);
       return { ...outcome, op: op.kind };

@@ -181,7 +181,7 @@ const namedMax = 3;
 function reportFrom(
   state: AgentState,
   known: DataStoreState,
-  { name, ...place }: Member,
+  { name, ...place }: Member | WalCopy,
   now: InstantMs,
 ): MemberReport | undefined {
   const isOwn = name === known.member && storeLostFor(state, now) !== null;
@@ -283,7 +283,7 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
       };
     }),
     ...(dataStore.walCopy && {
-      walCopy: viewWalCopy(state, dataStore, dataStore.walCopy, record?.holder, head, now),
+      walCopy: viewWalCopy(state, known, dataStore.walCopy, record?.holder, head, now),
     }),
     ...lossesOf(state, dataStore, reports, record),
     ...(dataStore.replication === "synchronous" && asyncCommitsText(leader)),
@@ -300,14 +300,15 @@ function silentAgentRemark(state: AgentState, host: HostName, now: InstantMs): r
 
 function viewWalCopy(
   state: AgentState,
-  dataStore: DataStore,
+  known: DataStoreState,
   { name, ...place }: WalCopy,
   holder: MemberName | undefined,
   head: Lsn,
   now: InstantMs,
 ): MemberView {
+  const { dataStore } = known;
   const host = hostOf(place);
-  const report = state.agents[host]?.record.members[name];
+  const report = reportFrom(state, known, { name, ...place }, now);
   // The primary may have seen it flush more than its agent said last.
   const { flushed = 0 } =
     state.dataStores[dataStore.name]?.lease?.record.durable.standbys.find(({ member }) => member === name) ??

@@ -19,11 +19,12 @@ export function describeLoss(
   if (candidates.length === candidatesOf(topology, dataStore, votersOf(topology)).length)
     return `${source}. No write is lost if the last primary's disk is intact`;
   const later = "whatever the lost hosts accepted after they were cut off from here";
+  const unless = dataStore.archive ? ", except what the archive has" : "";
   const primary = lease?.primary?.member ?? "the last primary";
   if (candidates.includes(primary))
-    return `${source}. ${primary} was the last known primary. You lose ${later}`;
+    return `${source}. ${primary} was the last known primary. You lose ${later}${unless}`;
   if (!lease?.durable.standbys.some(({ member }) => candidates.includes(member)))
-    return `${source}, which was not known to be current. You may lose any number of the writes of ${primary}`;
+    return `${source}, which was not known to be current. You may lose any number of the writes of ${primary}${unless}`;
   const last = replication === "asynchronous" ? `writes (the RPO is ${describeSpan(rpoMs)})` : "commits";
-  return `${source}, last known to replicate from ${primary}. You lose the last ${last} that had not arrived, and ${later}`;
+  return `${source}, last known to replicate from ${primary}. You lose the last ${last} that had not arrived, and ${later}${unless}`;
 }

@@ -31,6 +31,7 @@ import { updateRecord } from "../../runtime/writes.ts";
 import { exit, fail } from "../exit.ts";
 import type { StepVerb } from "../setup/print-step.ts";
 import { describeLoss } from "./loss.ts";
+import { describeSources, type WalSources } from "./sources.ts";
 
 /** The host on which the command runs. */
 export interface RecoveryHost {
@@ -39,6 +40,8 @@ export interface RecoveryHost {
   readonly clock: Clock;
   /** Whether the command ran on two hosts at once, which stops the agents of both stores. */
   readonly isContested: boolean;
+  /** For the dry run. If omitted, it does not say how far each source of WAL reaches. */
+  readonly sources?: WalSources;
   print(verb: StepVerb, text: string): void;
   /** Returns the other hosts on which no process responds. */
   findSilent(): Promise<readonly HostName[]>;
@@ -105,6 +108,7 @@ export async function recover(host: RecoveryHost, order: RecoveryOrder): Promise
       "risk",
       `${known.by} recovered the control store on ${known.host} at ${new Date(known.at).toISOString()}, and these records are from another store. Unless a surviving host has joined since, you lose every write accepted there`,
     );
+  if (order.isDryRun) await printSources(host, before, survivors);
   for (const dataStore of topology.dataStores)
     host.print("risk", describeLoss(topology, dataStore, leaseIn(before, dataStore.name), survivors));
   for (const member of topology.dataStores.flatMap((one) => candidatesOf(topology, one, survivors))) {
@@ -120,6 +124,22 @@ export async function recover(host: RecoveryHost, order: RecoveryOrder): Promise
   host.print("created", `a new control store for ${describeNames(survivors)}`);
   await promoteSurvivors(host, recovery);
   return recovery;
+}
+
+async function printSources(
+  { sources, topology, print }: RecoveryHost,
+  records: Records,
+  survivors: readonly HostName[],
+) {
+  if (!sources) return;
+  const lastReported = (host: HostName, member: string) =>
+    decodedIn<AgentRecord>(records, recordKeys.agent(host))?.members[member]?.position ?? 0;
+  const lines = await Promise.all(
+    servableBy(topology, survivors).map((one) =>
+      describeSources(sources, topology, one, survivors, lastReported),
+    ),
+  );
+  for (const [verb, text] of lines.flat()) print(verb, text);
 }
 
 function servableBy(topology: Topology, survivors: readonly HostName[]): readonly DataStore[] {
@@ -226,6 +246,7 @@ async function advancePromotion(
       "started",
       `${lease.holder} on ${hostOfMember(dataStore, lease.holder)} is the primary of ${name}, in epoch ${lease.epoch}`,
     );
+    if (dataStore.archive) print("found", lease.because);
     return [];
   }
   const promoting = [`a member of ${name} must become primary`];

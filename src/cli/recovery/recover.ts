@@ -2,7 +2,9 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import {
+  findArchiveReach,
   makeId,
+  openDestination,
   openMarkedStore,
   openStore,
   probeListener,
@@ -22,6 +24,7 @@ import type { HostName } from "../../core/model/id.ts";
 import { recoverCommand } from "../../core/model/pending-decision.ts";
 import { describeNames } from "../../core/model/primitives/describe.ts";
 import { recordKeys } from "../../core/model/record.ts";
+import { memberAndWalCopyViews } from "../../core/model/status.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { isContested, newestOf } from "../../features/store-recovery/decisions.ts";
@@ -29,6 +32,7 @@ import type { Records } from "../../features/store-recovery/record.ts";
 import { Agent, request } from "../../host/network/undici.ts";
 import type { Store } from "../../ports/store.ts";
 import { failureOf, writeUntilKnown } from "../../runtime/writes.ts";
+import { connect } from "../connect.ts";
 import { lockVolume } from "../container/volume.ts";
 import { exit, fail } from "../exit.ts";
 import { replaceEtcdData, resumeEtcd } from "../setup/etcd-data.ts";
@@ -50,6 +54,7 @@ import { effectiveTopology } from "../topology/effective-topology.ts";
 import { callTimeoutMs, withPrivateEtcd } from "./private-etcd.ts";
 import { type RecoveryHost, recover } from "./procedure.ts";
 import { type LocalHost, salvage, withScratchDirectory } from "./salvage.ts";
+import type { WalSources } from "./sources.ts";
 
 export interface RecoverOptions extends HostDirectories {
   readonly confirmOff?: readonly HostName[];
@@ -93,6 +98,7 @@ export async function recoverStore(options: RecoverOptions): Promise<void> {
     topology,
     clock: systemClock,
     isContested: isContested(name, readMembership(stateDir)),
+    sources: walSourcesOf(local),
     print: printStep,
     findSilent: () => findSilent(local, name),
     findRecovery: async () =>
@@ -129,6 +135,23 @@ export async function recoverStore(options: RecoverOptions): Promise<void> {
   const finish = own && !localEtcdMember(topology, name) ? `, and then on ${name}` : "";
   if (joining.length > 0 && !isContainer(local))
     printStep("next", `to restore redundancy, run "holdfast join" on ${describeNames(joining)}${finish}`);
+}
+
+function walSourcesOf({ configDir }: LocalHost): WalSources {
+  const { topology, secrets } = filesIn(configDir);
+  return {
+    async positionOf(agent, member) {
+      try {
+        const connection = connect({ topology, agent, tokenFile: join(secrets, "token") }, "host");
+        const { dataStores } = await connection.ask((client) => client.status());
+        return dataStores.flatMap(memberAndWalCopyViews).find(({ name }) => name === member)?.position ?? 0;
+      } catch {
+        return 0;
+      }
+    },
+    reachOf: ({ name, archive }, place, from) =>
+      findArchiveReach(openDestination(place, name, archive?.keyFile), from, new AbortController().signal),
+  };
 }
 
 const isContainer = ({ stateDir }: HostDirectories) => existsSync(join(stateDir, "container.lock"));

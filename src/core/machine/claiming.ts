@@ -16,10 +16,11 @@ import { hostOf, hostOfMember } from "../model/hosts.ts";
 import type { HostName, MemberName, Revision } from "../model/id.ts";
 import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
 import { hostRank, sealsNeeded } from "../model/promotion.ts";
-import { abandonedPrimaryOf, awaitsPromotion, diskEpochOf, type LeaseRecord } from "../model/record.ts";
+import { abandonedPrimaryOf, diskEpochOf, type LeaseRecord } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
 import { membersAndWalCopy, regionOf, whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
+import { replayArchive, replayingCandidateDelayMs } from "./archive-replay.ts";
 import {
   type DataStoreDraft,
   isAlive,
@@ -154,10 +155,10 @@ function fetchMissingWal(
   return true;
 }
 
-/** A recovery must finish even if the survivor's WAL does not continue the member's. */
-const recoveryFetchAttempts = 3;
+/** A forced failover must finish even if the survivor's WAL does not continue the member's. */
+const forcedFetchAttempts = 3;
 
-/** After a recovery, finds the copy with the most WAL among those that cannot take over themselves (RECOVERY-5). */
+/** For a forced failover, finds the copy with the most WAL among those that cannot take over themselves (RECOVERY-5). */
 function survivorWithMissingWal(
   context: TransitionContext,
   draft: DataStoreDraft,
@@ -165,10 +166,9 @@ function survivorWithMissingWal(
   sealRevision: Revision,
 ): SealedMember | undefined {
   const { inspection } = draft.local;
-  if (!inspection || !awaitsPromotion(record) || recoveryFetchAttempts <= draft.local.failures)
-    return undefined;
+  if (!inspection || forcedFetchAttempts <= draft.local.failures) return undefined;
   // A member fetches only once, and the request comes after the last seal.
-  if (!approvalFor(context, draft, record)) return undefined;
+  if (approvalFor(context, draft, record)?.kind !== "allow-data-loss") return undefined;
   const reports = reportsOf(context, draft);
   return sealedMembers(sealRevision, reports).find(
     ({ member, position }) =>
@@ -217,6 +217,15 @@ export function claimIfEligible(
   const reports = reportsOf(context, draft);
   const sealRevision = sealRevisionOfLease(lease.record, lease.revision);
   if (fetchMissingWal(context, draft, lease, sealRevision)) return;
+  const usesArchive = approval?.kind === "allow-data-loss" && draft.dataStore.archive !== undefined;
+  if (usesArchive && replayArchive(context, draft, sealRevision)) return;
+  // A candidate that still replays keeps its lead.
+  const replayed = usesArchive
+    ? sealedMembers(sealRevision, reports).reduce(
+        (sum, { member }) => sum + (reports.get(member)?.position ?? 0),
+        0,
+      )
+    : 0;
   // `evidence` records when the last new vote, seal or permission for this lease revision arrived (CLAIM-5).
   const permissions = [
     context.state.topology.mode === "auto",
@@ -226,7 +235,8 @@ export function claimIfEligible(
   const count =
     votes.size +
     trustedMembers(lease.record, sealRevision, reports).length +
-    permissions.filter(Boolean).length;
+    permissions.filter(Boolean).length +
+    replayed;
   const { evidence } = draft;
   const isNew = evidence?.revision !== lease.revision || evidence.count < count;
   draft.evidence = { revision: lease.revision, count, since: isNew ? context.at : evidence.since };
@@ -245,7 +255,10 @@ export function claimIfEligible(
     leaseEndedAt: draft.leaseEndedAt ?? context.at,
     evidenceAt: draft.evidence.since,
     now: context.at,
-    candidateDelayMs: context.state.timing.candidateWaitMs,
+    candidateDelayMs: Math.max(
+      context.state.timing.candidateWaitMs,
+      usesArchive ? replayingCandidateDelayMs : 0,
+    ),
     approval: approval ? { request: approval.id, allowDataLoss: approval.kind === "allow-data-loss" } : null,
   });
   if (decision.kind === "hold") {
@@ -260,11 +273,13 @@ export function claimIfEligible(
     return;
   }
   draft.waitReason = "";
+  const archiveSummary = usesArchive ? local.archiveReplay?.summary : undefined;
+  const because = archiveSummary ? `${decision.because}; ${archiveSummary}` : decision.because;
   note(
     context,
     "alarm",
     draft.dataStore.name,
-    `${member} tries to take over with epoch ${decision.epoch}: ${decision.because}`,
+    `${member} tries to take over with epoch ${decision.epoch}: ${because}`,
   );
   draft.proof = {
     epoch: decision.epoch,
@@ -281,7 +296,7 @@ export function claimIfEligible(
     ...(decision.dataLoss && { lossAt: decision.epoch, lossMaxMs: decision.dataLoss.maxMs }),
     ...withoutPromotion(lease.record, inspection.position, decision.epoch),
     ...(isRestoring(lease.record) && { restored: undefined }),
-    because: decision.because,
+    because,
   });
 }
 

@@ -149,6 +149,8 @@ export type MemberOp =
       readonly region: RegionName;
       readonly position: Lsn;
     }
+  /** Replays archived WAL into a sealed standby (CLAIM-6). The machine repeats it until its outcome has a `detail`. */
+  | { readonly kind: "replay-archive"; readonly basis: Revision }
   /**
    * Streams from `upstream`. If the standby's WAL is a proven prefix of the upstream's, `promotedAt` is the position of the
    * promotion and `fork` its timeline switch. If `promotedAt` is null, the member must compare timeline histories first.

@@ -177,6 +177,12 @@ function applyOperation(
       return patchLocal(draft, {
         fetchedWal: { basis: op.basis, from: op.from, position: outcome.position },
       });
+    case "replay-archive":
+      if (ok && outcome.position !== undefined) patchInspection({ position: outcome.position });
+      if (ok && because === "") return;
+      return patchLocal(draft, {
+        archiveReplay: { basis: op.basis, summary: ok ? because : `the archive was skipped: ${because}` },
+      });
     case "seal":
     case "start-sealed":
       if (ok && outcome.position !== undefined)

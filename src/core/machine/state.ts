@@ -394,6 +394,8 @@ export interface LocalMemberState {
   readonly mustRejoin: boolean;
   /** WAL fetched after the seal (PROOF-8). Valid while the member is sealed against `basis`. */
   readonly fetchedWal?: FetchedWal & { readonly basis: Revision };
+  /** Set once the archive was replayed after the seal against `basis` (CLAIM-6). */
+  readonly archiveReplay?: { readonly basis: Revision; readonly summary: string };
 }
 
 export interface RunningOp {

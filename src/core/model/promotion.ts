@@ -96,3 +96,6 @@ function locationRank({ dataStore, lease, unsuited }: RankingFacts, member: Memb
   if (region === regionOf(dataStore, lease.primary?.member ?? "")) return 0;
   return unsuited.has(region) ? 2 : 1;
 }
+
+/** How long a forced failover waits for the first response of an archive destination: enough for two lost packets (CLAIM-6). */
+export const archiveRespondsWithinMs = 5000;

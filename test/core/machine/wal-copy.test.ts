@@ -4,16 +4,26 @@ import { test } from "node:test";
 import type { Command, MemberOp } from "../../../src/core/machine/command.ts";
 import type { AgentEventBody } from "../../../src/core/machine/event.ts";
 import { type LeaseRecord, recordKeys } from "../../../src/core/model/record.ts";
-import { plainShape, type Shape, storeName } from "../../../src/sim/shapes.ts";
+import type { DataStore } from "../../../src/core/model/topology.ts";
+import { plainShape, type Shape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 import { startAgent } from "../parts/agent.ts";
 import { committedLease } from "../parts/lease.ts";
 import { agentRecord, inspectionOf, reportOn } from "../parts/member.ts";
 
+const archive = { archive: { places: [], backupHour: 2, keepMs: 1, proveEveryMs: 1 } };
 const reads = ["wal-copies"];
 
 /** Starts an agent with live peers, whose writes all succeed. `reply` chooses the outcome of member operations. */
-function start(self: string, shape: Shape, lease: LeaseRecord, reply: (op: MemberOp) => object) {
-  const agent = startAgent(self, shape);
+function start(
+  self: string,
+  shape: Shape,
+  lease: LeaseRecord,
+  reply: (op: MemberOp) => object,
+  more: Partial<DataStore> = {},
+) {
+  const topology = topologyOf(shape);
+  const dataStores = topology.dataStores.map((one) => ({ ...one, ...more }));
+  const agent = startAgent(self, shape, { ...topology, dataStores });
   const ops: MemberOp[] = [];
   const claims: LeaseRecord[] = [];
   let revision = 100;
@@ -90,6 +100,69 @@ test("PROOF-8: a member that was disconnected fetches its missing WAL before it 
     ["seal", "take-wal"],
   );
   assert.equal(claims[0]?.holder, "pg-central");
+});
+
+/** pg-central has no proof, and an operator forces the failover. The witness has `copyEnd`, but is not published. */
+function force(reply: (op: MemberOp) => object, copyEnd: number) {
+  const shape = { ...plainShape, members: 2, witnesses: 1, hasWalCopy: true };
+  const durable = { ...committedLease.durable, standbys: [] };
+  const vacant = { ...committedLease, phase: "vacant", basis: -4, durable } as const;
+  const { agent, ops, claims, tell, hear } = start(
+    "central",
+    shape,
+    vacant,
+    (op) => (op.kind === "seal" ? { position: 50 } : reply(op)),
+    archive,
+  );
+  hear("central", {});
+  const seal = { basis: -4, position: copyEnd };
+  hear("east", { members: { "wal-east": reportOn("e#1", { position: copyEnd, seal, streaming: false }) } });
+  tell({ kind: "store-loaded" });
+  const seen = inspectionOf("c#1", { position: 50, streaming: false, epoch: 0 });
+  tell({ kind: "member-inspected", member: "pg-central", startedAt: agent.at + 5, seen });
+  const unforced = ops.splice(0).map(({ kind }) => kind);
+  assert.deepEqual(unforced, ["seal"]);
+  const request = {
+    schema: 1,
+    id: "r",
+    kind: "allow-data-loss",
+    dataStore: storeName,
+    toRegion: null,
+    ifEpoch: vacant.epoch,
+    by: "ada",
+    why: "",
+    at: 0,
+    status: "pending",
+    detail: "",
+  } as const;
+  tell({ kind: "record-changed", key: recordKeys.request("r"), revision: 9001, record: request });
+  for (let turn = 0; turn < 2000 && claims.length === 0; turn++) tell({ kind: "woken" });
+  return { kinds: ops.map(({ kind }) => kind), claim: claims[0] };
+}
+
+test("CLAIM-6: a forced failover replays the WAL copy and the archive before it claims, and records the result", () => {
+  const steps = [{ position: 2000 }, { position: 3000 }, { position: 3000, detail: "archive replayed" }];
+  const { kinds, claim } = force(
+    (op) => (op.kind === "replay-archive" ? (steps.shift() ?? {}) : { position: 900 }),
+    900,
+  );
+  assert.deepEqual(kinds.slice(0, 5), [
+    "take-wal",
+    "replay-archive",
+    "replay-archive",
+    "replay-archive",
+    "promote",
+  ]);
+  assert.ok(claim?.because.includes("archive replayed"));
+});
+
+test("CLAIM-6: a failed replay does not prevent a forced failover", () => {
+  const { kinds, claim } = force(
+    (op) => (op.kind === "replay-archive" ? { kind: "failed", because: "no disk" } : {}),
+    40,
+  );
+  assert.deepEqual(kinds.slice(0, 2), ["replay-archive", "promote"]);
+  assert.ok(claim?.because.includes("no disk"));
 });
 
 test("WALCOPY-4: a WAL copy with a later epoch checks with the primary whether it belongs to another cluster", () => {

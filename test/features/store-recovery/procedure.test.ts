@@ -63,3 +63,32 @@ test("a survivor without a complete copy is reported as a further risk", async (
   });
   assert.deepEqual((await dryRun({ salvage, findRecovery: async () => null })).verbs, ["risk", "risk"]);
 });
+
+test("a dry run says how far each source of WAL reaches, and names the one that it cannot read", async () => {
+  const base = topologyOf({ ...plainShape, members: 2, witnesses: 1, hasWalCopy: true });
+  const places = ["near", "far"].map(
+    (name) => ({ name, to: { kind: "folder", region: "west", path: "/" } }) as const,
+  );
+  const archive = { places, backupHour: 2, keepMs: 1, proveEveryMs: 1 };
+  const members = { "wal-east": reportOn("e#1", { position: 0x2000 }) };
+  const lines: string[] = [];
+  await dryRun({
+    findRecovery: async () => null,
+    topology: { ...base, dataStores: base.dataStores.map((one) => ({ ...one, archive })) },
+    salvage: async () => ({ [recordKeys.agent("east")]: JSON.stringify(agentRecord("east", { members })) }),
+    print: (verb, text) =>
+      void lines.push([verb, /pg-\w+|wal-\w+|near|far/.exec(text), /0\/\w+/.exec(text)].join(" ")),
+    sources: {
+      positionOf: async (host) => (host === "west" ? 0x1000 : 0),
+      reachOf: async (_, { name }) =>
+        name === "near" ? { end: 0x3000, storedAt: 0 } : Promise.reject(new Error("timeout")),
+    },
+  });
+  assert.deepEqual(lines.slice(0, 5), [
+    "found pg-west 0/1000",
+    "missing pg-central ",
+    "found wal-east 0/2000",
+    "found near 0/3000",
+    "missing far ",
+  ]);
+});

@@ -1,6 +1,6 @@
 /**
- * Gives a sealed standby the WAL tail that it lacks, from the WAL copy (a WAL receiver without a database) or from another sealed
- * standby. A running standby replays the files that it finds in pg_wal (PostgreSQL documentation, "Standby Server Operation").
+ * Gives a sealed standby the WAL tail that it lacks, from the WAL copy (a WAL receiver without a database), another sealed
+ * standby, or the archive. A running standby replays the files that it finds in pg_wal (PostgreSQL documentation, "Standby Server Operation").
  *
  * TAKEWAL-1. WAL is transferred only if one side's WAL is a prefix of the other's. The timeline histories and the last common bytes are
  *   compared.
@@ -25,6 +25,7 @@ import {
   readWalRange,
   truncateHistory,
 } from "../replication/local-timeline.ts";
+import { terminateReplayBlockers } from "../replication/replay.ts";
 import { segmentSize } from "../replication/wal-files.ts";
 import { positionOf, requireStandbyStatus } from "../server/checks/standby-status.ts";
 import { signalReload } from "../server/process/postmaster.ts";
@@ -70,7 +71,7 @@ export async function fetchMissingWal(
   const firstChunk = await request.read(from, chunkBytes, signal);
   if (firstChunk.bytes.length < commonEnd - from)
     throw refuse(
-      `its WAL ends at ${formatLsn(localEnd)}, but the WAL copy begins at ${formatLsn(firstChunk.begins)}`,
+      `its WAL ends at ${formatLsn(localEnd)}, but the source begins at ${formatLsn(firstChunk.begins)}`,
     );
   const sourceHistory = parseHistory(firstChunk.timeline, firstChunk.history);
   const { forkedAt } = compareHistories(
@@ -113,7 +114,7 @@ export async function fetchMissingWal(
         const prefetched = at === localEnd ? firstChunk.bytes.subarray(localEnd - from) : Buffer.alloc(0);
         const chunk = prefetched.length > 0 ? prefetched : (await request.read(at, chunkBytes, signal)).bytes;
         const bytes = chunk.subarray(0, Math.min(end, transferEnd) - at);
-        if (bytes.length === 0) throw refuse(`the WAL copy ends at ${formatLsn(at)}`);
+        if (bytes.length === 0) throw refuse(`the source ends at ${formatLsn(at)}`);
         await files.write(timeline, at, bytes);
         at += bytes.length;
       }
@@ -161,6 +162,8 @@ async function replayTo(
       if (to <= replayed || since + (at === from ? initialStallMs : stallMs) < now) return replayed;
       // The startup process rescans pg_wal when it wakes up, and checks for new timelines in every second loop.
       if (wokenAt + wakeEveryMs < now) {
+        // The promotion would terminate them too.
+        if (since + wakeEveryMs < now) await terminateReplayBlockers(server);
         signalReload(row.startup);
         wokenAt = now;
       }
