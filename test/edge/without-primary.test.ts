@@ -135,7 +135,7 @@ test("servez reports why an edge cannot serve, and recovers without user traffic
   world.fault.health = 200;
   await becomes("200 ok");
   await world.lead(2, { regions: { west: "draining", central: "active", east: "standby" } });
-  assert.equal(await world.ask("/.holdfast/servez/orders"), "503 region-drained");
+  assert.equal(await world.ask("/.holdfast/servez/orders"), "200 ok", "no other region has the service");
 });
 
 test("writes stop waiting for a primary that only this edge cannot reach once its region is evacuated", async () => {

@@ -13,7 +13,7 @@ import type { RegionName } from "../model/id.ts";
 import type { RoutingTable, Target } from "../model/routing.ts";
 import type { SpanMs } from "../model/time.ts";
 import type { DnsZone, ProximityRule } from "../model/topology.ts";
-import { orderTargets, weightFor } from "../traffic/choose.ts";
+import { drainedTargets, orderTargets, weightFor } from "../traffic/choose.ts";
 import type { AllowedRegions } from "../traffic/sovereignty.ts";
 import { withoutHints } from "./address-hints.ts";
 import { ancestorsOf, parseName, type WireName } from "./name.ts";
@@ -236,6 +236,12 @@ function regionsFor(
   });
   const [first] = targets;
   if (first === undefined) return allowed;
+  if (route && view.avoided.has(first.region)) {
+    // DRAIN-5
+    const drained = drainedTargets(table, route).map(({ region }) => region);
+    const lastResort = allowed.filter((region) => drained.includes(region) && !view.avoided.has(region));
+    if (0 < lastResort.length) return lastResort;
+  }
   const best = targets.filter(
     ({ region }) =>
       table.regions[region] === table.regions[first.region] &&

@@ -278,7 +278,9 @@ function factsOf(context: TransitionContext): RoutingFacts {
         };
   }
   const vantagePoints = vantageGroupsOf(topology).flatMap((hosts) => {
-    const all = hosts.map((name) => vantagePointOf(context, name));
+    // The survivors of a recovery need no confirmation from the hosts that it has excluded.
+    const included = hosts.filter((name) => !context.state.agents[name]?.record.isExcluded);
+    const all = included.map((name) => vantagePointOf(context, name));
     return credibleVantagePoints(all)[0] ?? all.slice(0, 1);
   });
   const trusted = credibleVantagePoints(vantagePoints);

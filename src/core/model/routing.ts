@@ -107,6 +107,8 @@ export interface ServiceRoute {
   readonly grpc?: GrpcMethods;
   /** If this field is absent, requests select the service by its name. */
   readonly routes?: readonly HttpRoute[];
+  /** The targets that a drain has removed from `targets`, as a last resort (DRAIN-5). Absent if there are none. */
+  readonly drained?: readonly Target[];
   /** All private endpoints, also those that are down or drained: other regions probe them through the edges (RELAY-4). */
   readonly relayed?: readonly Target[];
   readonly classes?: readonly TrafficClass[];

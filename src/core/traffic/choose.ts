@@ -2,11 +2,11 @@
  * Sorts the targets of a service in the order in which an edge tries them.
  *
  * The preferred regions come first, then the edge's own, then the others in the order of the failover plan.
- * Ejected targets come last, so the edge still tries the best one if all are ejected (TABLE-5). It never
- * tries a target that is drained, forbidden or fenced, or has weight 0.
+ * Ejected targets come last, so the edge still tries the best one if all are ejected (TABLE-5). The order
+ * has no target that is drained, forbidden or fenced, or has weight 0.
  *
  * TABLE-6. An edge ejects and retries only among the listed targets. It never changes the primary, and never
- *     uses a region that is drained, forbidden or fenced.
+ *     uses a region that is forbidden or fenced. It uses a drained one only if all others are lost (DRAIN-5).
  */
 import type { RegionName } from "../model/id.ts";
 import type { RegionState, RoutingTable, ServiceRoute, Target } from "../model/routing.ts";
@@ -34,6 +34,17 @@ export function weightFor({ weight, keeps = 1 }: Target): number {
 
 export function isUsable(table: RoutingTable, target: Target): boolean {
   return mayServe(table.regions[target.region]) && target.weight > 0;
+}
+
+/** The targets that only a drain keeps from serving (DRAIN-5). */
+export function drainedTargets(
+  { regions }: RoutingTable,
+  { targets, drained = [], allow }: Pick<ServiceRoute, "targets" | "drained" | "allow">,
+): readonly Target[] {
+  return [...targets.filter(({ region }) => regions[region] === "drained"), ...drained].filter(
+    ({ region, weight }) =>
+      0 < weight && allow.includes(region) && (regions[region] === "drained" || mayServe(regions[region])),
+  );
 }
 
 export interface ChoiceArguments {

@@ -306,11 +306,18 @@ function serviceRoute(
   const isReachable = (target: Target) => target.weight > 0 && regions[target.region] !== "drained";
   const relayed = [...service.endpoints, ...(service.versions ?? [])].filter(({ relays }) => relays);
   const alive = targets.filter((target) => health[target.region] !== "down");
+  const used = alive.some(isReachable) ? alive : targets;
+  const drained = listed.filter(
+    ({ region }) =>
+      undrainedShare(drainFacts.drains, service.name, region) === 0 &&
+      !used.some((target) => target.region === region),
+  );
   return {
     // No region may serve it. The table says so explicitly, so that it does not look like a mistake (TABLE-2).
     mode: targets.some(isReachable) ? mode : "off",
     dataStores: service.dataStores,
-    targets: alive.some(isReachable) ? alive : targets,
+    targets: used,
+    ...(drained.length > 0 && { drained }),
     allow: service.allow,
     rules: withLongerHold(service, facts),
     ...(service.traffic && { traffic: service.traffic }),

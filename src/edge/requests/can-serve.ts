@@ -51,11 +51,23 @@ export class ServingCheck {
     const [first] = matching;
     if (first === undefined) return "unknown-service";
     const state = first.table.regions[this.#ownRegion] ?? "active";
-    if (state !== "active" && state !== "standby") return "region-drained";
     const enabled = matching.filter(({ route }) => route.mode !== "off").slice(0, servicesMax);
+    if (state !== "active" && state !== "standby" && !this.#isLastResort(enabled)) return "region-drained";
     const results = await Promise.all(enabled.map((backend) => this.#resultOf(backend)));
     if (results.includes("ok")) return "ok";
     return results.includes("read-only") ? "read-only" : (results[0] ?? "service-off");
+  }
+
+  /** Whether these services all depend on drained regions, this one among them (DRAIN-1, DRAIN-5). */
+  #isLastResort(backends: readonly ServiceBackend[]): boolean {
+    for (const backend of backends) backend.suspectRegions();
+    const dependsOnDrained = (backend: ServiceBackend) => {
+      const regions = backend.liveRegionsOf(backend.picker);
+      const isUndrained = (region: string) =>
+        ["active", "standby"].includes(backend.table.regions[region] ?? "");
+      return regions.includes(this.#ownRegion) && !regions.some(isUndrained);
+    };
+    return 0 < backends.length && backends.every(dependsOnDrained);
   }
 
   /** Like `check` for each service, but a missing primary counts at once. */

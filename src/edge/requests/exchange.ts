@@ -37,7 +37,7 @@ import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import { holdLeftMs, mayResendNow, timeLeftMs } from "./budgets.ts";
 import { CachedResponse } from "./cached-response.ts";
-import { divertRegions } from "./divert.ts";
+import { divertedPicker } from "./divert.ts";
 import type { ExchangeContext, ExchangeRequest, ExchangeScope } from "./exchange-context.ts";
 import { HeldRequest, type HoldOptions } from "./held-request.ts";
 import { logMalformedResponse } from "./malformed-responses.ts";
@@ -189,7 +189,7 @@ export class Exchange implements AttemptListener {
   /** Chooses a target with free capacity and starts a try there, or holds the request. */
   #chooseTarget(degradationAction: DegradationAction): void {
     if (degradationAction === "divert")
-      this.#picker = this.#backend.pickerWithin(divertRegions(this.#class, this.#allowed));
+      this.#picker = divertedPicker(this.#backend, this.#class, this.#allowed) ?? this.#picker;
     if (!this.#request.safe) this.#picker = this.#picker.forWrites;
     const { affinity } = this.#backend.rules;
     const key = affinity === null ? null : this.#outgoing.keyHash(affinity);
@@ -200,6 +200,7 @@ export class Exchange implements AttemptListener {
     const drawn = pinned ?? this.#picker.choose(tried, key);
     if (!drawn) {
       this.#tries.clearTried();
+      this.#backend.suspectRegions();
       this.#hold("every target failed");
       return;
     }

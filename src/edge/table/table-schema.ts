@@ -71,6 +71,7 @@ const serviceRoute = z.object({
       overflowIn: z.array(z.string()).optional(),
     })
     .optional(),
+  drained: z.array(target).optional(),
   relayed: z.array(target).optional(),
   routes: z.array(z.object({ host: z.string().optional(), prefix: z.string() })).optional(),
   grpc: z.object({ readOnly: z.array(z.string()), idempotent: z.array(z.string()) }).optional(),

@@ -1,6 +1,6 @@
 /** Expands each service's route to one target per instance, and reports when the instances change. */
 
-import type { ServiceRoute, Target } from "../../core/model/routing.ts";
+import type { Target } from "../../core/model/routing.ts";
 import { groupKey, type RegionalGroup } from "../../core/model/traffic/instances.ts";
 import { pathUrlOf } from "../../core/traffic/distance/sites.ts";
 import { type InstanceTarget, targetsOfInstances } from "../../core/traffic/endpoints/instances.ts";
@@ -9,6 +9,7 @@ import type { InstanceAddress } from "../../host/instances/instance-dialer.ts";
 import { authorityOf, RelayClient } from "../../host/instances/relay-client.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import { logEvent } from "../telemetry/process-log.ts";
+import { allTargetsOf, type LocalRoute } from "./target-picker.ts";
 import type { UpstreamPaths } from "./upstream-paths.ts";
 
 export interface InstanceOptions {
@@ -45,15 +46,15 @@ export class InstanceRoutes {
   }
 
   /** Returns `route` itself if no target has instances. */
-  expand(service: string, route: ServiceRoute): ServiceRoute {
+  expand(service: string, route: LocalRoute): LocalRoute {
     this.remove(service);
-    const endpoints = route.targets.filter(({ instances }) => instances !== undefined);
+    const endpoints = allTargetsOf(route).filter(({ instances }) => instances !== undefined);
     if (endpoints.length === 0) return route;
     this.#endpoints.set(service, new Map(endpoints.map((endpoint) => [groupKey(endpoint), endpoint])));
-    const targets = route.targets.flatMap((target) =>
-      target.instances ? this.#instancesOf(target) : [target],
-    );
-    return { ...route, targets };
+    const expandAll = (targets: readonly Target[]) =>
+      targets.flatMap((target) => (target.instances ? this.#instancesOf(target) : [target]));
+    const { targets, drained, lost } = route;
+    return { ...route, targets: expandAll(targets), ...(lost && drained && { drained: expandAll(drained) }) };
   }
 
   #instancesOf(target: Target): readonly InstanceTarget[] {

@@ -8,7 +8,7 @@ import { busyTimeoutMs } from "../../core/model/traffic/health.ts";
 import { rulesOf, type ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { BusyInstances } from "../../core/traffic/busy-instances.ts";
 import { canonicalJson } from "../../core/traffic/canonical.ts";
-import { mayServe } from "../../core/traffic/choose.ts";
+import { drainedTargets, mayServe } from "../../core/traffic/choose.ts";
 import { type ConcurrencyRules, concurrencyRules } from "../../core/traffic/concurrency.ts";
 import { Overflow } from "../../core/traffic/distance/overflow.ts";
 import type { InstanceTarget } from "../../core/traffic/endpoints/instances.ts";
@@ -26,7 +26,8 @@ import type { Metrics } from "../telemetry/metrics.ts";
 import { type BackendRules, backendRules } from "./backend-rules.ts";
 import { EjectionGauges } from "./ejection-gauges.ts";
 import { type InstanceOptions, InstanceRoutes } from "./instance-routes.ts";
-import { keyOf, type PickerContext, TargetPicker } from "./target-picker.ts";
+import { LostRegions } from "./lost-regions.ts";
+import { allTargetsOf, keyOf, type LocalRoute, type PickerContext, TargetPicker } from "./target-picker.ts";
 import { Upstream } from "./upstream.ts";
 
 /** With a third of its capacity to spare, a service needs this long to catch up on a pause of 10 s. */
@@ -46,7 +47,7 @@ export class ServiceBackend {
   #primaryChangedAt = Number.NEGATIVE_INFINITY;
   readonly name: string;
   /** The route, expanded to one target for each instance. */
-  route: ServiceRoute;
+  route: LocalRoute;
   /** The route as declared in the routing table. */
   declaredRoute: ServiceRoute;
   rules: BackendRules;
@@ -80,6 +81,9 @@ export class ServiceBackend {
   /** The value is null if the routing table alone orders the regions. */
   overflow: Overflow | null = null;
   #baseline: ServiceBaseline | null = null;
+  #lostRegions: LostRegions | null = null;
+  /** Applies a change of `localRoute`. Null once the service has left the table. */
+  onRegionsLost: (() => void) | null = null;
 
   constructor(name: string, route: ServiceRoute, context: PickerContext, sampling: SamplingContext) {
     this.#sampling = sampling;
@@ -95,6 +99,38 @@ export class ServiceBackend {
 
   get table(): RoutingTable {
     return this.#context.table;
+  }
+
+  /** The declared route, with the regions that this edge has found lost. */
+  get localRoute(): LocalRoute {
+    const lost = this.#lostRegions?.lost;
+    return lost ? { ...this.declaredRoute, lost } : this.declaredRoute;
+  }
+
+  /** Checks whether regions are lost, if a drain or a `divert` relies on them (DRAIN-5). */
+  suspectRegions(): void {
+    if (!this.#reliesOnOtherRegions) return;
+    this.#lostRegions ??= new LostRegions({
+      upstreams: () =>
+        this.onRegionsLost && this.#reliesOnOtherRegions ? this.#upstreamsOf(allTargetsOf(this.route)) : [],
+      isDrained: (region) =>
+        drainedTargets(this.table, this.declaredRoute).some((target) => target.region === region),
+      onChange: () => this.onRegionsLost?.(),
+    });
+    this.#lostRegions.suspect();
+  }
+
+  get #reliesOnOtherRegions(): boolean {
+    const route = this.declaredRoute;
+    return (
+      0 < drainedTargets(this.table, route).length ||
+      route.classes?.some(({ divertTo = [] }) => 0 < divertTo.length) === true
+    );
+  }
+
+  /** The regions in which `picker` has a target that is not lost. */
+  liveRegionsOf({ ordered }: TargetPicker): readonly string[] {
+    return ordered.flatMap(({ region }) => (this.route.lost?.includes(region) ? [] : region));
   }
 
   /** Created lazily, because most of thousands of services get no request at a given edge. */
@@ -191,10 +227,12 @@ export class ServiceBackend {
   }
 
   get upstreams(): readonly Upstream[] {
-    this.#upstreams ??= this.route.targets.flatMap(
-      (target) => this.#context.upstreams.get(keyOf(target, this.route)) ?? [],
-    );
+    this.#upstreams ??= this.#upstreamsOf(this.route.targets);
     return this.#upstreams;
+  }
+
+  #upstreamsOf(targets: readonly Target[]): readonly Upstream[] {
+    return targets.flatMap((target) => this.#context.upstreams.get(keyOf(target, this.route)) ?? []);
   }
 
   /** To be called once the upstreams of a new route exist. The setting `outliers` replaces the comparison of instances. */
@@ -214,15 +252,12 @@ export class ServiceBackend {
     const endpoints = [
       ...groupBy(instances, ({ region, isTrial: isCanary }) => `${region} ${isCanary}`).values(),
     ];
-    this.outliers.follow(
-      endpoints.map((targets) =>
-        targets.flatMap((one) => this.#context.upstreams.get(keyOf(one, this.route)) ?? []),
-      ),
-    );
+    this.outliers.follow(endpoints.map((targets) => this.#upstreamsOf(targets)));
   }
 
   /** Called when an upstream was ejected or is back. */
   ejectionChanged(): void {
+    if (0 < this.requests) this.suspectRegions();
     this.outliers?.enforceLimit();
     this.picker.invalidate();
     this.#restrictedPickers = null;
@@ -348,15 +383,21 @@ export class ServiceBackends {
       if (!backend || backend.declaredRoute.routes !== route.routes) this.#finder = null;
       const updated = backend ?? this.#add(name, route, this.#context);
       updated.declaredRoute = route;
-      this.#reroute(updated, backend?.route ?? null, this.#instances.expand(name, route), changedKeys);
+      this.#reroute(
+        updated,
+        backend?.route ?? null,
+        this.#instances.expand(name, updated.localRoute),
+        changedKeys,
+      );
     }
     for (const [name, backend] of this.#backends) {
       if (Object.hasOwn(table.services, name)) continue;
       this.#backends.delete(name);
       this.#finder = null;
       backend.outliers?.follow([]);
+      backend.onRegionsLost = null;
       this.#instances.remove(name);
-      for (const target of backend.route.targets)
+      for (const target of allTargetsOf(backend.route))
         this.#detach(keyOf(target, backend.route), backend, changedKeys);
     }
     const [first] = this.all;
@@ -370,12 +411,7 @@ export class ServiceBackends {
     for (const name of names) {
       const backend = this.#backends.get(name);
       if (backend)
-        this.#reroute(
-          backend,
-          backend.route,
-          this.#instances.expand(name, backend.declaredRoute),
-          changedKeys,
-        );
+        this.#reroute(backend, backend.route, this.#instances.expand(name, backend.localRoute), changedKeys);
     }
     for (const key of changedKeys) this.#reconcileUpstream(key, (this.#context as PickerContext).table);
     this.onInstancesChanged?.();
@@ -393,20 +429,21 @@ export class ServiceBackends {
   #add(name: string, route: ServiceRoute, context: PickerContext): ServiceBackend {
     const backend = new ServiceBackend(name, route, context, this.#sampling);
     this.#backends.set(name, backend);
+    backend.onRegionsLost = () => this.#refreshInstances([name]);
     return backend;
   }
 
   #reroute(
     backend: ServiceBackend,
-    before: ServiceRoute | null,
-    route: ServiceRoute,
+    before: LocalRoute | null,
+    route: LocalRoute,
     changedKeys: Set<string>,
   ): void {
     backend.setRoute(route);
-    if (before?.targets !== route.targets || before.traffic !== route.traffic) {
+    if (!before || allTargetsOf(before) !== allTargetsOf(route) || before.traffic !== route.traffic) {
       if (before)
-        for (const target of before.targets) this.#detach(keyOf(target, before), backend, changedKeys);
-      for (const target of route.targets) {
+        for (const target of allTargetsOf(before)) this.#detach(keyOf(target, before), backend, changedKeys);
+      for (const target of allTargetsOf(route)) {
         const key = keyOf(target, route);
         const existing = this.#entries.get(key);
         const entry = existing ?? this.#open(key, target);
@@ -468,6 +505,7 @@ export class ServiceBackends {
   }
 
   async close(): Promise<void> {
+    for (const backend of this.all) backend.onRegionsLost = null;
     for (const upstream of this.#upstreams.values()) upstream.destroy();
     await this.#instances.close();
   }

@@ -4,11 +4,11 @@
  */
 
 import { groupBy } from "../../core/model/primitives/group-by.ts";
-import type { RegionState, RoutingTable, ServiceRoute } from "../../core/model/routing.ts";
+import type { RegionState, RoutingTable, ServiceRoute, Target } from "../../core/model/routing.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Priority } from "../../core/model/traffic/degradation.ts";
 import { boundEjections } from "../../core/traffic/breaker.ts";
-import { orderTargets, preferredRegions } from "../../core/traffic/choose.ts";
+import { drainedTargets, orderTargets, preferredRegions } from "../../core/traffic/choose.ts";
 import { type InstanceTarget, withoutBackups } from "../../core/traffic/endpoints/instances.ts";
 import {
   type Candidate,
@@ -32,6 +32,16 @@ export interface PickerContext {
   regionsRevision: number;
 }
 
+/** A route with one target per instance. It has `lost`, and upstreams for `drained`, only while a region fails its checks. */
+export interface LocalRoute extends ServiceRoute {
+  readonly lost?: readonly string[];
+}
+
+/** The targets that need an upstream. */
+export function allTargetsOf({ targets, drained, lost }: LocalRoute): readonly Target[] {
+  return lost && drained ? [...targets, ...drained] : targets;
+}
+
 /** During a slow start the share of an upstream grows in steps of this length. */
 const rampStepMs = 100;
 
@@ -46,7 +56,7 @@ export class TargetPicker {
   readonly #allowedRegions: AllowedRegions | null;
   readonly #isForWrites: boolean;
   #forWrites: TargetPicker | null = null;
-  #route: ServiceRoute;
+  #route: LocalRoute;
   #rules: BackendRules;
   /** The revision for which the order was computed, or -1 if it must be computed again. */
   #regionsRevision = -1;
@@ -220,7 +230,20 @@ export class TargetPicker {
     const now = monotonicNow();
     const { targets, allow } = this.#route;
     const preferred = preferredRegions(this.#route, ownRegion, this.#isForWrites);
-    const usable = orderTargets({ table, targets, allow, ownRegion, preferred, isEjected: () => false });
+    const { lost = [], drained = [] } = this.#route;
+    const allowedRegions = this.#allowedRegions;
+    const isAllowed = ({ region }: Target) => allowedRegions?.has(region) ?? true;
+    const isLost = ({ region }: Target) => lost.includes(region);
+    const undrained = orderTargets({ table, targets, allow, ownRegion, preferred, isEjected: () => false });
+    // DRAIN-5
+    const isLastResort = undrained.some(isAllowed) && undrained.filter(isAllowed).every(isLost);
+    const isRemote = ({ region }: Target) => Number(region !== ownRegion);
+    const usable = isLastResort
+      ? [
+          ...drainedTargets(table, { targets, drained, allow }).toSorted((a, b) => isRemote(a) - isRemote(b)),
+          ...undrained,
+        ]
+      : undrained;
     // An exchange in flight may still use an older route, some of whose upstreams are gone.
     const candidates = usable.flatMap((target) => {
       const upstream = upstreams.get(keyOf(target, this.#route));
@@ -238,7 +261,7 @@ export class TargetPicker {
       hash: upstream.hash,
       isNewInstance: upstream.isNewInstance,
       isPreferred: preferred.includes(target.region),
-      isEjected: upstream.isUnhealthy || (ejected[at] as boolean),
+      isEjected: (isLastResort && isLost(target)) || upstream.isUnhealthy || (ejected[at] as boolean),
     }));
     const active = withoutBackups(withHealth);
     const instances = active.filter(({ upstream, isEjected }) => upstream.isInstance && !isEjected);
@@ -249,9 +272,7 @@ export class TargetPicker {
         return all.map((upstream) => [upstream, all] as const);
       }),
     );
-    const allowedRegions = this.#allowedRegions;
-    this.#candidates =
-      allowedRegions === null ? active : active.filter(({ target }) => allowedRegions.has(target.region));
+    this.#candidates = active.filter(({ target }) => isAllowed(target));
     this.#ranking = rankUpstreams(this.#candidates, this.#rules.balancing);
     this.#rankingsWithoutRegion.clear();
     const isRamping = candidates.some(({ ramp }) => ramp < 1);

@@ -287,6 +287,12 @@ export class Upstream implements AttemptTarget {
   }
 
   /** Requests the health path once, within `timeoutMinMs` or the service's longer timeout. The result ejects nothing. */
+  async check(timeoutMinMs: number): Promise<CheckResult> {
+    const result = this.#allowForSlowRequest(await this.#runCheck(timeoutMinMs));
+    return result === "failed" && this.#servesDespiteCheck ? "passed" : result;
+  }
+
+  /** Like `check`, but a failing check is overruled only if the peers fail theirs too. */
   async passesCheck(timeoutMinMs: number): Promise<boolean> {
     const result = await this.#runCheck(timeoutMinMs);
     return result === "passed" || (result === "failed" && this.#servesDespiteCheck && this.#doPeersFail());

@@ -73,6 +73,15 @@ test("a region that people do not get into is named last, and to secondaries by 
   assert.equal(plain?.nodes.get("\x03www\x04shop\x07example\x03com\0")?.get(types.A)?.data.length, 2);
 });
 
+test("DRAIN-5: a drained region is named when all others are down", () => {
+  const addresses = (...down: readonly string[]) => {
+    const served = serve({ ...allWell, regions: { west: "drained" } }, {}, {}, undefined, new Set(down));
+    return told(served, "www.shop.example.com", types.A).answers.map((each) => show(each));
+  };
+  assert.deepEqual(addresses("central"), ["www.shop.example.com. 2 A 192.0.2.3"]);
+  assert.deepEqual(addresses("central", "east"), ["www.shop.example.com. 2 A 192.0.2.1"]);
+});
+
 test("HTTPS records of names that move keep all but the addresses, which would lead to a lost region", () => {
   const hints = `
 www IN HTTPS 1 . mandatory=alpn,ipv4hint alpn=h2 ipv4hint=192.0.2.1 ipv6hint=2001:db8::1

@@ -5,7 +5,7 @@ import fc from "fast-check";
 import type { RoutingTable } from "../../../src/core/model/routing.ts";
 import type { Drain } from "../../../src/core/model/traffic/drain.ts";
 import { accept } from "../../../src/core/traffic/accept.ts";
-import { orderTargets } from "../../../src/core/traffic/choose.ts";
+import { drainedTargets, orderTargets } from "../../../src/core/traffic/choose.ts";
 import type { RoutingFacts } from "../../../src/core/traffic/compile.ts";
 import {
   defaultRankingRules,
@@ -67,6 +67,17 @@ test("DRAIN-1: while no other region can serve a service, the drained one does, 
     "central",
     "east",
   ]);
+});
+
+test("DRAIN-5: the table keeps a drained target as a last resort, and no other", () => {
+  for (const order of [drain("west"), drain("west", { service: "orders" })]) {
+    const table = drained([order], { health: { orders: { east: "down" } } });
+    assert.ok(table.services.orders);
+    assert.deepEqual(
+      drainedTargets(table, table.services.orders).map(({ region }) => region),
+      ["west"],
+    );
+  }
 });
 
 test("DRAIN-2: a service that runs in the drained region alone stays there, and the others leave", () => {

@@ -5,11 +5,12 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { findArchiveReach, openDestination } from "../../../../../src/adapters/adapters.ts";
 import type { ArchivedUpTo } from "../../../../../src/core/model/archive.ts";
+import { parseLsn } from "../../../../../src/core/model/database/lsn.ts";
 import type { Database } from "../../../../../src/ports/database.ts";
 import type { Objects } from "../../../../../src/ports/objects.ts";
 import { fill, shipAll } from "../../../../adapters/postgres/archive/archived.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
-import { ok, within } from "../../../../contract/database.ts";
+import { eventually, ok, within } from "../../../../contract/database.ts";
 
 const [{ binDir } = { binDir: "" }] = await installations();
 const basis = 7;
@@ -28,6 +29,10 @@ async function withLaggingStandby(lab: Lab, others: readonly Objects[] = []) {
   const places = all.map((_, index) => ({ name: String(index), to }));
   let upTo: ArchivedUpTo | null = null;
   const archive = async () => {
+    // An inspection finds the end of the primary's WAL a moment later.
+    const admin = await lab.admin("pg-a");
+    const { rows } = await admin.query("select pg_current_wal_flush_lsn() as lsn").finally(() => admin.end());
+    await eventually(a, ({ position }) => parseLsn(rows[0].lsn) <= position);
     upTo = await shipAll(a, place, upTo, within(60_000));
     return upTo.position;
   };
@@ -44,8 +49,6 @@ async function withLaggingStandby(lab: Lab, others: readonly Objects[] = []) {
     ok(await a.end(within(20_000)));
     ok(await a.startSealed({ basis: 1 }, within(60_000)));
     ok(await a.promote({ epoch, ...alone }, within(60_000)));
-    const admin = await lab.admin("pg-a");
-    await admin.query("checkpoint").finally(() => admin.end());
   };
   return { a, b, place, sealedAt, archive, beginEpoch };
 }
