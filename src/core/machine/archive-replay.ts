@@ -1,6 +1,6 @@
 /**
  * CLAIM-6. Before a forced failover, every candidate replays the archived WAL that continues its own. A failure is reported, and
- * does not prevent the failover.
+ *   does not prevent the failover.
  */
 import type { Revision } from "../model/id.ts";
 import { sealRevisionOf } from "../model/inspection.ts";
