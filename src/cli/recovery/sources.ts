@@ -3,7 +3,6 @@ import { formatLsn, type Lsn } from "../../core/model/database/lsn.ts";
 import { messageOf } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { HostName, MemberName } from "../../core/model/id.ts";
-import { describeSize } from "../../core/model/primitives/describe.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import {
   type ArchiveDestination,
@@ -49,7 +48,7 @@ export async function describeSources(
   );
   const gain = (end: Lsn) =>
     0 < best && best < end
-      ? `: ${describeSize(end - best)} more, which is replayed first if it continues the data`
+      ? `: ${end - best} bytes more, which are replayed first if they continue the data`
       : "";
 
   const copyLines = copies.map(({ name, host, isLost, isLive, position }): Line => {

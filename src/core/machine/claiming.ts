@@ -16,7 +16,7 @@ import { hostOf, hostOfMember } from "../model/hosts.ts";
 import type { HostName, MemberName, Revision } from "../model/id.ts";
 import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
 import { hostRank, sealsNeeded } from "../model/promotion.ts";
-import { abandonedPrimaryOf, diskEpochOf, type LeaseRecord } from "../model/record.ts";
+import { abandonedPrimaryOf, awaitsPromotion, diskEpochOf, type LeaseRecord } from "../model/record.ts";
 import type { SpanMs } from "../model/time.ts";
 import { membersAndWalCopy, regionOf, whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
@@ -274,7 +274,9 @@ export function claimIfEligible(
   }
   draft.waitReason = "";
   const archiveSummary = usesArchive ? local.archiveReplay?.summary : undefined;
-  const because = archiveSummary ? `${decision.because}; ${archiveSummary}` : decision.because;
+  // After a recovery, the missing proof is no news.
+  const reasons = [!(archiveSummary && awaitsPromotion(lease.record)) && decision.because, archiveSummary];
+  const because = reasons.filter(Boolean).join("; ");
   note(
     context,
     "alarm",
