@@ -346,7 +346,7 @@ export async function openMarkedStore(
       // Loaded on demand, because the client takes 10 MB. The status module is loaded with it, since an
       // upgrade may replace this process's files before it is needed.
       const [{ openEtcdStore }] = await Promise.all([import("./etcd/etcd.ts"), import("./etcd/status.ts")]);
-      const spares = recovery === "" ? [] : spareEndpointsOf({ store, regions });
+      const spares = recovery ? spareEndpointsOf({ store, regions }) : [];
       return openEtcdStore({
         endpoints: [...rotatedFrom(store.endpoints, Math.max(0, index)), ...spares],
         spares,

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { viewStatus } from "../../src/agent/status/view.ts";
+import { describeLoss } from "../../src/cli/recovery/loss.ts";
 import { conditionsOf } from "../../src/core/review/conditions.ts";
 import { nothingAblated } from "../../src/sim/ablation.ts";
 import { type Fault, fault, forever } from "../../src/sim/fault.ts";
@@ -36,6 +37,7 @@ function play(faults: readonly Fault[], untilS: number, host = "west-3", remoteZ
   const { state } = world.site(host).agent;
   assert.ok(state);
   const view = viewStatus(state, state.lastStoreWriteAt);
+  const { dataStore, lease } = state.dataStores["orders-db"] ?? assert.fail("the agent has no data store");
   return {
     store: view.dataStores[0] ?? assert.fail("the status has no data store"),
     keys: conditionsOf(view).map(({ key }) => key),
@@ -43,6 +45,7 @@ function play(faults: readonly Fault[], untilS: number, host = "west-3", remoteZ
     primaries: [...world.members.values()].flatMap((one) =>
       one.isPrimary && one.process.alive ? one.name : [],
     ),
+    lossInRecovery: describeLoss(state.topology, dataStore, lease?.record ?? null, ["central"]),
     epochs: world.oracle.committedEpochs,
   };
 }
@@ -53,7 +56,8 @@ test("seeds with two regions break no invariant", () => {
 });
 
 test("the status says that only the loss of the home region needs a recovery, and raises no alert", () => {
-  const { store, keys } = play([], 5);
+  const { store, keys, lossInRecovery } = play([], 5);
+  assert.match(lossInRecovery, /the RPO is 2 s/);
   assert.deepEqual(
     store.survival?.map(({ scope, region, needs, lossMaxMs }) => [scope, region, needs, lossMaxMs]),
     [
@@ -66,9 +70,10 @@ test("the status says that only the loss of the home region needs a recovery, an
 });
 
 test("without the remote region, writes continue with an alert, and a lost host still fails over", () => {
-  const { store, keys, isWriting, epochs } = play([...lose(4, 3), ...lose(8, 0)], 15);
+  const { store, keys, isWriting, epochs, lossInRecovery } = play([...lose(4, 3), ...lose(8, 0)], 15);
   assert.deepEqual([store.primary?.region, isWriting, epochs], ["west", true, 2]);
   assert.ok(keys.includes("unprotected/orders-db"));
+  assert.match(lossInRecovery, /any number/);
 });
 
 test("the remote region never takes over by itself, even with as many hosts as the home region", () => {

@@ -1,7 +1,7 @@
 /** Tells the operator which writes a recovery may lose, from the last lease that is known. */
 import type { HostName } from "../../core/model/id.ts";
 import { describeNames, describeSpan } from "../../core/model/primitives/describe.ts";
-import type { LeaseRecord } from "../../core/model/record.ts";
+import type { LeaseRecord, MemberRef } from "../../core/model/record.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { candidatesOf } from "../../features/store-recovery/decisions.ts";
@@ -23,8 +23,16 @@ export function describeLoss(
   const primary = lease?.primary?.member ?? "the last primary";
   if (candidates.includes(primary))
     return `${source}. ${primary} was the last known primary. You lose ${later}${unless}`;
-  if (!lease?.durable.standbys.some(({ member }) => candidates.includes(member)))
+  const isAmong = (published: readonly MemberRef[] = []) =>
+    published.some(({ member }) => candidates.includes(member));
+  const isSynchronous = isAmong(lease?.durable.standbys);
+  // SURVIVE-3
+  const isWithinRpo = lease?.durable.rpo !== undefined && isAmong(lease.durable.followers);
+  if (!isSynchronous && !isWithinRpo)
     return `${source}, which was not known to be current. You may lose any number of the writes of ${primary}${unless}`;
-  const last = replication === "asynchronous" ? `writes (the RPO is ${describeSpan(rpoMs)})` : "commits";
+  const last =
+    replication === "asynchronous" || !isSynchronous
+      ? `writes (the RPO is ${describeSpan(rpoMs)})`
+      : "commits";
   return `${source}, last known to replicate from ${primary}. You lose the last ${last} that had not arrived, and ${later}${unless}`;
 }
