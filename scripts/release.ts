@@ -40,10 +40,13 @@ function release(names: readonly string[]): number {
     return 1;
   }
   mkdirSync(directory, { recursive: true });
+  progress.recordInterrupted(stages);
+  // Ctrl-C reaches the stage too. This process outlives it, to record what it has finished.
+  process.on("SIGINT", () => undefined);
   const chosen = stages.filter(({ name }) => names.length === 0 || names.includes(name));
   const failed = progress.run(chosen.map(onUnchangedCommit), log, { again: names.length > 0 });
   if (failed !== null) {
-    log(`the stage "${failed.name}" failed`);
+    log(`the stage "${failed.name}" did not pass`);
     return 1;
   }
   const open = stages.filter((stage) => !progress.hasPassed(stage)).map(({ name }) => name);

@@ -15,7 +15,9 @@ export interface Stage {
   readonly output?: string;
   /** Throws if the stage fails. */
   run(): void;
-  /** Reads the counts of the attempt that has just passed or failed. */
+  /** Removes the report of the last attempt. */
+  clear?(): void;
+  /** Reads the counts of the last attempt, even if it was interrupted. */
   results?(): object | undefined;
 }
 
@@ -67,10 +69,21 @@ export class Progress {
     return null;
   }
 
+  /** Adds what an attempt had finished when this process was killed. Call it before a new attempt clears that report. */
+  recordInterrupted(stages: readonly Stage[]): void {
+    for (const stage of stages) {
+      const attempts = this.#read()[stage.name]?.attempts ?? [];
+      const last = attempts.at(-1);
+      const results = last?.outcome === "interrupted" && !last.results && stage.results?.();
+      if (last && results) this.#record(stage, { attempts: attempts.with(-1, { ...last, results }) });
+    }
+  }
+
   #attempt(stage: Stage, log: (line: string) => void): boolean {
     const earlier = this.#read()[stage.name]?.attempts ?? [];
     const hardware = `${availableParallelism()} cores of ${cpus()[0]?.model}, ${Math.round(totalmem() / 2 ** 30)} GiB`;
     const attempt = { commit: this.#commit.id, hardware };
+    stage.clear?.();
     // The stage overwrites the reports of an earlier pass, and this process may be killed meanwhile.
     this.#record(stage, { attempts: [...earlier, { ...attempt, outcome: "interrupted" }] });
     const startedAt = performance.now();
@@ -79,7 +92,7 @@ export class Progress {
       stage.run();
     } catch (error) {
       log(`${stage.name}: ${error instanceof Error ? error.message : String(error)}`);
-      outcome = "failed";
+      outcome = wasInterrupted(error) ? "interrupted" : "failed";
     }
     const seconds = Math.round((performance.now() - startedAt) / 1000);
     this.#record(stage, {
@@ -104,4 +117,10 @@ export class Progress {
   #record({ name }: Stage, record: StageRecord): void {
     replaceFile(this.#file, `${JSON.stringify({ ...this.#read(), [name]: record }, null, 2)}\n`, 0o644);
   }
+}
+
+/** Whether `execFileSync` threw because of Ctrl-C or a kill. */
+function wasInterrupted(error: unknown): boolean {
+  const { status, signal } = error as { readonly status?: number | null; readonly signal?: string | null };
+  return status === 130 || signal === "SIGINT" || signal === "SIGTERM";
 }

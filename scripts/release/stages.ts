@@ -37,16 +37,10 @@ export function releaseStages(directory: string): readonly Stage[] {
   ): Stage => {
     const file = join(directory, `${args[0]}.json`);
     const stage = script(...args, "--json", file);
-    let hasRun = false;
     return {
       ...stage,
-      run() {
-        rmSync(file, { force: true });
-        hasRun = true;
-        stage.run();
-      },
-      results: () =>
-        hasRun && existsSync(file) ? summarize(JSON.parse(readFileSync(file, "utf8"))) : undefined,
+      clear: () => rmSync(file, { force: true }),
+      results: () => (existsSync(file) ? summarize(JSON.parse(readFileSync(file, "utf8"))) : undefined),
     };
   };
   const tests = (...args: Parameters<typeof script>) => reporting((counts: object) => counts, ...args);
@@ -89,6 +83,7 @@ export function releaseStages(directory: string): readonly Stage[] {
     once([], script("edge-mutants", "bugs injected into the SQL path", "edge:mutants")),
     chaos("chaos-sync", "an hour of random faults", "--for", "1h"),
     chaos("chaos-async", "half an hour with asynchronous replication", "--for", "30m", "--rpo", "2s"),
+    chaos("chaos-zones", "half an hour with survive: zone", "--for", "30m", "--zones", "--rpo", "2s"),
     once([], script("upgrade", "from the last release and back", "bench", ...upgrade)),
     {
       name: "artifacts",

@@ -35,6 +35,38 @@ test("a release runs no stage after a failed one, and repeats none that has pass
   assert.deepEqual([second.outcome, second.results, more], ["passed", { failed: 0 }, []]);
 });
 
+test("an interrupted attempt keeps the rounds that it has finished", (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "release-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, "stages.json");
+  const progress = new Progress(file, { id: "a", tree: [] });
+  const chaos = releaseStages(directory).find(({ name }) => name === "chaos-zones")!;
+  let recordAtKill = "";
+  const run = () => {
+    const verdict = {
+      met: true,
+      exemption: "no-majority",
+      figures: { requests: 9, safeFailed: 0, writeGapMs: 1 },
+    };
+    writeFileSync(
+      join(directory, "chaos-zones.json"),
+      JSON.stringify({ played: [{ name: "round-1", verdict }] }),
+    );
+    recordAtKill = readFileSync(file, "utf8");
+    execFileSync("sh", ["-c", "exit 130"]);
+  };
+  const recorded = () => {
+    const [{ outcome, results }] = JSON.parse(readFileSync(file, "utf8"))[chaos.name].attempts;
+    return [outcome, results?.rounds, results?.roundsWithoutMajority];
+  };
+  assert.equal(progress.run([{ ...chaos, run }], () => undefined)?.name, chaos.name);
+  assert.deepEqual(recorded(), ["interrupted", 1, 1]);
+  // After SIGKILL, the next run adds them.
+  writeFileSync(file, recordAtKill);
+  progress.recordInterrupted([chaos]);
+  assert.deepEqual(recorded(), ["interrupted", 1, 1]);
+});
+
 test("a commit repeats the stages that depend on the files that it changes", (t) => {
   const directory = mkdtempSync(join(tmpdir(), "release-"));
   t.after(() => rmSync(directory, { recursive: true }));
@@ -52,7 +84,14 @@ test("a commit repeats the stages that depend on the files that it changes", (t)
   for (const path of ["src/edge/levels.ts", "docs/benchmarks/figures.md", "new/file"])
     assert.deepEqual(repeatedBy(path), ["checks", "fast", "artifacts"]);
   for (const path of ["src/core/lease/lease.ts", "src/fencer/main.ts", "src/edge/sql/gate/gate.ts"])
-    assert.deepEqual(repeatedBy(path), ["checks", "fast", "chaos-sync", "chaos-async", "artifacts"]);
+    assert.deepEqual(repeatedBy(path), [
+      "checks",
+      "fast",
+      "chaos-sync",
+      "chaos-async",
+      "chaos-zones",
+      "artifacts",
+    ]);
   const shard = stages.find(({ name }) => name === "full-1");
   assert.ok(shard);
   assert.equal(
