@@ -3,8 +3,11 @@
  *
  *     sudo npm run bench -- lasting-faults [--cases SYSTEM/PLACE/FAULT,...] [--seconds N] [--json FILE] [--logs DIRECTORY]
  *
- * Systems: `members` (three), `witness` (two members and a witness, as after `holdfast init`) and `patroni`. Places: `primary`,
- * `standby` and `witness`. Each case gets a new deployment with the defaults, and 70 ms between regions. Users in each healthy
+ * Systems: `members` (three), `witness` (two members and a witness, as after `holdfast init`), `async` (those two members with an
+ * RPO of 5 s), `zones` (that with a second zone beside the primary), `patroni` and `patroni-async`. Places: `primary`, `standby`,
+ * `witness`, and `all` for an event in which every region counts as healthy.
+ *
+ * Each case gets a new deployment with the defaults, and 70 ms between regions. Users in each healthy
  * region with a member send 8 requests a second, a quarter of them POSTs, and never retry. A second is bad if a request sent in it
  * fails or takes over 2 s. Exits 1 if an acknowledged order is lost.
  */
@@ -17,7 +20,7 @@ import { writeResults } from "./parts/results.ts";
 import { holdfast } from "./peers-parts/holdfast.ts";
 import { patroni } from "./peers-parts/patroni.ts";
 import { untilRow } from "./peers-parts/peer-database.ts";
-import type { RunningSystem, System } from "./peers-parts/system.ts";
+import type { RunningSystem, System, SystemRegion } from "./peers-parts/system.ts";
 
 const published = {
   "members/primary":
@@ -27,6 +30,13 @@ const published = {
   "witness/standby": "flapping",
   "witness/witness": "slow-etcd-leader lossy-etcd-leader",
   "patroni/primary": "cut-off flapping replication-blocked edge-frozen postgres-frozen",
+  ...Object.fromEntries(
+    ["async", "zones", "patroni-async"].flatMap((system) => [
+      [`${system}/primary`, "cut-off"],
+      [`${system}/standby`, "cut-off"],
+      [`${system}/all`, "etcd-down bulk-write"],
+    ]),
+  ),
 };
 const defaults = {
   profile: "fitted",
@@ -34,9 +44,12 @@ const defaults = {
   withDefaults: true,
   seedMegabytesPerSecond: 10,
 } as const;
+const withRpo = { ...defaults, witness: true, replication: "asynchronous", rpoMs: 5000 } as const;
 const systems: Readonly<Record<string, System>> = {
   members: holdfast(defaults),
   witness: holdfast({ ...defaults, witness: true }),
+  async: holdfast(withRpo),
+  zones: holdfast({ ...withRpo, survivesZone: true }),
   patroni: patroni({ pace: "default", mode: "synchronous" }),
   "patroni-async": patroni({ pace: "default", mode: "asynchronous" }),
 };
@@ -119,9 +132,15 @@ async function readFromPrimary(system: RunningSystem): Promise<void> {
 async function measure(system: RunningSystem, { name, place, fault }: (typeof cases)[number]) {
   const primaryQuery = "SELECT member FROM holdfast.epoch ORDER BY epoch DESC LIMIT 1";
   const { member: primary } = await untilRow(system.regions[0]?.writerUrl ?? "", primaryQuery, signal);
-  const member = system.regions.find((one) => (one.member === primary) === (place !== "standby"));
-  const region = place === "witness" ? regionNames[2] : (member?.name ?? "");
-  const healthy = system.regions.filter((one) => place === "all" || one.name !== region);
+  const regionOf = (host: SystemRegion | undefined) => host?.neighbourOf ?? host?.name ?? "";
+  const home = system.regions.find((one) => one.member === primary);
+  const host = place === "standby" ? system.regions.find((one) => regionOf(one) !== regionOf(home)) : home;
+  const region = place === "witness" ? regionNames[2] : (host?.name ?? "");
+  const isFaulty = place === "primary" || place === "standby";
+  // Users of a region with two zones come through its first.
+  const healthy = system.regions.filter(
+    (one) => !one.neighbourOf && !(isFaulty && one.name === regionOf(host)),
+  );
   const urls = healthy.map(({ httpUrl }) => httpUrl);
   await readFromPrimary(system);
   await load(urls, warmUpSeconds);

@@ -43,8 +43,11 @@ const down =
   };
 const severed =
   (kind: "blackhole" | "cut-in" | "cut-out"): Fault =>
-  ({ system, region, forMs }) =>
-    cut(system.network, { kind, region }, forMs);
+  ({ system, region, forMs }) => {
+    const neighbours = system.regions.filter(({ neighbourOf }) => neighbourOf === region);
+    for (const host of [region, ...neighbours.map(({ name }) => name)])
+      cut(system.network, { kind, region: host }, forMs);
+  };
 const lossy =
   (percent: number): Fault =>
   ({ system, region, forMs }) =>

@@ -15,6 +15,9 @@ interface HoldfastSettings {
   readonly withDefaults?: boolean;
   /** Whether the third region is a witness with a WAL copy. */
   readonly witness?: boolean;
+  /** Whether the first region has two zones, between which commits are synchronous. `replication` applies between regions. */
+  readonly survivesZone?: boolean;
+  readonly rpoMs?: number;
   readonly seedMegabytesPerSecond?: number;
 }
 
@@ -22,27 +25,35 @@ interface HoldfastSettings {
 const asynchronousRpoMs = 2000;
 
 export function holdfast(settings: HoldfastSettings): System {
-  const { profile, replication, withDefaults } = settings;
+  const { profile, replication, withDefaults, rpoMs = asynchronousRpoMs } = settings;
   const isSynchronous = replication === "synchronous";
   return {
     name: `holdfast-${withDefaults ? "default" : profile}-${isSynchronous ? "sync" : "async"}`,
-    settings: `${withDefaults ? "the defaults of a new installation: TLS, " : ""}profile ${profile}, ${replication}${isSynchronous ? "" : `, RPO ${asynchronousRpoMs / 1000} s`}`,
+    settings: `${withDefaults ? "the defaults of a new installation: TLS, " : ""}profile ${profile}, ${replication}${isSynchronous ? "" : `, RPO ${rpoMs / 1000} s`}`,
     family: "holdfast",
     replication,
-    rpoMs: isSynchronous ? 0 : asynchronousRpoMs,
+    rpoMs: isSynchronous ? 0 : rpoMs,
     patienceMs: 40_000,
     start: (surroundings) => start(settings, surroundings),
   };
 }
 
 async function start(
-  { profile, replication, withDefaults = false, witness = false, seedMegabytesPerSecond }: HoldfastSettings,
+  settings: HoldfastSettings,
   { reportProgress, signal, roundTripMs = 0, rateMbit }: Surroundings,
 ): Promise<RunningSystem> {
+  const {
+    profile,
+    withDefaults = false,
+    witness = false,
+    rpoMs = asynchronousRpoMs,
+    seedMegabytesPerSecond,
+  } = settings;
+  const replication = settings.survivesZone ? "zones" : settings.replication;
   // The PostgreSQL of the peers, or its speed would be compared as well.
   process.env.HOLDFAST_PG_BIN = postgresPrograms;
   const lab = await startLab({
-    topology: { profile, witness, replication, rpo: asynchronousRpoMs },
+    topology: { profile, witness, replication, rpo: rpoMs },
     links: linksWithRoundTrip(roundTripMs, rateMbit),
     installed: { withDefaults },
     seedMegabytesPerSecond,
@@ -80,12 +91,13 @@ async function start(
 }
 
 function regionsOf({ world }: Lab): SystemRegion[] {
-  return world.layout.regions.flatMap(({ name, host, ports, member }) =>
+  return world.layout.regions.flatMap(({ name, neighbourOf, host, ports, member }) =>
     member === null
       ? []
       : [
           {
             name,
+            ...(neighbourOf && { neighbourOf }),
             member: member.name,
             dataDir: member.dataDir,
             writerUrl: world.databaseUrl(ports.edgeTcp, host),

@@ -49,6 +49,8 @@ export interface RunningSystem {
 
 export interface SystemRegion {
   readonly name: string;
+  /** Makes this a second host of that region. */
+  readonly neighbourOf?: string;
   readonly member: string;
   readonly dataDir: string;
   /** As an application is told: the edge or the proxy of the region, which leads to the writer wherever it is. */

@@ -22,7 +22,7 @@ export interface Composition {
   readonly store: ControlStore;
   readonly replication?:
     | { readonly kind: "synchronous"; readonly acknowledgements: number; readonly strict: boolean }
-    | { readonly kind: "asynchronous"; readonly rpoMs: number };
+    | { readonly kind: "asynchronous" | "zones"; readonly rpoMs: number };
   readonly service?: string;
   readonly dataStore?: string;
   readonly objectives?: Objectives;
@@ -155,13 +155,16 @@ function locationOf(
   return all.some(({ neighbourOf }) => neighbourOf === region) ? { region, host: name } : { region };
 }
 
+function replicationOf(replication: NonNullable<Composition["replication"]>): object {
+  if (replication.kind === "synchronous") return keyedByKind(replication);
+  const rpo = formatDuration(replication.rpoMs);
+  return replication.kind === "zones" ? { synchronous: { survive: "zone", rpo } } : { asynchronous: { rpo } };
+}
+
 function dataStoreOf(composition: Composition): object {
   const { replication, backups, archive, walCopy, regions } = composition;
   return {
-    replication:
-      replication?.kind === "asynchronous"
-        ? { asynchronous: { rpo: formatDuration(replication.rpoMs), strict: false } }
-        : replication && keyedByKind(replication),
+    replication: replication && replicationOf(replication),
     // Small, because the regions are short-lived and share one host with other work.
     settings: { shared_buffers: "32MB", max_wal_size: "512MB" },
     sovereignty: { jurisdictions: composition.jurisdictions },

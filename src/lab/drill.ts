@@ -270,11 +270,12 @@ export function untilRedundant(
           const report = agents.get(hostOf(member))?.members[member.name];
           return report?.state === "standby" && report.streaming && report.epoch === lease.epoch;
         });
-        // Commits do not wait for a standby in the primary's own region.
+        // Commits do not wait for a standby in the primary's own region, or with `survive: zone` for one in another.
         const { standbys, followers = [] } = lease.durable;
         const home = regionOf(store, lease.holder);
-        const isNear = ({ member }: MemberRef) => regionOf(store, member) === home;
-        const published = [...standbys, ...followers.filter(isNear)];
+        const mayFollow = ({ member }: MemberRef) =>
+          store.survive === "zone" || regionOf(store, member) === home;
+        const published = [...standbys, ...followers.filter(mayFollow)];
         const routed = votersOf(topology).every(
           (region) => (agents.get(region)?.applied ?? 0) >= (table?.table.generation ?? 1),
         );

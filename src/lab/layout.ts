@@ -96,6 +96,8 @@ export async function layOut(options: {
   readonly mode?: PolicyMode;
   /** A positive value selects asynchronous replication. */
   readonly rpoMs?: number;
+  /** With `withZones`: commits wait for the other zone, and `rpoMs` applies between regions. */
+  readonly survivesZone?: boolean;
   /** The network of each region. By default all regions share loopback and use different ports. */
   readonly networks?: Readonly<Record<string, RegionNetwork>>;
   readonly seedMegabytesPerSecondMax?: number;
@@ -132,7 +134,7 @@ export async function layOut(options: {
               ({ hostName, ports }) => `http://${hostName}:${ports.etcdClient}`,
             ),
           },
-    ...(rpoMs > 0 && { replication: { kind: "asynchronous", rpoMs } }),
+    ...(rpoMs > 0 && { replication: { kind: options.survivesZone ? "zones" : "asynchronous", rpoMs } }),
     objectives: { availability: 0.9999, rtoMs: options.rtoMs, rpoMs },
     ...(options.seedMegabytesPerSecondMax !== undefined && {
       seedMegabytesPerSecondMax: options.seedMegabytesPerSecondMax,

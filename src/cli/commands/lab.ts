@@ -81,6 +81,10 @@ export function register(program: Command): void {
         "run Holdfast as it is installed: lease profile fitted, TLS, zones, a witness, archives and two processes per edge. Also checks SQL drivers, resource growth and a final restore",
       ).implies({ profile: "fitted", distance: 70 }),
     )
+    .option(
+      "--zones",
+      "with --rpo: commit synchronously between two zones of one region (survive: zone), beside a remote standby and a witness",
+    )
     .addOption(
       new Option("--profile <name>", "lease profile").choices(Object.keys(leaseProfiles)).default("balanced"),
     )

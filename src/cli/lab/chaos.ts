@@ -4,6 +4,7 @@ import { resolve } from "node:path";
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { seededRandom } from "../../core/model/primitives/random.ts";
 import { linksWithRoundTrip } from "../../lab/net/hub.ts";
+import { exemptionChecks } from "../../lab/scenarios/availability.ts";
 import { drawRound, withRewindTime } from "../../lab/scenarios/chaos.ts";
 import type { InstallationOptions } from "../../lab/scenarios/lab.ts";
 import type { ScenarioOptions } from "../../lab/scenarios/play.ts";
@@ -25,6 +26,7 @@ interface ChaosOptions {
   readonly distance?: number;
   readonly drivers?: readonly string[];
   readonly rpo?: number;
+  readonly zones?: boolean;
   readonly json?: string;
   readonly logs?: string;
 }
@@ -33,6 +35,7 @@ const asInstalled: InstallationOptions = { withDefaults: true, withZones: true, 
 
 export async function chaos(options: ChaosOptions): Promise<void> {
   if (options.drivers && !options.installed) fail("--drivers needs --installed", exit.usage);
+  if (options.zones && !options.rpo) fail("--zones needs --rpo, such as --rpo 2s", exit.usage);
   requireLabTools();
   enterOwnNamespaces();
   const { for: forMs = 600_000, seed = 1, rpo = 0, drivers = ["pg-simple", "pg-extended"] } = options;
@@ -42,6 +45,7 @@ export async function chaos(options: ChaosOptions): Promise<void> {
     ...plain,
     profile: options.profile,
     ...(rpo > 0 && { replication: "asynchronous", rpo }),
+    ...(options.zones && { replication: "zones", witness: true }),
     ...(installed && { witness: true, archive: true }),
   };
   const links = linksWithRoundTrip(options.distance ?? 0);
@@ -97,9 +101,13 @@ export async function chaos(options: ChaosOptions): Promise<void> {
   }
   process.stdout.write(tableOf(results));
   if (report) process.stdout.write(describeSoak(report));
+  const exemptions = exemptionChecks(results.flatMap(({ verdict }) => verdict ?? []));
+  for (const { met, label, measured, atMost } of exemptions)
+    process.stdout.write(`${met ? "✓" : "✗"} ${label}: ${measured}, of at most ${atMost}\n`);
   process.stdout.write(`${describeChaos(results, faults)}\n`);
+  const hasFailed = hasFailedCheck(report) || exemptions.some(({ met }) => !met);
   const code = because === interrupted ? exit.interrupted : codeOf(results);
-  exitWith(code === exit.ok && hasFailedCheck(report) ? exit.objectivesNotMet : code);
+  exitWith(code === exit.ok && hasFailed ? exit.objectivesNotMet : code);
   scheduleExit();
 }
 

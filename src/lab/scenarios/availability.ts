@@ -2,7 +2,7 @@
  * Holds a round of random faults to limits that do not depend on how long its faults last (P1, P5).
  *
  * The limits apply if all faults struck one region, so that a majority stayed healthy. They cover the users of the other
- * regions, and add one allowance for each further fault or planned change.
+ * regions, and add one allowance for each further fault or planned change. No such round is exempt from the limit on reads.
  */
 
 import { unusableAfterMs } from "../../core/model/database/reachability.ts";
@@ -10,15 +10,24 @@ import { leaseProfiles } from "../../core/model/profile.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { RegionLayout } from "../layout.ts";
 import type { RequestRecord } from "../load/record.ts";
+import type { Objective } from "../report/report.ts";
 import type { Scenario, ScenarioFault } from "./scenario.ts";
 import { objective, type Verdict } from "./verdict.ts";
 
 /** From the detection to the first commit: an election of etcd, a promotion and new logins, on two shared cores. */
 const failoverMs: SpanMs = 7000;
 
+/** Faults that make a standby lag while its primary keeps the lease. */
+const degrading: readonly ScenarioFault["fault"][] = ["replication-cut", "link", "flap", "loss"];
+
+/** About twice the share that is drawn. With more, a run would show too little. */
+const exemptShareMax = { "no-majority": 0.5, "may-hold-writes": 0.2 } as const;
+/** In a shorter run, chance alone can exceed those shares. */
+const boundedFromRounds = 20;
+
 interface Round {
   readonly scenario: Scenario;
-  readonly hosts: readonly Pick<RegionLayout, "name" | "neighbourOf" | "member">[];
+  readonly hosts: readonly Pick<RegionLayout, "name" | "neighbourOf">[];
   /** The host of the primary before the faults. */
   readonly primary: string;
   /** The hosts that the faults struck. */
@@ -32,50 +41,59 @@ export function withAvailability(verdict: Verdict, round: Round): Verdict {
   const { faults, topology } = scenario;
   const regionOf = (host: string) => hosts.find(({ name }) => name === host)?.neighbourOf ?? host;
   const faulty = new Set(struck.map(regionOf));
-  // A failover would lose asynchronous writes that no standby has, so the primary waits for an operator (USABLE-4).
-  const needsOperator =
-    topology.replication === "asynchronous" && faults.some(({ fault }) => fault === "replication-cut");
-  // Without any standby in another region, only holding writes keeps the RPO (P3).
-  const mustHoldWrites =
-    topology.replication === "asynchronous" &&
-    faults.some(stopsStandby) &&
-    hosts.every(
-      ({ name, member }) => !member || regionOf(name) === regionOf(primary) || struck.includes(name),
-    );
-  const hasMajority = faulty.size <= 1 && !faults.some(({ fault }) => fault === "store-kill");
-  if (!hasMajority || needsOperator || mustHoldWrites) return verdict;
-  const places = hosts.filter(({ name }) => !faulty.has(regionOf(name))).map(({ name }) => `near ${name}`);
-  const failed = requests.filter(
-    ({ kind, place, failure }) => failure !== "" && kind !== "unsafe-order" && places.includes(place),
-  );
   // The two zones of a region fail as one event.
-  const events = new Set(faults.map(({ fault, after }) => `${fault} ${after}`)).size;
+  const countEvents = (some: readonly ScenarioFault[]) =>
+    new Set(some.map(({ fault, after }) => `${fault} ${after}`)).size;
+  const events = countEvents(faults);
+  // The agents bridge an outage of etcd, but no primary can change meanwhile.
+  const lacksStore = events > 1 && faults.some(({ fault }) => fault === "store-kill");
+  if (faulty.size > 1 || lacksStore) return { ...verdict, exemption: "no-majority" };
+  // If one fault withdraws the remote standbys and another stops the primary, a failover could exceed the RPO (P3).
+  const mayHoldWrites =
+    topology.replication !== "synchronous" &&
+    faulty.has(regionOf(primary)) &&
+    countEvents(faults.filter(({ fault }) => fault !== "request")) > 1 &&
+    faults.some(({ fault }) => degrading.includes(fault));
+  const places = hosts.filter(({ name }) => !faulty.has(regionOf(name))).map(({ name }) => `near ${name}`);
+  const isJudged = (kind: RequestRecord["kind"]) =>
+    kind === "read" || kind === "list" || (kind === "order" && !mayHoldWrites);
+  const failed = requests.filter(
+    ({ kind, place, failure }) => failure !== "" && isJudged(kind) && places.includes(place),
+  );
   const allowanceMs = unusableAfterMs(leaseProfiles[topology.profile]) + failoverMs;
   // Edges hold requests for one failover. Those that arrive during a further one may fail.
   const perSecond =
     ((scenario.load.ordersPerSecond + scenario.load.readsPerSecond) * places.length) / hosts.length;
   const failedMax = Math.round(((events - 1) * allowanceMs * perSecond) / 1000);
+  const writeGap = objective(
+    "majority-write-gap",
+    "Time without writes, with a healthy majority",
+    "ms",
+    events * allowanceMs,
+    verdict.figures.writeGapMs,
+  );
+  const label = `${mayHoldWrites ? "Reads" : "Idempotent requests"} failed in healthy regions`;
   const checks = [
     ...verdict.checks,
-    objective(
-      "majority-write-gap",
-      "Time without writes, with a healthy majority",
-      "ms",
-      events * allowanceMs,
-      verdict.figures.writeGapMs,
-    ),
-    objective(
-      "majority-failed",
-      "Idempotent requests failed in healthy regions",
-      "count",
-      failedMax,
-      failed.length,
-    ),
+    ...(mayHoldWrites ? [] : [writeGap]),
+    objective("majority-failed", label, "count", failedMax, failed.length),
   ];
-  return { ...verdict, checks, met: checks.every(({ met }) => met) };
+  const met = checks.every((check) => check.met);
+  return { ...verdict, checks, met, ...(mayHoldWrites && { exemption: "may-hold-writes" }) };
 }
 
-function stopsStandby(fault: ScenarioFault): boolean {
-  if (fault.fault === "pause") return fault.process === "postgres" || fault.process === "everything";
-  return ["blackhole", "cut-in", "cut-out", "region-kill"].includes(fault.fault);
+/** Counts the rounds of a run that were exempt from a limit, and bounds their share. */
+export function exemptionChecks(verdicts: readonly Verdict[]): readonly Objective[] {
+  const check = (exemption: keyof typeof exemptShareMax, label: string) =>
+    objective(
+      exemption,
+      label,
+      "count",
+      Math.floor(exemptShareMax[exemption] * Math.max(boundedFromRounds, verdicts.length)),
+      verdicts.filter((verdict) => verdict.exemption === exemption).length,
+    );
+  return [
+    check("no-majority", "Rounds without a healthy majority"),
+    check("may-hold-writes", "Rounds that may hold writes for the RPO"),
+  ];
 }

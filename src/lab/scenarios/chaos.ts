@@ -84,9 +84,10 @@ export function drawRound(
   const drawn = [isLasting ? { ...first, for: lastingMs } : first];
   if (!isLasting && chance() < secondFaultShare) drawn.push(drawBeside(first, chance));
   if (chance() < plannedShare) drawn.push(drawPlanned(chance));
-  const faults = isInstalled ? drawn.flatMap((fault) => fitToInstallation(fault, chance)) : drawn;
+  const hasZones = isInstalled || topology.replication === "zones";
+  const faults = hasZones ? drawn.flatMap((fault) => fitToInstallation(fault, chance)) : drawn;
   // TLS, edge workers, archives and the relay that adds the distance take their share of two cores.
-  const rate = isInstalled ? 10 : 30;
+  const rate = hasZones ? 10 : 30;
   return {
     name: `round-${round}`,
     about: faults.map(describe).join("; "),
@@ -102,7 +103,7 @@ export function drawRound(
       oldPrimaryAcksMax: null,
       // Faults in two regions may leave no way to serve a request. `availability.ts` limits the other rounds.
       safeFailedMax: Number.MAX_SAFE_INTEGER,
-      // With asynchronous replication the age of the lost writes counts, and not their number.
+      // With an RPO, the age of the lost writes counts, and not their number.
       lostMax: topology.replication === "synchronous" ? 0 : Number.MAX_SAFE_INTEGER,
       wholeWithin: 120_000,
       statusSays: null,

@@ -103,7 +103,10 @@ export interface Lab {
  * rejects.
  */
 export async function startLab(options: LabOptions): Promise<Lab> {
-  const { reportProgress, signal, installed = {} } = options;
+  const { reportProgress, signal } = options;
+  const { replication, rpo } = options.topology;
+  const survivesZone = replication === "zones";
+  const installed = { ...options.installed, ...(survivesZone && { withZones: true }) };
   makeLabsDirectory();
   const userNamespace = currentUserNamespace();
   const slot = userNamespace ? takeSlot(claim) : takeSlot();
@@ -144,7 +147,8 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       witness: options.topology.witness,
       store: "etcd",
       rtoMs: options.rtoMs,
-      rpoMs: options.topology.replication === "asynchronous" ? options.topology.rpo : 0,
+      rpoMs: replication === "synchronous" ? 0 : rpo,
+      survivesZone,
       withBackups: options.withBackups ?? false,
       ...(options.topology.archive && {
         archive: archiveIn(root, regionNames.slice(0, options.topology.witness ? 2 : 3)),

@@ -165,8 +165,9 @@ const scenario = z.strictObject({
       witness: z.boolean().default(false),
       /** Whether each region keeps an archive in a directory. */
       archive: z.boolean().optional(),
-      replication: z.enum(["synchronous", "asynchronous"]).default("synchronous"),
-      /** Only for asynchronous replication. */
+      /** `zones`: `survive: zone`, with a second host in the first region. */
+      replication: z.enum(["synchronous", "asynchronous", "zones"]).default("synchronous"),
+      /** Not for synchronous replication. */
       rpo: span.default(1000),
     })
     .prefault({}),

@@ -69,6 +69,8 @@ export interface Verdict {
   /** Why the run proves nothing. Empty if the run is conclusive. */
   readonly problems: readonly string[];
   readonly violations: readonly string[];
+  /** For random faults: why a limit of `availability.ts` did not apply. */
+  readonly exemption?: "no-majority" | "may-hold-writes";
 }
 
 export interface Figures {

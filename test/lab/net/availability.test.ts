@@ -1,50 +1,87 @@
 /** Which rounds of random faults must keep the limits of availability. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { RegionLayout } from "../../../src/lab/layout.ts";
-import { withAvailability } from "../../../src/lab/scenarios/availability.ts";
+import { exemptionChecks, withAvailability } from "../../../src/lab/scenarios/availability.ts";
 import { drawRound } from "../../../src/lab/scenarios/chaos.ts";
+import type { ScenarioFault } from "../../../src/lab/scenarios/scenario.ts";
 import type { Verdict } from "../../../src/lab/scenarios/verdict.ts";
 
 const topology = { profile: "fitted", witness: false, replication: "synchronous", rpo: 1000 } as const;
 const drawn = drawRound(() => 0.9, 1, topology, { delay: 0, jitter: 0, lossPercent: 0, rateMbit: 0 });
-const member = {} as RegionLayout["member"];
 const hosts = [
-  { name: "west", member },
-  { name: "west-b", neighbourOf: "west", member },
-  { name: "east", member },
-  { name: "north", member: null },
+  { name: "west" },
+  { name: "west-b", neighbourOf: "west" },
+  { name: "east" },
+  { name: "north" },
 ];
+const lasting = { after: 0, for: 40_000 };
+const lost = (at: string): ScenarioFault => ({ fault: "blackhole", at, ...lasting });
+const replicationCut: ScenarioFault = { fault: "replication-cut", at: "west", ...lasting };
+const storeKill: ScenarioFault = { fault: "store-kill", ...lasting };
+const both = ["majority-write-gap", "majority-failed"];
 
-function missed(struck: string[], writeGapMs: number, failedNear: string, scenario = drawn) {
-  const faults = struck.map((at) => ({ fault: "blackhole", at, after: 0, for: 40_000 }) as const);
-  const requests = [{ kind: "read", place: `near ${failedNear}`, failure: "timeout" }] as const;
+/** The exemption and the missed checks of a round in which writes paused, and `count` requests failed. */
+function judged(
+  faults: ScenarioFault[],
+  {
+    replication = "synchronous",
+    writeGapMs = 40_000,
+    near = "north",
+    kind = "read",
+    count = 1,
+  }: Outcome = {},
+) {
   const verdict = { met: true, checks: [], figures: { writeGapMs } } as unknown as Verdict;
-  const { checks, met } = withAvailability(verdict, {
-    scenario: { ...scenario, faults },
+  const { checks, met, exemption } = withAvailability(verdict, {
+    scenario: { ...drawn, topology: { ...topology, replication }, faults },
     hosts,
     primary: "west",
-    struck,
-    requests,
+    struck: faults.flatMap((fault) => ("at" in fault ? fault.at : [])),
+    requests: Array.from({ length: count }, () => ({ kind, place: `near ${near}`, failure: "timeout" })),
   });
   const ids = checks.filter((check) => !check.met).map(({ id }) => id);
   assert.equal(met, ids.length === 0);
-  return ids;
+  return exemption ? [exemption, ...ids] : ids;
+}
+
+interface Outcome {
+  readonly replication?: (typeof drawn)["topology"]["replication"];
+  readonly writeGapMs?: number;
+  readonly near?: string;
+  readonly kind?: "read" | "order";
+  readonly count?: number;
 }
 
 test("with faults in one region, a long write gap or one failed request of another region fails the round", () => {
-  assert.deepEqual(missed(["west"], 12_000, "west-b"), []);
-  assert.deepEqual(missed(["west", "west-b"], 12_001, "east"), ["majority-write-gap", "majority-failed"]);
+  assert.deepEqual(judged([lost("west")], { writeGapMs: 12_000, near: "west-b" }), []);
+  assert.deepEqual(judged([lost("west"), lost("west-b")], { writeGapMs: 12_001, near: "east" }), both);
 });
 
-test("faults in two regions leave no healthy majority", () => {
-  assert.deepEqual(missed(["west", "east"], 40_000, "north"), []);
+test("faults in two regions, or one during an outage of etcd, leave no healthy majority", () => {
+  assert.deepEqual(judged([lost("west"), lost("east")]), ["no-majority"]);
+  assert.deepEqual(judged([lost("west"), storeKill]), ["no-majority"]);
 });
 
-test("only the loss of the last remote asynchronous standby may hold writes", () => {
-  const asynchronous = { ...drawn, topology: { ...topology, replication: "asynchronous" } } as const;
-  assert.deepEqual(missed(["east"], 40_000, "east", asynchronous), []);
-  assert.deepEqual(missed(["east"], 40_000, "east"), ["majority-write-gap"]);
-  for (const host of ["west", "west-b", "north"])
-    assert.deepEqual(missed([host], 40_000, host, asynchronous), ["majority-write-gap"]);
+test("a lost remote standby, blocked replication or an outage of etcd is exempt from no limit in any layout", () => {
+  for (const replication of ["synchronous", "asynchronous", "zones"] as const)
+    for (const fault of [lost("east"), replicationCut, storeKill])
+      assert.deepEqual(judged([fault], { replication }), both, `${replication} ${fault.fault}`);
+});
+
+test("a primary that is lost after its standbys lagged may hold writes, but not reads", () => {
+  const faults = [replicationCut, lost("west")];
+  for (const replication of ["asynchronous", "zones"] as const) {
+    assert.deepEqual(judged(faults, { replication, kind: "order", count: 1000 }), ["may-hold-writes"]);
+    assert.deepEqual(judged(faults, { replication, count: 1000 }), ["may-hold-writes", "majority-failed"]);
+  }
+  assert.deepEqual(judged(faults, { kind: "order", count: 1000 }), both);
+});
+
+test("a run fails if too many of its rounds were exempt", () => {
+  const missed = (exemption: Verdict["exemption"], count: number) =>
+    exemptionChecks(Array.from({ length: 40 }, (_, round) => (round < count ? { exemption } : {}) as Verdict))
+      .filter(({ met }) => !met)
+      .map(({ id }) => id);
+  assert.deepEqual([missed("no-majority", 20), missed("no-majority", 21)], [[], ["no-majority"]]);
+  assert.deepEqual([missed("may-hold-writes", 8), missed("may-hold-writes", 9)], [[], ["may-hold-writes"]]);
 });
