@@ -1,7 +1,7 @@
 /** A few of the worlds of `npm run bench -- healthy-worlds`, including those in which an earlier rule did harm. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { compareBalancers, harms } from "../../sim/traffic/healthy/simulation.ts";
+import { compareBalancers, harms, knownWorse } from "../../sim/traffic/healthy/simulation.ts";
 import { healthyWorldOf } from "../../sim/traffic/healthy/world.ts";
 
 test("without a fault, edges cause no more failures, executions or logouts than a plain balancer", async () => {
@@ -16,5 +16,12 @@ test("without a fault, edges cause no more failures, executions or logouts than 
       [],
       `world ${seed}`,
     );
+  }
+});
+
+test("expected failure: an export that waits behind others beside the primary times out", async () => {
+  for (const [seed, harm] of knownWorse) {
+    const { edges, local } = await compareBalancers(healthyWorldOf(seed));
+    assert.equal(edges[harm], local[harm] + 1, `world ${seed} has changed: update knownWorse`);
   }
 });

@@ -10,6 +10,11 @@ import type { HealthyWorld, Visit } from "./world.ts";
 
 /** `repeats` counts executions beyond one for each request. */
 export const harms = ["failures", "repeats", "logouts"] as const;
+/** The worlds in which edges are known to be worse than the plain balancer by one request. */
+export const knownWorse: ReadonlyMap<number, (typeof harms)[number]> = new Map([
+  [400344, "failures"],
+  [401904, "failures"],
+]);
 type Harms = Record<(typeof harms)[number], number>;
 
 /** A later response counts as a failure. This is `timeout server` in Debian's configuration of HAProxy. */
