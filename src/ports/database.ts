@@ -217,6 +217,8 @@ export interface Database {
   readonly checkpoints?: Checkpoints;
   /** Runs a checkpoint, so that the following orderly stop is quick. */
   prepareStop(signal: AbortSignal): Promise<Outcome<object>>;
+  /** Writes a WAL record on a primary, and waits until the standby has flushed it. Fails if that flushes nothing for `stallMs`. */
+  confirmFlush?(standby: MemberName, stallMs: SpanMs, signal: AbortSignal): Promise<Outcome<object>>;
   /**
    * Restarts the member in its current role, with its current settings. A primary must have no clients left,
    * and the call resolves when its standbys have all of its WAL. After `failed`, the member was not stopped

@@ -135,7 +135,18 @@ export class Operations {
           this.#random.chance(0.9) ? succeed() : fail("2 sessions have a transaction open"),
         );
       case "prepare-stop":
-        return afterDelay(20, 300, () => succeed());
+        return afterDelay(20, 300, () => {
+          const { members, network, kernel } = this.#cluster;
+          const target = op.next && members.get(op.next.member);
+          const flushes = (standby: Postgres) =>
+            standby.process.running &&
+            !standby.diskHung &&
+            network.connects(standby.region, this.#member.region, "replication");
+          if (!target || flushes(target)) return succeed();
+          kernel.after(millis(3000), () =>
+            flushes(target) ? succeed() : fail(`${target.name} has flushed no WAL`),
+          );
+        });
       case "restart":
         return this.#restart(op.as, isWanted, afterDelay, succeed, fail);
       case "stop-in-order":

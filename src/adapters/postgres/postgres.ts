@@ -27,7 +27,7 @@ import { followIfHistoryMatches, rejoinMember, type SeedingArchive } from "./cha
 import { restartPrimary, restartStandby } from "./changes/restart.ts";
 import { detachFromUpstream, sealStandby, startSealedMember } from "./changes/sealed.ts";
 import { SeedBackoff } from "./changes/seed-backoff.ts";
-import { prepareStop, stopCleanly } from "./changes/stop.ts";
+import { confirmFlush, prepareStop, stopCleanly } from "./changes/stop.ts";
 import { DatabaseError } from "./database-error.ts";
 import { Housekeeping } from "./housekeeping.ts";
 import { Inspector } from "./inspect.ts";
@@ -45,6 +45,7 @@ import { DeclaredObjects } from "./server/declared-objects.ts";
 import { initializeMember } from "./server/initialize.ts";
 import { applyNewPasswords, inspectLogins, roleKeysOf } from "./server/passwords.ts";
 import type { Server } from "./server/server.ts";
+import { standbyName } from "./server/settings/settings.ts";
 import { isPending } from "./server/storage/adoption.ts";
 import { DiskErrorBackoff } from "./server/storage/disk-health.ts";
 import type { MemberFile } from "./server/storage/member-file.ts";
@@ -435,6 +436,14 @@ export class PostgresMember implements Database {
       await prepareStop(this.#server);
       return {};
     });
+  }
+
+  /** Runs beside the queue (DATABASE-1), because it only waits. */
+  confirmFlush(standby: string, stallMs: number, signal: AbortSignal): Promise<Outcome<object>> {
+    return confirmFlush(this.#server, standbyName(standby, this.#file.state.epoch), stallMs, signal).then(
+      () => ({ kind: "succeeded" }),
+      (error: Error) => ({ kind: "failed", because: `${standby} cannot take over: ${error.message}` }),
+    );
   }
 
   restart({ as, atLeast }: Parameters<Database["restart"]>[0], signal: AbortSignal) {

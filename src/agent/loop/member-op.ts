@@ -16,6 +16,10 @@ const progressEveryMs = 1000;
 /** Progress extends an operation by at most this. */
 const extensionMaxMs = 3_600_000;
 /** These operations write all dirty buffers, so their time limit counts from the last progress. */
+/** A shutdown waits no longer for a standby. */
+const flushStallMs = 3000;
+/** The same while writes are held. It allows for one retransmission between distant regions. */
+const flushInPauseMs = 600;
 const checkpointing: readonly MemberOp["kind"][] = ["prepare-stop", "stop-in-order", "restart"];
 /** Clients wait while the gate lists the sessions that a drain has left. */
 const listInPauseWithinMs = 250;
@@ -171,10 +175,13 @@ export async function runOp(
       return plain(await database.freeze(signal, op.sparesQueries));
     case "thaw":
       return plain(await database.thaw(signal));
-    case "prepare-stop":
+    case "prepare-stop": {
       // Sessions that are not ready in time log in after the change.
       if (op.next) await unit.gate?.prepareMoves?.(name, op.next, signal).catch(() => undefined);
-      return plain(await database.prepareStop(signal));
+      const prepared = await database.prepareStop(signal);
+      if (prepared.kind !== "succeeded" || !op.next) return plain(prepared);
+      return plain((await database.confirmFlush?.(op.next.member, flushStallMs, signal)) ?? prepared);
+    }
     case "restart":
       return plain(await database.restart(op, signal));
     case "end":
@@ -185,9 +192,14 @@ export async function runOp(
       const left = await unit.gate.sessions(name, clock.timeout(listInPauseWithinMs)).catch(() => []);
       const sessions = describeRisks(left);
       const result = { op: op.kind, ...(sessions !== "" && { sessions }) };
-      return open === 0
-        ? { kind: "succeeded", ...result }
-        : { kind: "failed", ...result, because: `${open} session(s) still have a transaction open` };
+      if (open === 0) return { kind: "succeeded", ...result };
+      // The sessions may be waiting for the very standby that is to take over.
+      const flushed =
+        op.target &&
+        (await database.confirmFlush?.(op.target, flushInPauseMs, clock.timeout(2 * flushInPauseMs)));
+      if (flushed && flushed.kind !== "succeeded")
+        return { kind: "failed", op: op.kind, because: flushed.because, isTargetStalled: true };
+      return { kind: "failed", ...result, because: `${open} session(s) still have a transaction open` };
     }
     default:
       return op satisfies never;

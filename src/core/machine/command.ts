@@ -176,9 +176,9 @@ export type MemberOp =
   /** Blocks commits. With `sparesQueries` it terminates no running statement, and leaves commits in flight to the gate. */
   | { readonly kind: "freeze"; readonly sparesQueries?: true }
   | { readonly kind: "thaw" }
-  /** Waits until no session of the gate has an open transaction. */
-  | { readonly kind: "drain" }
-  /** Runs a checkpoint, to shorten the clean shutdown that follows. Sessions may log in to `next` before that shutdown. */
+  /** Waits until no session of the gate has an open transaction. If some remain, it checks that `target` flushes WAL. */
+  | { readonly kind: "drain"; readonly target?: MemberName }
+  /** Runs a checkpoint, to shorten the clean shutdown that follows. Sessions may log in to `next` meanwhile, which must flush WAL. */
   | {
       readonly kind: "prepare-stop";
       readonly next?: NextPrimary;

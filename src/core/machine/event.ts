@@ -152,5 +152,7 @@ export type MemberOutcome =
       readonly mustRejoin?: true;
       /** `drain`: the sessions that could not move. */
       readonly sessions?: string;
+      /** `drain`: the target flushes no WAL. */
+      readonly isTargetStalled?: true;
     }
   | { readonly kind: "unknown"; readonly op: MemberOp["kind"]; readonly because: string };

@@ -110,6 +110,47 @@ export async function prepareStop(server: Server): Promise<void> {
     await server.monitoringQuery(statement, prepareTimeoutMs).catch(() => undefined);
 }
 
+const flushPositions: PreparedQuery = {
+  name: "flush-positions",
+  text: `select pg_current_wal_flush_lsn()::text as own, application_name as name, flush_lsn::text as flushed
+    from pg_stat_replication where flush_lsn is not null`,
+};
+
+/**
+ * Writes a WAL record, and waits until the standby with this `application_name` has flushed it. Throws if it flushes nothing
+ * for `stallMs`. Its state proves nothing: a standby counts as streaming for seconds after its link was blocked.
+ */
+export async function confirmFlush(
+  server: Server,
+  name: string,
+  stallMs: SpanMs,
+  signal: AbortSignal,
+): Promise<void> {
+  // The primary may be handing over because its own storage is slow.
+  await server.monitoringQuery(flush, 4 * stallMs);
+  let wanted: Lsn | undefined;
+  let progress = { position: 0, at: performance.now() };
+  await until(
+    async () => {
+      const rows = await server.monitoringQuery<Record<"own" | "name" | "flushed", string>>(
+        flushPositions,
+        stallMs,
+      );
+      for (const row of rows.filter((one) => one.name === name)) {
+        wanted ??= parseLsn(row.own);
+        const position = parseLsn(row.flushed);
+        if (wanted <= position) return true;
+        if (progress.position < position) progress = { position, at: performance.now() };
+      }
+      if (progress.at + stallMs < performance.now())
+        throw new Error(`it has flushed no WAL for ${stallMs} ms`);
+      return undefined;
+    },
+    10,
+    signal,
+  );
+}
+
 /** Waits until all standbys have flushed all WAL. Returns null on timeout, or if an archive or a slot needs a normal shutdown. */
 async function awaitQuiescence(
   monitoringQuery: MonitoringQuery,

@@ -500,6 +500,25 @@ void test("a server that is late for a look answers the next one: it is not aske
   assert.deepEqual(sessions(), before);
 });
 
+void test("a primary finds out whether a standby that still counts as streaming flushes WAL", {
+  timeout: 60_000,
+}, async () => {
+  await using lab = await Lab.make(binDir);
+  const [a] = await lab.cluster(1);
+  assert.ok(a);
+  const client = await lab.client("pg-b");
+  const [{ pid }] = (await client.query("select pid from pg_stat_wal_receiver")).rows;
+  await client.end();
+  process.kill(pid, "SIGSTOP");
+  try {
+    assert.equal((await a.confirmFlush("pg-b", 500, within(10_000))).kind, "failed");
+    ok(await a.confirmFlush("pg-c", 3000, within(10_000)));
+  } finally {
+    process.kill(pid, "SIGCONT");
+  }
+  ok(await a.confirmFlush("pg-b", 3000, within(10_000)));
+});
+
 void test("a planned end takes no shutdown where everybody has everything, and one where somebody waits for it", {
   timeout: 60_000,
 }, async () => {
