@@ -767,7 +767,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "a standby with stalled storage is a target",
     trap: 0,
-    file: "decide/voluntary-move.ts",
+    file: "decide/successors.ts",
     find: " && report.storage?.waitingMs === undefined",
     replace: "",
   },

@@ -85,10 +85,8 @@ test("the hold-down passes to the next holder and survives a restart of its agen
   const { leaseAt, world } = start(faults);
   const { epoch, holder, storageMoves } = leaseAt(95);
   assert.equal(epoch, 2);
-  assert.equal(
-    world.site(holder.slice(3)).agent.state?.dataStores[storeName]?.holderState?.storageDecision,
-    "hold-down",
-  );
+  const { move } = world.site(holder.slice(3)).agent.state?.dataStores[storeName]?.holderState ?? {};
+  assert.equal(move?.decision.kind === "hold" && move.decision.code, "hold-down");
   assert.ok(55_000 < (storageMoves?.[0]?.ageMs ?? 0));
 });
 

@@ -51,7 +51,7 @@ export function storageHoldReason(
   const record = agents[hostOfMember(dataStore, holder) ?? ""]?.record;
   const holding = record?.holding[dataStore.name];
   const isUnusable = reports.get(holder)?.remarks?.some(({ key }) => key === unusableKey);
-  if ((condition === "ok" && !isUnusable) || !holding) return {};
+  if ((condition === "ok" && !isUnusable && !reports.get(holder)?.full) || !holding) return {};
   const asks = record?.asks?.[dataStore.name];
   return { holding, ...(asks && { asks }) };
 }

@@ -1,24 +1,24 @@
 /**
- * Decides whether a primary that holds its lease is unusable, and whether it moves. Leases, proof and fencing do not depend on this.
+ * Decides whether a primary that holds its lease is unusable, and which standbys would do better. Leases, proof and fencing do not depend on this.
  *
  * USABLE-1. A primary is unusable if a majority of regions cannot reach its gate, or the port on which commits reach its
  *   standbys, continuously or repeatedly. A gate that fails on its own host fails for all regions, unless one of them reaches it.
  * USABLE-2. Load would follow the primary, so it is no evidence. Probes run no SQL, and repeated interruptions do not count
  *   if the primary's own host sees them too, or while a backlog of WAL fills its links.
  * USABLE-3. The primary moves only if that majority reaches the same port of a standby that can take over.
- * USABLE-4. An automatic move needs mode `auto`, and loses no acknowledged write. If a failover could lose one, or the links
- *   lose only some packets, the move is a switchover. One for loss or flapping keeps the limits of `storageFailover`.
+ * USABLE-4. Heavy packet loss causes a failover, and lighter loss a switchover. So does a fault of the gate, if a failover
+ *   could lose writes. `voluntary-move.ts` has the move and the limits for each cause.
  * USABLE-5. If the next primary is unusable too, the move did not help. A failover then needs an operator's approval, and a
  *   switchover is subject to those limits.
  * USABLE-6. A primary that holds writes for its RPO is unusable for all regions. If the other regions' standbys cannot reach
  *   it, it switches over to a streaming standby that they do reach.
  */
 
+import type { Lsn } from "../model/database/lsn.ts";
 import {
   type MemberPort,
   memberPorts,
   type PortState,
-  probationMs,
   type ReachabilityReport,
 } from "../model/database/reachability.ts";
 import { hostOf } from "../model/hosts.ts";
@@ -26,19 +26,10 @@ import type { HostName, MemberName } from "../model/id.ts";
 import { unresponsiveGateText } from "../model/member-diagnostic.ts";
 import { isInAnyScope } from "../model/scope.ts";
 import type { LossyLinks } from "../model/status.ts";
-import type { SpanMs } from "../model/time.ts";
 import { type Member, membersAndWalCopy } from "../model/topology.ts";
 import { isVoteQuorum, majorityOf, type VotersByRegion } from "../model/voters.ts";
-import {
-  blockWithoutProof,
-  hold,
-  isSealable,
-  type MoveBlocker,
-  type MoveDecision,
-  type MoveFacts,
-  successorsOf,
-  switchOver,
-} from "./voluntary-move.ts";
+import { isSealable, type SuccessorFacts } from "./successors.ts";
+import type { Finding, MoveCause } from "./voluntary-move.ts";
 
 export interface Reachability {
   readonly voters: VotersByRegion;
@@ -130,75 +121,32 @@ export function isDoubtful(reachability: Reachability, member: MemberName): bool
   );
 }
 
-export function decideUsability(
-  symptom: Symptom,
-  reachability: Reachability,
-  facts: MoveFacts,
-  symptomAgeMs: SpanMs,
-): MoveDecision {
-  const { dataStore, lease, mode, policy } = facts;
-  const finding = describeSymptom(symptom, lease.holder);
-  const successors = successorsOf(facts, canHaveProof).filter(
-    ({ member }) =>
-      !isUnreachable(reachability, member.name) && isFreeOf(symptom, member, reachability, facts),
-  );
-  const [best] = successors;
-  if (!best) return hold("no-better-target", finding, "no standby that could take over would do better");
-  const isAsynchronous = dataStore.replication === "asynchronous";
-  // A switchover needs the local gate to drain the sessions, and replication to send the last WAL.
-  const canSwitchOver = "port" in symptom && symptom.port === "gate" && best.report.streaming;
-  if (symptom.kind === "rpo-blocked" || (isAsynchronous && canSwitchOver)) {
-    // Rare flaps take long to add up, so their late finding does not show that the last move helped.
-    const haveMovesHelped =
-      symptom.kind !== "unstable" && facts.moveAgesMs.every((ageMs) => symptomAgeMs + probationMs <= ageMs);
-    return switchOver(haveMovesHelped ? { ...facts, moveAgesMs: [] } : facts, best.member, finding);
-  }
-
-  const unproven = blockWithoutProof(facts, finding);
-  const failOver = {
-    kind: "fail-over",
-    because: finding,
-    successors: successors.map(({ member }) => member.name),
-  } as const;
-  if (symptom.kind === "lossy") {
-    const mayFailOver = mode === "auto" && policy.onSlow && !isAsynchronous && !unproven && !lease.abandoned;
-    return symptom.links.isHeavy && mayFailOver ? failOver : switchOver(facts, best.member, finding);
-  }
-  if (unproven) return unproven;
-  if (facts.isApproved) return failOver;
-  const awaitApproval = (code: MoveBlocker, why: string): MoveDecision => ({
-    ...hold(code, finding, `${why}; to fail over, run: holdfast approve ${dataStore.name}`),
-    awaitsApproval: true,
-  });
-  // A working gate may acknowledge a write until the last moment.
-  const hasAllWrites =
-    symptom.kind === "gate-dead" && successors.some(({ report }) => facts.position <= report.position);
-  if (isAsynchronous && !hasAllWrites)
-    return awaitApproval("would-lose-writes", "a failover would lose the writes that no standby has");
-  if (mode !== "auto") return awaitApproval("mode", `the mode is ${mode}`);
-  if (symptom.kind === "unstable" && !policy.onSlow)
-    return awaitApproval("off", "storageFailover.onSlow is off");
-  if (lease.abandoned)
-    return awaitApproval("did-not-help", "the previous primary was unusable too, so a move did not help");
-  return failOver;
+/** `position` is the end of the primary's WAL when the symptom began. */
+export function usabilityFinding(symptom: Symptom, primaryFacts: PrimaryFacts, position: Lsn): Finding {
+  return {
+    cause: causeOf(symptom),
+    text: describeSymptom(symptom, primaryFacts.primary),
+    isBetter: ({ member }, facts) =>
+      !isUnreachable(primaryFacts, member.name) && isFreeOf(symptom, member, primaryFacts, facts),
+    noneBetterText: "no standby that could take over would do better",
+    // A working gate may acknowledge a write until the last moment.
+    ...(symptom.kind === "gate-dead" && { finalPosition: position }),
+  };
 }
 
-/** A WAL copy certainly still has this much, which is one segment. */
-const fetchableBytes = 16 * 1024 * 1024;
-
-/** Whether the member keeps up with the primary, or can fetch what it lacks from the WAL copy (PROOF-8). */
-function canHaveProof(facts: MoveFacts, name: MemberName): boolean {
-  const { lease, reports, dataStore } = facts;
-  const report = reports.get(name);
-  if (report?.state !== "standby" || report.full || report.storage?.waitingMs !== undefined) return false;
-  const behindBytes = lease.durable.position - report.position;
-  if (isSealable(facts, name) && (report.streaming || behindBytes <= 0)) return true;
-  const hasWalCopy = dataStore.walCopy !== undefined && isSealable(facts, dataStore.walCopy.name);
-  return hasWalCopy && Math.max(report.epoch, report.floor) === lease.epoch && behindBytes <= fetchableBytes;
+function causeOf(symptom: Symptom): MoveCause {
+  if (symptom.kind === "lossy") return symptom.links.isHeavy ? "heavy-loss" : "loss";
+  if (!("port" in symptom)) return symptom.kind;
+  return `${symptom.port}-${symptom.kind === "down" ? "down" : "flaps"}`;
 }
 
 /** Whether there is evidence that the symptom would not follow the primary to this member (USABLE-3). */
-function isFreeOf(symptom: Symptom, member: Member, reachability: Reachability, facts: MoveFacts): boolean {
+function isFreeOf(
+  symptom: Symptom,
+  member: Member,
+  reachability: Reachability,
+  facts: SuccessorFacts,
+): boolean {
   switch (symptom.kind) {
     case "gate-dead":
       return !hostsThatSee(reachability, member.name, "gate", ["failing", "down"]).includes(hostOf(member));
@@ -223,7 +171,7 @@ function isFreeOf(symptom: Symptom, member: Member, reachability: Reachability, 
 }
 
 /** A move gains nothing if the new primary's commits would have to wait for the old primary's region. */
-function hasCleanLinks(member: Member, { clean }: LossyLinks, facts: MoveFacts): boolean {
+function hasCleanLinks(member: Member, { clean }: LossyLinks, facts: SuccessorFacts): boolean {
   const { dataStore, drained, reports } = facts;
   const needed =
     dataStore.replication === "synchronous" && !dataStore.survive ? dataStore.acknowledgements : 0;

@@ -1,48 +1,71 @@
-/** The conditions that all moves away from a running primary share: a successor, a proof, and the limits of the policy. */
+/**
+ * The one policy for every move away from a running primary. Detectors (`storage.ts`, `usability.ts`) return findings, and
+ * `decideMove` chooses the successor and applies the proof, the mode and the limits that `rules` lists for the cause.
+ *
+ * MOVE-1. The primary moves only if a standby can take over, and would not have the same fault.
+ * MOVE-2. A failover stops the primary, and with it reads. So it starts only when the successor may claim the lease: with a proof,
+ *   and in mode `auto` or after an operator's approval.
+ * MOVE-3. No automatic move loses an acknowledged write.
+ * MOVE-4. A switchover needs mode `auto` and `storageFailover.onSlow`. An approval overrides the mode, the setting and the limits
+ *   of a failover, but starts no switchover.
+ */
 
 import type { Lsn } from "../model/database/lsn.ts";
-import type { StoragePolicy } from "../model/database/storage.ts";
+import type { StorageMove, StoragePolicy } from "../model/database/storage.ts";
 import type { MemberName, RegionName } from "../model/id.ts";
-import { hasUnresponsiveGate } from "../model/member-diagnostic.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
-import { hasLargeReplayBacklog, type RankingFacts, rankSuccessors } from "../model/promotion.ts";
-import type { LeaseRecord, MemberReport } from "../model/record.ts";
-import { standbysAndFollowers, targetName } from "../model/survival.ts";
-import type { SpanMs } from "../model/time.ts";
-import { type Member, type PolicyMode, type Region, whyNotPermitted } from "../model/topology.ts";
+import { targetName } from "../model/survival.ts";
+import type { PolicyMode } from "../model/topology.ts";
+import { hasProof, type Successor, type SuccessorFacts, successorsOf } from "./successors.ts";
 
-/** `reports` has the other members and the WAL copy, if their agents have sent a recent heartbeat. */
-export interface MoveFacts extends RankingFacts {
+export interface MoveFacts extends SuccessorFacts {
   readonly policy: StoragePolicy;
   readonly mode: PolicyMode;
-  readonly lease: LeaseRecord;
-  readonly regions: readonly Region[];
-  /** The primary's WAL position that covers all acknowledged writes. */
-  readonly position: Lsn;
   /** Whether the other hosts alone have enough votes. */
   readonly hasVotes: boolean;
-  /** Ages of the moves of the last 24 hours that count towards the policy's limits. */
-  readonly moveAgesMs: readonly SpanMs[];
+  /** The moves of the last 24 hours. */
+  readonly moves: readonly Pick<StorageMove, "cause" | "ageMs">[];
   readonly isApproved: boolean;
 }
 
+export type MoveCause = keyof typeof rules;
+
+/** What a detector found wrong with the primary. */
+export interface Finding {
+  readonly cause: MoveCause;
+  readonly text: string;
+  /** Whether there is evidence that this standby would not have the same fault (MOVE-1). */
+  readonly isBetter: (standby: Successor, facts: SuccessorFacts) => boolean;
+  /** Says that no standby is better. */
+  readonly noneBetterText: string;
+  /** Continues `text` with the measurements of the chosen standby. */
+  readonly comparison?: (standby: Successor) => string;
+  /** The end of all acknowledged writes, if the primary cannot acknowledge more. */
+  readonly finalPosition?: Lsn;
+  /** Whether the fault began so long after the last move that this move has helped. */
+  readonly hasLastMoveHelped?: boolean;
+}
+
 export type MoveDecision =
-  /** `successors` are the members that justify the failover, if not all do. */
-  | { readonly kind: "fail-over"; readonly because: string; readonly successors?: readonly MemberName[] }
+  /** `successors` are the members that justify the failover. */
+  | { readonly kind: "fail-over"; readonly because: string; readonly successors: readonly MemberName[] }
   | {
       readonly kind: "switch-over";
       readonly to: RegionName;
       readonly member: MemberName;
       readonly because: string;
     }
-  | Hold;
+  /** `awaitsApproval` is set if an operator's approval would start a failover. */
+  | {
+      readonly kind: "hold";
+      readonly code: MoveBlocker;
+      readonly because: string;
+      readonly awaitsApproval?: true;
+    };
 
-interface Hold {
-  readonly kind: "hold";
-  readonly code: MoveBlocker;
-  readonly because: string;
-  /** Set if an operator's approval would start a failover. */
-  readonly awaitsApproval?: true;
+export interface Move {
+  readonly cause: MoveCause;
+  readonly decision: MoveDecision;
 }
 
 export type MoveBlocker =
@@ -55,80 +78,130 @@ export type MoveBlocker =
   | "hold-down"
   | "daily-limit";
 
-export function hold(code: MoveBlocker, finding: string, why: string): Hold {
-  return { kind: "hold", code, because: `${finding}; the primary stays: ${why}` };
+type Blocker = readonly [code: MoveBlocker, why: string];
+
+interface Rule {
+  /**
+   * When the move is a switchover, which needs the gate to drain the sessions and replication to send the last WAL.
+   * `if-asynchronous`: if a failover could lose writes. `as-fallback`: unless an automatic failover is allowed.
+   */
+  readonly switchover: "never" | "if-asynchronous" | "as-fallback" | "always";
+  /** The field of `storageFailover` that turns an automatic failover off. */
+  readonly setting?: "onStall" | "onSlow";
+  /**
+   * What limits automatic failovers. `storage-moves`: the hold-down and the daily limit, for which only moves because of
+   * storage count. `probation`: the previous primary was unusable too (USABLE-5).
+   */
+  readonly limit?: "storage-moves" | "probation";
+  /** The hold-down and the daily limit prevent a switchover only if the last move did not help. */
+  readonly isOutage?: true;
+  /** The primary cannot be killed, so its lease must expire by a vote (STORAGE-6). */
+  readonly needsVotes?: true;
 }
 
-export interface Successor {
-  readonly member: Member;
-  readonly report: MemberReport;
+/** The most serious cause comes first. */
+const rules = {
+  "disk-full": { switchover: "never" },
+  "gate-dead": { switchover: "never", limit: "probation" },
+  "gate-down": { switchover: "if-asynchronous", limit: "probation", isOutage: true },
+  "replication-down": { switchover: "never", limit: "probation" },
+  stalled: { switchover: "never", setting: "onStall", limit: "storage-moves", needsVotes: true },
+  // Rare flaps take long to add up, so their late finding does not show that the last move helped.
+  "gate-flaps": { switchover: "if-asynchronous", setting: "onSlow", limit: "probation" },
+  "replication-flaps": { switchover: "never", setting: "onSlow", limit: "probation" },
+  "rpo-blocked": { switchover: "always", isOutage: true },
+  "heavy-loss": { switchover: "as-fallback", setting: "onSlow", limit: "probation" },
+  loss: { switchover: "always" },
+  slow: { switchover: "always" },
+} as const satisfies Readonly<Record<string, Rule>>;
+
+const causes = Object.keys(rules);
+const kinds: readonly MoveDecision["kind"][] = ["fail-over", "switch-over", "hold"];
+
+/** Prefers a failover to a switchover, that to a hold, and then the more serious cause. Returns null without a finding. */
+export function chooseMove(findings: readonly Finding[], facts: MoveFacts): Move | null {
+  const rank = ({ cause, decision }: Move) =>
+    kinds.indexOf(decision.kind) * causes.length + causes.indexOf(cause);
+  const moves = findings.map((finding) => ({ cause: finding.cause, decision: decideMove(finding, facts) }));
+  return moves.sort((a, b) => rank(a) - rank(b))[0] ?? null;
 }
 
-/** The standbys that could take over, best first. */
-export function successorsOf(facts: MoveFacts, canHaveProof = isSealable): readonly Successor[] {
-  const { dataStore, regions, reports } = facts;
-  return rankSuccessors(facts, dataStore.members).flatMap((member) => {
-    const report = reports.get(member.name);
-    if (!report || !canHaveProof(facts, member.name)) return [];
-    // A stall that all regions share does not end everywhere at the same moment.
-    if (report.storage?.isRecovering) return [];
-    const canServe =
-      !report.damaged && !hasUnresponsiveGate(report) && !hasLargeReplayBacklog(report.replay?.behindBytes);
-    const isPermitted = whyNotPermitted(dataStore, regions, member.name) === "";
-    return canServe && isPermitted ? [{ member, report }] : [];
-  });
+export function decideMove(finding: Finding, facts: MoveFacts): MoveDecision {
+  const { dataStore } = facts;
+  const rule: Rule = rules[finding.cause];
+  const successors = successorsOf(facts).filter((standby) => finding.isBetter(standby, facts));
+  const [best] = successors;
+  if (!best) return hold(finding.text, ["no-better-target", finding.noneBetterText]);
+  const because = `${finding.text}${finding.comparison?.(best) ?? ""}`;
+  const impossible = blockTakeover(rule, facts);
+  const forbidden = blockAutomaticFailover(rule, finding, successors, facts);
+
+  const isSwitchover = {
+    never: false,
+    "if-asynchronous": dataStore.replication === "asynchronous" && best.report.streaming,
+    "as-fallback": impossible !== null || forbidden !== null,
+    always: true,
+  }[rule.switchover];
+  if (isSwitchover) {
+    const moves = rule.isOutage && finding.hasLastMoveHelped ? [] : facts.moves;
+    const blocker = blockByPolicy(facts, "onSlow") ?? blockByLimits(facts.policy, moves);
+    if (!blocker) return { kind: "switch-over", to: best.member.region, member: best.member.name, because };
+    const command = `holdfast switchover ${dataStore.name} --to ${targetName(dataStore, best.member)}`;
+    return hold(because, blocker, `; to switch over, run: ${command}`);
+  }
+
+  if (impossible) return hold(because, impossible);
+  if (forbidden && !facts.isApproved)
+    return {
+      ...hold(because, forbidden, `; to fail over, run: holdfast approve ${dataStore.name}`),
+      awaitsApproval: true,
+    };
+  return { kind: "fail-over", because, successors: successors.map(({ member }) => member.name) };
 }
 
-/** Whether a published standby can write a seal now. It need not stream: the primary may have stopped sending. */
-export function isSealable({ lease, reports }: MoveFacts, name: MemberName): boolean {
-  const standby = standbysAndFollowers(lease.durable).find(({ member }) => member === name);
-  const report = reports.get(name);
-  if (!standby || report?.incarnation !== standby.incarnation) return false;
-  return report.state === "standby" && !report.full && report.storage?.waitingMs === undefined;
+function hold(finding: string, [code, why]: Blocker, advice = "") {
+  return { kind: "hold", code, because: `${finding}; the primary stays: ${why}${advice}` } as const;
 }
 
-/** Returns a hold if too few standbys can seal for a lossless failover (PROOF-1). */
-export function blockWithoutProof(facts: MoveFacts, finding: string): MoveDecision | null {
-  if (facts.dataStore.replication === "asynchronous") return null;
-  const { acknowledgements, standbys } = facts.lease.durable;
-  const sealable = standbys.filter(({ member }) => isSealable(facts, member)).length;
-  if (0 < acknowledgements && standbys.length - acknowledgements < sealable) return null;
-  return hold("no-takeover", finding, "too few standbys respond to prove that no write would be lost");
+/** Why no standby could claim the lease, even after an approval (MOVE-2). */
+function blockTakeover({ needsVotes }: Rule, facts: MoveFacts): Blocker | null {
+  if (!hasProof(facts))
+    return ["no-takeover", "too few standbys respond to prove that no write would be lost"];
+  return needsVotes && !facts.hasVotes
+    ? ["no-takeover", "too few other regions can vote for a failover"]
+    : null;
 }
 
-/** Decides on a switchover to `target`, unless the policy forbids it. */
-export function switchOver(facts: MoveFacts, target: Member, because: string): MoveDecision {
-  const { policy, dataStore } = facts;
-  const command = `to switch over, run: holdfast switchover ${dataStore.name} --to ${targetName(dataStore, target)}`;
-  if (!policy.onSlow) return hold("off", because, `storageFailover.onSlow is off; ${command}`);
-  return (
-    blockByPolicy(facts, because, command) ?? {
-      kind: "switch-over",
-      to: target.region,
-      member: target.name,
-      because,
-    }
-  );
+/** Why a failover needs an operator's approval (MOVE-2, MOVE-3). */
+function blockAutomaticFailover(
+  { setting, limit }: Rule,
+  { finalPosition = Number.POSITIVE_INFINITY }: Finding,
+  successors: readonly Successor[],
+  facts: MoveFacts,
+): Blocker | null {
+  const hasAllWrites = successors.some(({ report }) => finalPosition <= report.position);
+  if (facts.dataStore.replication === "asynchronous" && !hasAllWrites)
+    return ["would-lose-writes", "a failover would lose the writes that no standby has"];
+  const blocker = blockByPolicy(facts, setting);
+  if (blocker) return blocker;
+  if (limit === "probation" && facts.lease.abandoned)
+    return ["did-not-help", "the previous primary was unusable too, so a move did not help"];
+  // A stall is an outage, which an earlier move for a fault of the network must not prolong.
+  const storageMoves = facts.moves.filter(({ cause }) => cause !== "unusable");
+  return limit === "storage-moves" ? blockByLimits(facts.policy, storageMoves) : null;
 }
 
-/** Returns a hold if the mode, the daily limit or the hold-down forbids an automatic move (STORAGE-5). */
-export function blockByPolicy(
-  { mode, policy, moveAgesMs }: MoveFacts,
-  finding: string,
-  command: string,
-): MoveDecision | null {
-  if (mode !== "auto") return hold("mode", finding, `the mode is ${mode}; ${command}`);
+function blockByPolicy({ mode, policy }: MoveFacts, setting: Rule["setting"]): Blocker | null {
+  if (setting && !policy[setting]) return ["off", `storageFailover.${setting} is off`];
+  if (mode !== "auto") return ["mode", `the mode is ${mode}`];
+  return null;
+}
+
+function blockByLimits(policy: StoragePolicy, moves: MoveFacts["moves"]): Blocker | null {
+  const moveAgesMs = moves.map(({ ageMs }) => ageMs);
   if (policy.perDayMax <= moveAgesMs.length)
-    return hold(
-      "daily-limit",
-      finding,
-      `the limit of ${policy.perDayMax} such moves in 24 hours is reached; ${command}`,
-    );
+    return ["daily-limit", `the limit of ${policy.perDayMax} such moves in 24 hours is reached`];
   if (moveAgesMs.some((ageMs) => ageMs < policy.holdDownMs))
-    return hold(
-      "hold-down",
-      finding,
-      `the last such move was less than ${describeSpan(policy.holdDownMs)} ago; ${command}`,
-    );
+    return ["hold-down", `the last such move was less than ${describeSpan(policy.holdDownMs)} ago`];
   return null;
 }

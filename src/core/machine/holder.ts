@@ -33,9 +33,10 @@ import { withFollowers } from "./followers.ts";
 import { initialQuorum } from "./initial-quorum.ts";
 import { requestExtensionIfDue } from "./lease-extension.ts";
 import { nextRenewalAt, writeLease } from "./lease-write.ts";
-import { watchDiskSpace } from "./moves/disk-space.ts";
-import { isBlockedByStorage, movesToRecord, recordedStallOf, watchStorage } from "./moves/storage.ts";
-import { afterProbation, watchUsability } from "./moves/usability.ts";
+import { movesToRecord } from "./moves/history.ts";
+import { reportHeldMove, watchPrimary } from "./moves/moves.ts";
+import { isBlockedByStorage, recordedStallOf } from "./moves/storage.ts";
+import { afterProbation } from "./moves/usability.ts";
 import { relinquish } from "./relinquish.ts";
 import { advanceQuorum, publishedPosition, withFlushed } from "./replication-quorum.ts";
 import { acceptReseed } from "./reseed.ts";
@@ -113,7 +114,7 @@ export function advanceHolder(context: TransitionContext, draft: DataStoreDraft)
 
   watchRole(context, draft);
   watchDeadlines(context, draft);
-  watchUsability(context, draft, lease.record);
+  watchPrimary(context, draft, lease.record);
   if (isGivingUpLease(draft.holderState)) return relinquish(context, draft);
 
   if (lease.record.phase === "claimed") advancePromotion(context, draft, lease.record);
@@ -164,7 +165,7 @@ function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
       });
     if (holderState.hungSince !== null || holderState.cloneWatchSince !== undefined)
       patchHolderState(draft, { hungSince: null, cloneWatchSince: undefined });
-    return watchDiskSpace(context, draft, record);
+    return;
   }
   if (inspection.state === "hung" || inspection.state === "rejoining") {
     const since = holderState.hungSince ?? context.at;
@@ -386,7 +387,7 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
   advanceChange(context, draft, record);
   // The writes above renew the lease too. They come first, because a slow store leaves no gap between renewals.
   renew();
-  watchStorage(context, draft, record);
+  reportHeldMove(draft);
   // A primary is never reseeded, so this only refuses invalid requests.
   acceptReseed(context, draft, record);
 }

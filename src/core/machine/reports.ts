@@ -10,6 +10,7 @@
  * REPORT-2. A newer record of the agent in the store replaces its direct report.
  */
 
+import { isAboutStorage } from "../decide/storage.ts";
 import { unusableKey } from "../model/database/reachability.ts";
 import { hostOf, hostOfMember } from "../model/hosts.ts";
 import type { HostName, MemberName } from "../model/id.ts";
@@ -144,9 +145,9 @@ export function localReport(draft: DataStoreDraft): MemberReport | null {
 
 /** An unusable primary that stays pages an operator. With mere packet loss, clients are still served. */
 function diagnosticsOf(draft: DataStoreDraft, { remarks }: MemberInspection): Pick<MemberReport, "remarks"> {
-  const { symptom, decision } = draft.holderState?.unusable ?? {};
-  if (decision?.kind !== "hold") return remarks ? { remarks } : {};
-  const urgency = symptom === "lossy" ? "look" : "page";
+  const { cause, decision } = draft.holderState?.move ?? {};
+  if (decision?.kind !== "hold" || !cause || isAboutStorage(cause)) return remarks ? { remarks } : {};
+  const urgency = draft.holderState?.unusable?.symptom === "lossy" ? "look" : "page";
   return {
     remarks: [{ key: unusableKey, code: decision.code, urgency, text: decision.because }, ...(remarks ?? [])],
   };

@@ -7,7 +7,7 @@ import type { QuorumSet } from "../act/quorum.ts";
 import type { SagaEntry } from "../act/saga.ts";
 import type { FetchedWal } from "../decide/proof.ts";
 import type { Symptom } from "../decide/usability.ts";
-import type { MoveBlocker, MoveDecision } from "../decide/voluntary-move.ts";
+import type { Move } from "../decide/voluntary-move.ts";
 import { type Delays, delaysFrom, type StoredDelays } from "../lease/fit.ts";
 import type { ObservedLease } from "../lease/lease.ts";
 import type { CutoverRequest } from "../model/database/cutover.ts";
@@ -275,15 +275,14 @@ export interface HolderState {
   readonly diskFullSince: InstantMs | null;
   /** Changes of primary caused by storage, with their ages at `since`. */
   readonly storageMoves?: readonly StorageMove[];
-  /** The last decision about stalled or slow storage. Absent while storage is healthy. */
-  readonly storageDecision?: MoveBlocker | "fail-over" | "switch-over" | undefined;
+  /** The decision on the most serious fault of the primary. Absent while it has none. */
+  readonly move?: Move | undefined;
   /** Set while clients or standbys cannot use the primary (USABLE-1). `position` covers all acknowledged writes. */
   readonly unusable?:
     | {
         readonly symptom: Symptom["kind"];
         readonly since: InstantMs;
         readonly position: Lsn;
-        readonly decision: MoveDecision;
       }
     | undefined;
   /** When all standbys were last far behind (USABLE-2). */

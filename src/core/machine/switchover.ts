@@ -1,6 +1,9 @@
 /**
  * A planned change of primary, run by the holder of the lease: announce, prepare, hold, drain, stop, then vacate the lease for the target.
  * If a step before the stop fails, the holder undoes the change. After the stop it can only go forward (SAGA-3).
+ *
+ * A target that misses the end of the WAL cannot take over. So it must flush a new record before writes are held, and again if the
+ * drain does not finish.
  */
 
 import { nextSagaStep, type SagaEntry, type SagaStep } from "../act/saga.ts";
@@ -25,8 +28,8 @@ import type { MemberOutcome } from "./event.ts";
 import { dueFailback } from "./failback.ts";
 import { awaitsCheckpoint, isPreparing, sendGateMode } from "./fencing.ts";
 import { writeLease } from "./lease-write.ts";
-import { decideOnStorage, movesToRecord } from "./moves/storage.ts";
-import { countSwitchover, dueSwitchover } from "./moves/voluntary-move.ts";
+import { countSwitchover, movesToRecord } from "./moves/history.ts";
+import { dueSwitchover } from "./moves/moves.ts";
 import { awaitReadiness, evaluateSwitchover, wantedRegion } from "./planned-change.ts";
 import { refuseStaleApprovals, writeRequest } from "./requests.ts";
 import { advanceRestart, recordRestartOutcome } from "./restart.ts";
@@ -128,9 +131,7 @@ function startNextChange(context: TransitionContext, draft: DataStoreDraft, reco
     return beginChange(context, draft, { request: restart, to: record.holder, inPlace: "restart" });
   // The agent was killed during a change that was cancelled since. Edges would hold writes for ever.
   if (record.handover !== null) return withdrawHandover(context, draft, record);
-  const due =
-    dueSwitchover(context, draft, record, decideOnStorage(context, draft, record)) ??
-    dueFailback(context, draft, record);
+  const due = dueSwitchover(context, draft, record) ?? dueFailback(context, draft, record);
   if (due === null || (due.kind === "failback" && defersToWork(draft, "failback"))) return;
   const request: RequestRecord = { ...due, id: `${context.state.boot}-${nextId(context)}` };
   const decision = evaluateSwitchover(context, draft, record, request);
@@ -256,7 +257,13 @@ function runStep(context: TransitionContext, draft: DataStoreDraft, record: Leas
     case "drain":
       if (draft.local.op) return;
       logStep(context, draft, step, "started");
-      return runOp(context, draft, { kind: "drain" }, timing.drainWithinMs);
+      // An urgent change may be leaving lossy links, on which a short wait for the target proves nothing.
+      return runOp(
+        context,
+        draft,
+        { kind: "drain", ...(!change.inPlace && !change.isUrgent && { target: change.to }) },
+        timing.drainWithinMs,
+      );
     case "stop":
       if (draft.local.op) return;
       logStep(context, draft, step, "started");
@@ -391,6 +398,8 @@ export function handleDrainOutcome(
     outcome.kind,
     outcome.kind === "succeeded" ? "" : outcome.because,
   );
+  if (outcome.kind === "failed" && outcome.isTargetStalled)
+    return logStep(context, draft, "stop", "failed", outcome.because);
   const refusal =
     outcome.kind !== "unknown" && outcome.sessions
       ? recordInterrupted(context, draft, outcome.sessions)

@@ -141,7 +141,7 @@ export function distanceOf({ roundTripsMs }: Trace): SpanMs | null {
 }
 
 /** Whether beacons are missing in several places, up to the latest ones. One interruption, however long, leaves one gap. */
-export function hasScatteredLoss({ numbers }: Trace): boolean {
+export function hasScatteredLoss({ numbers }: Pick<Trace, "numbers">): boolean {
   const gaps = numbers.map((number, index) => (numbers[index - 1] ?? number) + 1 < number);
   return gaps.filter(Boolean).length > 1 && gaps.slice(-window / 4).includes(true);
 }

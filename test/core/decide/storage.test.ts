@@ -1,7 +1,8 @@
 /** STORAGE-4 and STORAGE-5: when bad storage moves the primary, and what holds it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { decideStorage, delaysCommits, type StorageFacts } from "../../../src/core/decide/storage.ts";
+import { delaysCommits, storageFinding } from "../../../src/core/decide/storage.ts";
+import { decideMove, type MoveFacts } from "../../../src/core/decide/voluntary-move.ts";
 import {
   defaultStoragePolicy as policy,
   type StorageReport,
@@ -18,7 +19,7 @@ const ok: StorageReport = { condition: "ok", syncMs: 2 };
 const stalled: StorageReport = { condition: "stalled", syncMs: 2, waitingMs: 5000 };
 const slow: StorageReport = { condition: "slow", syncMs: 900 };
 
-function standbys(central: Partial<MemberReport>, east = central): Pick<StorageFacts, "reports"> {
+function standbys(central: Partial<MemberReport>, east = central): Pick<MoveFacts, "reports"> {
   return {
     reports: new Map([
       ["pg-central", reportOn("c#1", { storage: ok, ...central })],
@@ -27,31 +28,30 @@ function standbys(central: Partial<MemberReport>, east = central): Pick<StorageF
   };
 }
 
-function decide(primaryStorage: StorageReport, more: Partial<StorageFacts>): string | undefined {
-  const decision = decideStorage({
+function decide(storage: StorageReport, more: Partial<MoveFacts>): string | undefined {
+  const finding = storageFinding({ primary: "pg-west", storage, position: 100, policy });
+  if (!finding) return undefined;
+  const decision = decideMove(finding, {
     policy,
     mode: "auto",
     lease: committedLease,
     dataStore,
     regions,
-    primaryStorage,
-    position: 100,
     ...standbys({}),
     unsuited: new Set(),
     storeMs: new Map(),
     hasVotes: true,
     drained: new Set(),
-    moveAgesMs: [],
+    moves: [],
     isApproved: false,
     ...more,
   });
-  if (decision?.kind === "switch-over") return `to ${decision.to}`;
-  return decision?.kind === "hold" ? decision.code : decision?.kind;
+  if (decision.kind === "switch-over") return `to ${decision.to}`;
+  return decision.kind === "hold" ? decision.code : decision.kind;
 }
 
-const hour = 3_600_000;
-const asynchronous = { dataStore: { ...dataStore, replication: "asynchronous" } } as const;
-const cases: readonly (readonly [string, StorageReport, Partial<StorageFacts>, string | undefined])[] = [
+const movesAgo = (...ages: number[]) => ages.map((ageMs) => ({ cause: "slow", ageMs }) as const);
+const cases: readonly (readonly [string, StorageReport, Partial<MoveFacts>, string | undefined])[] = [
   ["healthy storage", ok, {}, undefined],
   ["a stall", stalled, {}, "fail-over"],
   ["a stall with standbys that no longer stream", stalled, standbys({ streaming: false }), "fail-over"],
@@ -71,27 +71,26 @@ const cases: readonly (readonly [string, StorageReport, Partial<StorageFacts>, s
     standbys({}, { storage: stalled }),
     "no-takeover",
   ],
-  ["a stall without a majority", stalled, { hasVotes: false }, "no-takeover"],
-  ["a stall with asynchronous standbys that have everything", stalled, asynchronous, "fail-over"],
   [
-    "a stall with asynchronous standbys that lag",
+    "an approved stall",
     stalled,
-    { ...asynchronous, position: 101 },
-    "no-better-target",
+    { mode: "approve", moves: movesAgo(0, 0, 0), isApproved: true },
+    "fail-over",
   ],
-  ["a stall in mode approve", stalled, { mode: "approve" }, "mode"],
-  ["a stall in mode advise", stalled, { mode: "advise" }, "mode"],
-  ["an approved stall", stalled, { mode: "approve", moveAgesMs: [0, 0, 0], isApproved: true }, "fail-over"],
   [
     "an approved stall everywhere",
     stalled,
     { ...standbys({ storage: stalled }), isApproved: true },
     "no-better-target",
   ],
-  ["a stall during the hold-down", stalled, { moveAgesMs: [599_000] }, "hold-down"],
-  ["a stall after the hold-down", stalled, { moveAgesMs: [600_000] }, "fail-over"],
-  ["a stall at the daily limit", stalled, { moveAgesMs: [hour, 2 * hour, 3 * hour] }, "daily-limit"],
-  ["a stall with the rule off", stalled, { policy: { ...policy, onStall: false } }, "off"],
+  ["a stall during the hold-down", stalled, { moves: movesAgo(599_000) }, "hold-down"],
+  ["a stall after the hold-down", stalled, { moves: movesAgo(600_000) }, "fail-over"],
+  [
+    "a stall after a move for the network",
+    stalled,
+    { moves: [{ cause: "unusable", ageMs: 0 }] },
+    "fail-over",
+  ],
   ["slow storage", slow, {}, "to central"],
   ["slow storage with a drained region", slow, { drained: new Set(["central"]) }, "to east"],
   ["slow storage everywhere", slow, standbys({ storage: slow }), "no-better-target"],
@@ -102,9 +101,6 @@ const cases: readonly (readonly [string, StorageReport, Partial<StorageFacts>, s
     "no-better-target",
   ],
   ["slow storage that has just recovered", { ...slow, syncMs: 100 }, {}, "no-better-target"],
-  ["slow storage in mode approve", slow, { mode: "approve" }, "mode"],
-  ["slow storage during the hold-down", slow, { moveAgesMs: [0] }, "hold-down"],
-  ["slow storage with the rule off", slow, { policy: { ...policy, onSlow: false } }, "off"],
 ];
 
 for (const [name, own, more, expected] of cases)

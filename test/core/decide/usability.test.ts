@@ -1,8 +1,8 @@
 /** USABLE-1 to USABLE-4, for the evidence that the simulator does not produce. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { decideUsability, findSymptom, type PrimaryFacts } from "../../../src/core/decide/usability.ts";
-import type { MoveFacts } from "../../../src/core/decide/voluntary-move.ts";
+import { findSymptom, type PrimaryFacts, usabilityFinding } from "../../../src/core/decide/usability.ts";
+import { decideMove, type MoveFacts } from "../../../src/core/decide/voluntary-move.ts";
 import type { MemberPort, PortState } from "../../../src/core/model/database/reachability.ts";
 import { defaultStoragePolicy as policy } from "../../../src/core/model/database/storage.ts";
 import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";
@@ -46,7 +46,6 @@ function decide(evidence: Partial<PrimaryFacts>, more: Partial<MoveFacts> = {}) 
     lease: committedLease,
     dataStore,
     regions,
-    position: 100,
     reports: new Map([
       ["pg-central", reportOn("c#1", { storage })],
       ["pg-east", reportOn("e#1", { storage })],
@@ -55,11 +54,11 @@ function decide(evidence: Partial<PrimaryFacts>, more: Partial<MoveFacts> = {}) 
     drained: new Set(),
     unsuited: new Set(),
     storeMs: new Map(),
-    moveAgesMs: [],
+    moves: [],
     isApproved: false,
     ...more,
   };
-  const decision = decideUsability(symptom, facts, move, 0);
+  const decision = decideMove(usabilityFinding(symptom, facts, 100), move);
   if (decision.kind === "switch-over") return `to ${decision.to}`;
   return decision.kind === "hold" ? decision.code : decision.kind;
 }
@@ -99,7 +98,7 @@ const cases: readonly (readonly [string, string, Partial<PrimaryFacts>, Partial<
   ],
   ["lossy links", "to central", lossy],
   ["lossy links and a drained region", "to east", lossy, { drained: new Set(["central"]) }],
-  ["lossy links during the hold-down", "hold-down", lossy, { moveAgesMs: [1000] }],
+  ["lossy links during the hold-down", "hold-down", lossy, { moves: [{ cause: "slow", ageMs: 1000 }] }],
   ["lossy links in mode advise", "mode", lossy, { mode: "advise" }],
   [
     "lossy links that every commit must cross",
@@ -112,7 +111,7 @@ const cases: readonly (readonly [string, string, Partial<PrimaryFacts>, Partial<
     "a dead gate, whatever the storage limits",
     "fail-over",
     dead,
-    { moveAgesMs: [1000], policy: { ...policy, onSlow: false, onStall: false } },
+    { moves: [{ cause: "slow", ageMs: 1000 }], policy: { ...policy, onSlow: false, onStall: false } },
   ],
   [
     "a dead gate and a silent published standby",

@@ -1,4 +1,4 @@
-/** HOLDER-7: a primary with a full disk gives up its lease if all published standbys have free space. */
+/** HOLDER-7: a primary with a full disk gives up its lease if a standby may take over. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AgentEventBody } from "../../../src/core/machine/event.ts";
@@ -67,9 +67,8 @@ test("a primary that has or regains free space keeps running", () => {
   );
 });
 
-test("a full primary keeps running if a published standby is full, disconnected, rebuilt or corrupt", () => {
-  const damaged = { failures: 1, since: 0 };
-  for (const east of [{ full: true }, { streaming: false }, { incarnation: "e#2" }, { damaged }] as const)
+test("a full primary keeps running if a standby that the proof needs is full or rebuilt", () => {
+  for (const east of [{ full: true }, { incarnation: "e#2" }] as const)
     assert.equal(
       endedAfter(() => true, east),
       null,
@@ -77,20 +76,23 @@ test("a full primary keeps running if a published standby is full, disconnected,
     );
 });
 
-test("a primary without a gate is stopped if one standby has a gate, and a full one only if all have", () => {
-  const remarks = [{ key: "gate", urgency: "page", text: "its gate does not answer" }] as const;
-  assert.notEqual(
-    endedAfter(() => false, {}, { remarks }),
-    null,
-  );
-  assert.notEqual(
-    endedAfter(() => false, { remarks }, { remarks }),
-    null,
-  );
-  assert.equal(
-    endedAfter(() => true, { remarks }),
-    null,
-  );
+const gateless = { remarks: [{ key: "gate", urgency: "page", text: "its gate does not answer" }] } as const;
+
+test("a full primary is stopped if one standby can take over, and the other can seal", () => {
+  for (const east of [{ streaming: false }, { damaged: { failures: 1, since: 0 } }, gateless])
+    assert.notEqual(
+      endedAfter(() => true, east),
+      null,
+      JSON.stringify(east),
+    );
+});
+
+test("a primary without a gate is stopped if one standby has a gate", () => {
+  for (const east of [{}, gateless])
+    assert.notEqual(
+      endedAfter(() => false, east, gateless),
+      null,
+    );
 });
 
 test("low disk space is logged once, and a full disk once more", () => {

@@ -25,7 +25,7 @@ test("a switchover continues when its announcement conflicts with its own timed-
   agent.tell({ kind: "woken" });
   assert.equal(store().holderState?.change?.to, "pg-central");
   agent.tell({ kind: "woken" });
-  assert.notEqual(store().holderState?.unusable?.decision.kind, "hold");
+  assert.notEqual(store().holderState?.move?.decision.kind, "hold");
 
   const outcome = { kind: "succeeded", op: "prepare-stop" } as const;
   agent.tell({ kind: "member-replied", member: "pg-west", id: store().local.op!.id, outcome });

@@ -1,25 +1,22 @@
 /**
- * Warns about low disk space, and fails over from a primary with a full disk.
+ * Warns about low disk space, and detects that the disk of the primary is full.
  *
- * HOLDER-7. A primary with a full disk can renew its lease, but cannot write. It gives up the lease only if every published
- *   standby is intact and has free space, a live agent and a working gate. Otherwise the failover might fail, and reads would
- *   stop too.
+ * HOLDER-7. A primary with a full disk can renew its lease and serve reads, but cannot write. It is replaced like any other
+ *   running primary (MOVE-2), once the disk has been full for as long as a primary may hang.
  */
 
-import { hostOfMember } from "../../model/hosts.ts";
+import { fullDiskFinding } from "../../decide/storage.ts";
+import type { Finding } from "../../decide/voluntary-move.ts";
 import type { MemberInspection } from "../../model/inspection.ts";
-import { hasUnresponsiveGate } from "../../model/member-diagnostic.ts";
 import { type LeaseRecord, lowFreePercent } from "../../model/record.ts";
 import {
   type DataStoreDraft,
-  giveUpLease,
-  isAlive,
   note,
   patchHolderState,
   scheduleWakeUp,
   type TransitionContext,
 } from "../context.ts";
-import { reportsOf } from "../reports.ts";
+import { isPreparing } from "../fencing.ts";
 
 /** Logs a warning while there is still time to free space. HOLDER-7 applies when the disk is full. */
 export function logLowDiskSpace(
@@ -47,33 +44,24 @@ export function logLowDiskSpace(
     );
 }
 
-/** Gives up the lease if the disk stays full, and the standbys can take over (HOLDER-7). */
-export function watchDiskSpace(
+export function detectFullDisk(
   context: TransitionContext,
   draft: DataStoreDraft,
-  { durable }: LeaseRecord,
-): void {
+  { holder }: LeaseRecord,
+): Finding | null {
   const { local, holderState } = draft;
-  const { inspection } = local;
-  if (!holderState) return;
-  if (!inspection?.full) {
-    if (holderState.diskFullSince !== null) patchHolderState(draft, { diskFullSince: null });
-    return;
-  }
-  const since = holderState.diskFullSince ?? context.at;
-  if (holderState.diskFullSince === null) patchHolderState(draft, { diskFullSince: since });
-  const until = since + context.state.timing.hungMs;
-  if (context.at < until) return scheduleWakeUp(draft, until);
-  const reports = reportsOf(context, draft);
-  const areStandbysHealthy = durable.standbys.every((standby) => {
-    const host = hostOfMember(draft.dataStore, standby.member);
-    const report = reports.get(standby.member);
-    const isStreaming = report?.incarnation === standby.incarnation && report.streaming;
-    const isHealthy = isStreaming && !report.full && !report.damaged && !hasUnresponsiveGate(report);
-    return host !== undefined && isAlive(context, host) && isHealthy;
-  });
-  // A WAL copy cannot be promoted.
-  const hasCandidate = durable.standbys.some(({ member }) => member !== draft.dataStore.walCopy?.name);
-  if (areStandbysHealthy && hasCandidate && durable.acknowledgements > 0)
-    giveUpLease(draft, `the disk of ${draft.member} has been full for ${Math.round(context.at - since)} ms`);
+  if (!holderState || local.inspection?.state !== "primary") return null;
+  const { diskFullSince, change } = holderState;
+  const since = local.inspection.full ? (diskFullSince ?? context.at) : null;
+  if (since !== diskFullSince) patchHolderState(draft, { diskFullSince: since });
+  if (since === null || (change && !isPreparing(change))) return null;
+  const dueAt = since + context.state.timing.hungMs;
+  if (dueAt <= context.at) return fullDiskFinding(holder);
+  scheduleWakeUp(draft, dueAt);
+  return null;
+}
+
+/** The reason for a failover, from which the next holder reads how long writes have failed. */
+export function withFullDiskTime({ at }: TransitionContext, { member, holderState }: DataStoreDraft): string {
+  return `the disk of ${member} has been full for ${Math.round(at - (holderState?.diskFullSince ?? at))} ms`;
 }

@@ -1,78 +1,59 @@
-/** Replaces a primary that clients or standbys cannot use, as `decide/usability.ts` decides. A failover follows HOLDER-2. */
+/** Detects that clients or standbys cannot use the primary, by the rules of `decide/usability.ts`. */
 
-import { decideUsability, findSymptom, type PrimaryFacts } from "../../decide/usability.ts";
+import { isAboutStorage } from "../../decide/storage.ts";
+import { findSymptom, type PrimaryFacts, usabilityFinding } from "../../decide/usability.ts";
+import type { Finding } from "../../decide/voluntary-move.ts";
 import { memberPorts, probationMs, unusableAfterMs } from "../../model/database/reachability.ts";
 import { hostOfMember } from "../../model/hosts.ts";
 import type { MemberInspection } from "../../model/inspection.ts";
 import { hasUnresponsiveGate } from "../../model/member-diagnostic.ts";
 import type { LeaseRecord } from "../../model/record.ts";
 import { votersOn } from "../../model/voters.ts";
-import {
-  type DataStoreDraft,
-  giveUpLease,
-  isGivingUpLease,
-  note,
-  patchHolderState,
-  type TransitionContext,
-} from "../context.ts";
+import { type DataStoreDraft, patchHolderState, type TransitionContext } from "../context.ts";
 import { isPreparing } from "../fencing.ts";
 import { caughtUpBytes } from "../followers.ts";
 import { hasWalBacklog, lacksStandbys, recentReports, rpoStandbysOf } from "../reachability.ts";
 import type { HolderState } from "../state.ts";
-import { moveFacts } from "./voluntary-move.ts";
+import { recentMoves } from "./history.ts";
 
-/** Judges the committed primary, and gives up its lease if a failover is due. `advanceChange` starts a due switchover. */
-export function watchUsability(context: TransitionContext, draft: DataStoreDraft, lease: LeaseRecord): void {
+export function detectUnusable(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  lease: LeaseRecord,
+): Finding | null {
   const { holderState } = draft;
   const { inspection } = draft.local;
-  if (
-    !holderState ||
-    isGivingUpLease(holderState) ||
-    lease.phase !== "committed" ||
-    inspection?.state !== "primary"
-  )
-    return;
+  if (!holderState || inspection?.state !== "primary") return null;
   const { change, unusable: before } = holderState;
   // A planned change closes the gate itself.
   const facts = change && !isPreparing(change) ? null : suspiciousFacts(context, draft, lease, inspection);
   const symptom = facts && findSymptom(facts);
   if (!facts || !symptom) {
     if (before) patchHolderState(draft, { unusable: undefined });
-    return;
+    return null;
   }
   // Behind a dead gate, later WAL contains no acknowledged write.
   const isStillDead = symptom.kind === "gate-dead" && before?.symptom === "gate-dead";
   const position = isStillDead ? before.position : inspection.position;
   const since = before?.since ?? context.at;
-  const move = moveFacts(context, draft, lease, position);
-  const decision = decideUsability(symptom, facts, move, context.at - since);
-  // A switchover in progress must not be reported as prevented by its own hold-down.
-  if (change && decision.kind !== "fail-over") return;
-  patchHolderState(draft, {
-    unusable: { symptom: symptom.kind, since, position, decision },
-  });
-  if (decision.kind === "fail-over") return giveUpLease(draft, decision.because);
-  if (decision.kind !== "hold") return;
-  draft.waitReason = decision.because;
-  if (decision.awaitsApproval)
-    draft.pendingDecision = { because: decision.because, decision: { kind: "approval", awaits: [] } };
-  if (before?.decision.kind !== "hold" || before.decision.code !== decision.code)
-    note(context, "alarm", draft.dataStore.name, decision.because);
+  patchHolderState(draft, { unusable: { symptom: symptom.kind, since, position } });
+  const hasLastMoveHelped = recentMoves(draft, since).every(({ ageMs }) => probationMs <= ageMs);
+  return { ...usabilityFinding(symptom, facts, position), hasLastMoveHelped };
 }
 
 /** What a vacant lease says about its primary: that it was unusable, or nothing (USABLE-5). A failed claim changes neither. */
 export function abandonment(
   { at, state }: TransitionContext,
-  { epoch, unusable }: HolderState,
+  { epoch, unusable, move }: HolderState,
   lease: LeaseRecord,
 ): Pick<LeaseRecord, "abandoned"> {
-  if (unusable?.decision.kind !== "fail-over")
+  if (!unusable || move?.decision.kind !== "fail-over" || isAboutStorage(move.cause))
     return lease.abandoned && lease.phase === "committed" ? { abandoned: undefined } : {};
   return {
     abandoned: {
       epoch,
       unusableMs: Math.round(unusableAfterMs(state.topology.profile) + at - unusable.since),
-      successors: unusable.decision.successors ?? [],
+      successors: move.decision.successors,
     },
   };
 }
