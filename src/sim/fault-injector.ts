@@ -126,6 +126,8 @@ export class FaultInjector {
     const other = sites[fault.b % sites.length] as Site;
     const { postgres, gate, fencer, agent, edge } = site;
     this.inflicted.set(fault.kind, (this.inflicted.get(fault.kind) ?? 0) + 1);
+    const hosts = isLinkFault(fault) ? [site.region, other.region] : [site.region];
+    world.injected.push({ kind: fault.kind, hosts, until: kernel.now + fault.lasts });
     kernel.dispatch("fault", "fault", describeFault(fault, site.region, other.region));
     switch (fault.kind) {
       case "kill-region":
@@ -495,12 +497,14 @@ function linksBetween(site: Site, others: readonly Site[]): readonly (readonly [
   ]);
 }
 
+function isLinkFault({ kind }: Fault): boolean {
+  return /^cut|-blocked$/.test(kind) || ["delay", "loss", "resend", "flap"].includes(kind);
+}
+
 export function describeFault(fault: Fault, a: string, b: string): string {
   const lasts = fault.lasts > 0 ? ` for ${(fault.lasts / 1_000_000).toFixed(2)} s` : "";
   const size = fault.size > 0 ? ` (${Number(fault.size.toFixed(2))})` : "";
-  const isLinkFault =
-    /^cut|-blocked$/.test(fault.kind) || ["delay", "loss", "resend", "flap"].includes(fault.kind);
-  return `${fault.kind} ${isLinkFault ? `${a} - ${b}` : fault.kind.startsWith("store-") || fault.kind === "restart-all" ? "" : a}${size}${lasts}`.replace(
+  return `${fault.kind} ${isLinkFault(fault) ? `${a} - ${b}` : fault.kind.startsWith("store-") || fault.kind === "restart-all" ? "" : a}${size}${lasts}`.replace(
     "  ",
     " ",
   );

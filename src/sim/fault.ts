@@ -20,6 +20,13 @@ export interface Fault {
   readonly size: number;
 }
 
+/** A fault as it struck. `hosts` has its host, or both ends of its link. */
+export interface InjectedFault {
+  readonly kind: FaultKind;
+  readonly hosts: readonly string[];
+  readonly until: Micros;
+}
+
 /** Omitted fields default to 0. */
 export function fault(
   kind: FaultKind,

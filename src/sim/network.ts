@@ -118,6 +118,11 @@ export class Network {
     this.#retransmitRate[this.#index(b, a)] = share;
   }
 
+  /** The share of packets that `resend` drops, which a datagram does not survive. */
+  lossShare(from: string, to: string): number {
+    return this.#retransmitRate[this.#index(from, to)] as number;
+  }
+
   mendAll(): void {
     this.#cuts.fill(0);
     this.#extraDelay.fill(0);

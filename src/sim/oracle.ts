@@ -45,6 +45,7 @@ import type { Ablation } from "./ablation.ts";
 import type { Agent } from "./agent.ts";
 import type { Write } from "./clients.ts";
 import type { Edge } from "./edge.ts";
+import type { InjectedFault } from "./fault.ts";
 import { type Kernel, type Micros, millis, seconds } from "./kernel.ts";
 import type { Postgres } from "./postgres.ts";
 import type { RegionParts } from "./region-parts.ts";
@@ -71,6 +72,7 @@ interface ObservedWorld {
   readonly members: ReadonlyMap<string, Postgres>;
   readonly siteList: readonly RegionParts[];
   readonly copied: ReadonlySet<string>;
+  readonly injected: readonly InjectedFault[];
   site(region: string): { readonly agent: Agent };
 }
 

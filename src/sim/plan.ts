@@ -23,7 +23,7 @@ export interface Plan {
    * it may leave.
    */
   readonly staysLocal?: boolean;
-  /** The indexes of the regions whose faults never end (`liveness/plans.ts`). The field is absent in other plans. */
+  /** The indexes of the hosts whose faults never end (`liveness/plans.ts`). The field is absent in other plans. */
   readonly minority?: readonly number[];
   /** An event that must have been counted by the end of the run. */
   readonly expects?: { readonly rule: string; readonly event: string };

@@ -7,6 +7,7 @@ import type { Coverage } from "./coverage.ts";
 import { forever } from "./fault.ts";
 import { FaultInjector } from "./fault-injector.ts";
 import { type Micros, millis, seconds, type TraceLine, type Violation } from "./kernel.ts";
+import { detectLoss } from "./liveness/loss-detection.ts";
 import { expectService } from "./liveness/oracle.ts";
 import { replaceSlowLeaders } from "./liveness/store-leader.ts";
 import type { Plan } from "./plan.ts";
@@ -40,14 +41,17 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
   const { kernel, oracle } = world;
   const injector = new FaultInjector(world);
   injector.plan(plan.faults);
-  if (plan.minority) for (const site of world.siteList) replaceSlowLeaders(world, site);
+  if (plan.minority) {
+    for (const site of world.siteList) replaceSlowLeaders(world, site);
+    detectLoss(world);
+  }
   if (plan.world.shape.mode === "approve") scheduleApprovals(world, injector);
   if (plan.resumesWithin !== null) expectWrites(world, plan.resumesWithin.after, plan.resumesWithin.span);
   try {
     kernel.run(plan.healAt);
     if (plan.staysLocal) expectLocal(world);
     if (plan.minority)
-      expectService(world, injector, plan.minority, (lost) => findProvenCandidate(world, lost) !== "");
+      expectService(world, injector, plan, (lost) => findProvenCandidate(world, lost) !== "");
     else if (!kernel.violation) runLivenessPhase(world, injector, plan);
     if (plan.expects && !kernel.sometimes.has(plan.expects.event))
       kernel.violate(plan.expects.rule, `this did not happen: ${plan.expects.event}`);

@@ -11,6 +11,7 @@ import { Agent, type AgentOptions } from "./agent.ts";
 import { Client, type Write } from "./clients.ts";
 import type { Coverage } from "./coverage.ts";
 import { Edge } from "./edge.ts";
+import type { InjectedFault } from "./fault.ts";
 import { Fencer } from "./fencer.ts";
 import { Gate } from "./gate.ts";
 import { Host } from "./host.ts";
@@ -63,6 +64,8 @@ export class World {
   readonly coverage: Coverage | null;
   readonly topology: ReturnType<typeof topologyOf>;
   readonly #cluster: Cluster;
+  /** The faults that have begun, for the oracle. */
+  readonly injected: InjectedFault[] = [];
   /** Regions whose host was cloned. */
   readonly copied = new Set<string>();
   /** Called at each claim, promotion, commit and vacating of a lease, for reactive faults. */

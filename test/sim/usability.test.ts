@@ -12,7 +12,6 @@ import { livenessPlan } from "../../src/sim/liveness/plans.ts";
 import { run } from "../../src/sim/run.ts";
 import { plainShape, type Shape, storeName } from "../../src/sim/shapes.ts";
 import { World } from "../../src/sim/world.ts";
-import { isThorough } from "../thorough.ts";
 
 const witness = { members: 2, witnesses: 1, hasWalCopy: true };
 const asynchronous = { replication: "asynchronous", rpoMs: 2000, strict: true } as const;
@@ -228,20 +227,33 @@ test("commits stop waiting for an only standby whose links flap, unless the data
     );
 });
 
-test("a majority is served while random faults last", () => {
-  for (let seed = 1; seed <= (isThorough ? 500 : 10); seed++)
-    assert.equal(run(livenessPlan(seed)).violation, null, `seed ${seed}`);
+test("a full primary serves reads in mode approve, until an operator approves its failover", () => {
+  const { world, leaseAt, injector } = start(inRegion("disk-full"), { mode: "approve" });
+  assert.deepEqual([leaseAt(40).phase, world.site("west").postgres?.isPrimary], ["committed", true]);
+  const { agent, host } = world.site("east");
+  assert.equal(viewStatus(agent.state!, host.monotonicMs()).dataStores[0]?.asks?.kind, "approval");
+  injector.ask("approve", null);
+  assert.deepEqual([leaseAt(44).epoch, seconds(43) < world.clients[1]!.committedAt], [2, true]);
 });
 
-for (const [name, seed] of [
-  ["a standby restarts while replication is blocked", 302731],
-  ["the only standby flaps, and cannot reach the gate at all", 316472],
-  ["a switchover is due, and each renewal outlasts its interval", 318890],
-  ["the primary's slow links flap twice a second", 408321],
-  ["only the link between the two members flaps", 412536],
-  ["a flapping primary returns as the only standby", 600624],
-  ["replication is blocked, and the gate flaps too", 608703],
-  ["the gate dies, and a cut-off standby restarts beside a WAL copy", 802597],
-  ["that standby is no longer published", 704724],
-] as const)
-  test(`a majority is served if ${name}`, () => assert.equal(run(livenessPlan(seed)).violation, null));
+test("a switchover to a standby whose replication has just been blocked is cancelled, and pauses no write", () => {
+  const blocked = fault("replication-blocked", seconds(12), { a: 0, b: 1, lasts: forever });
+  const { world, leaseAt } = start([blocked, fault("switchover", seconds(12), { a: 1 })]);
+  for (let second = 13; second <= 20; second++) {
+    const { epoch, handover } = leaseAt(second);
+    assert.deepEqual([epoch, handover, seconds(second - 1) < world.oracle.lastAckAt], [1, null, true]);
+  }
+  assert.partialDeepStrictEqual(world.store.records.get(recordKeys.request("switchover-1"))?.record, {
+    status: "failed",
+  });
+});
+
+test("a move without a fault of the primary's gate or links breaks an invariant", () => {
+  for (const shape of [{}, asynchronous]) {
+    const { world } = start(onLinks("gate-blocked"), shape);
+    world.kernel.run(seconds(13));
+    world.injected.length = 0;
+    world.kernel.run(seconds(25));
+    assert.equal(world.kernel.violation?.invariant, "USABLE-1");
+  }
+});

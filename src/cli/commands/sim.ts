@@ -8,6 +8,7 @@ import { firstVersion, version } from "../../core/model/version.ts";
 import { parseJson } from "../../host/files/json.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { type HuntReport, hunt } from "../../sim/hunt.ts";
+import { excusedRuns } from "../../sim/liveness/oracle.ts";
 import { livenessPlan } from "../../sim/liveness/plans.ts";
 import type { Plan } from "../../sim/plan.ts";
 import { run } from "../../sim/run.ts";
@@ -115,6 +116,12 @@ function searchSeeds(options: Options): void {
   );
   const tookS = (performance.now() - startedAt) / 1000;
   print(reportText(report, tookS, options));
+  for (const { outcome, count, atMost } of options.liveness
+    ? excusedRuns(report.sometimes, report.runs)
+    : []) {
+    print(`${outcome}: ${count} runs, of at most ${atMost}`);
+    if (atMost < count) exitWith(exit.failed);
+  }
   const [failure] = report.failures;
   if (!failure?.violation) {
     const missing =

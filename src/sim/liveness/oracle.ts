@@ -3,52 +3,119 @@
  *
  * LIVE-1. Within six leases of the healing, the clients of a majority of regions commit, and each then keeps committing at
  *   least once a lease. Any majority counts, because a broken link does not tell which of its two regions is at fault.
+ *   Delayed links lengthen both times by what they add to a commit.
+ * LIVE-2. A strict data store may hold writes for its RPO instead, but that majority must still read.
+ * LIVE-3. A run passes without service only if no member of the healed regions provably has every write, or all within the
+ *   RPO. Such runs, and those of LIVE-2, are a bounded share of a search.
  *
- * That does not apply if no member of the healed regions provably has every write. An operator approves a failover
- * only where the rules demand one: it would lose asynchronous writes, or a move did not help (USABLE-4, USABLE-5).
+ * An operator acts only where the rules demand one: in mode `approve`, if a failover would lose asynchronous writes, or if a
+ * move did not help (MOVE-2, MOVE-3, USABLE-5).
  */
 
 import { unusableAfterMs } from "../../core/model/database/reachability.ts";
-import { majorityOf } from "../../core/model/voters.ts";
+import { isVoteQuorum, votersByRegionOf } from "../../core/model/voters.ts";
+import { type Fault, forever } from "../fault.ts";
 import type { FaultInjector } from "../fault-injector.ts";
-import { millis, seconds } from "../kernel.ts";
+import { type Micros, millis, seconds } from "../kernel.ts";
+import type { Plan } from "../plan.ts";
 import { storeName } from "../shapes.ts";
 import type { Site, World } from "../world.ts";
+
+const heldWrites = "a majority read while writes were held for the RPO";
+const unprovable = "stuck: nothing can be proven";
+
+/** About twice the measured share of each outcome (LIVE-3). */
+const shareMax = { [heldWrites]: 0.04, [unprovable]: 0.04 };
+/** In a smaller search, chance alone can exceed those shares. */
+const boundedFromRuns = 500;
+
+/** How many of `runs` ended without writes for each accepted reason, and how many may (LIVE-3). */
+export function excusedRuns(counts: ReadonlyMap<string, number>, runs: number) {
+  return Object.entries(shareMax).map(([outcome, share]) => ({
+    outcome,
+    count: counts.get(outcome) ?? 0,
+    atMost: Math.floor(share * Math.max(boundedFromRuns, runs)),
+  }));
+}
 
 export function expectService(
   world: World,
   injector: FaultInjector,
-  minority: readonly number[],
+  { faults, minority = [] }: Plan,
   hasProofWithout: (lost: ReadonlySet<Site>) => boolean,
 ): void {
   const { kernel, clients, siteList, topology } = world;
-  const lease = millis(unusableAfterMs(topology.profile));
+  const voters = votersByRegionOf(topology);
+  const lease = millis(unusableAfterMs(topology.profile)) + commitDelay(faults);
   const deadline = kernel.now + 6 * lease;
-  let servedSince = kernel.now;
-  while (!kernel.violation && servedSince <= deadline) {
-    if (servedSince + 3 * lease <= kernel.now) return kernel.hit("a majority was served while faults lasted");
+  const readAt = new Map<string, Micros>();
+  const isServed = (lastAt: (host: string) => Micros | undefined) =>
+    isVoteQuorum(voters, (host) => kernel.now - lease <= (lastAt(host) ?? 0));
+  let writesSince = kernel.now;
+  let readsSince = kernel.now;
+  while (!kernel.violation && writesSince <= deadline) {
+    if (writesSince + 3 * lease <= kernel.now) return kernel.hit("a majority was served while faults lasted");
     kernel.run(kernel.now + seconds(1));
-    const served = clients.filter(({ committedAt }) => kernel.now - lease <= committedAt);
-    if (served.length < majorityOf(clients)) servedSince = kernel.now;
-    const blocker = siteList
-      .map(blockerAt)
-      .find((code) => code === "would-lose-writes" || code === "did-not-help");
-    if (blocker) {
-      kernel.hit(`an operator approved: ${blocker}`);
-      injector.ask("approve", null);
-    }
+    for (const { region } of clients) if (canRead(world, region)) readAt.set(region, kernel.now);
+    if (!isServed((host) => clients.find(({ region }) => region === host)?.committedAt))
+      writesSince = kernel.now;
+    if (!isServed((host) => readAt.get(host))) readsSince = kernel.now;
+    actAsOperator(world, injector);
   }
-  if (!hasProofWithout(new Set(siteList.filter((_, index) => minority.includes(index)))))
-    return kernel.hit("stuck: nothing can be proven");
-  const reasons = siteList.flatMap(({ agent }) => agent.state?.dataStores[storeName]?.waitReason || []);
+  const lost = new Set(siteList.filter((_, index) => minority.includes(index)));
+  const isHeld = siteList.some((site) => storeAt(site)?.holderState?.frozen === "rpo");
+  if (isHeld && topology.dataStores[0]?.strict && readsSince + 3 * lease <= kernel.now)
+    return kernel.hit(heldWrites);
+  if (!hasProofWithout(lost) && !hasFollowerWithinRpo(world, lost)) return kernel.hit(unprovable);
+  const reasons = siteList.flatMap((site) => storeAt(site)?.waitReason || []);
   kernel.violate(
     "LIVE-1",
     `most regions' clients cannot commit; the agents say: ${reasons.join("; ") || "nothing"}`,
   );
 }
 
-function blockerAt({ agent }: Site): string | undefined {
-  const dataStore = agent.state?.dataStores[storeName];
-  const decision = dataStore?.holderState?.unusable?.decision;
-  return decision?.kind === "hold" ? decision.code : undefined;
+/** A commit crosses a link up to three times in each direction: once from its client, and twice to a standby. */
+function commitDelay(faults: readonly Fault[]): Micros {
+  const delays = faults.filter(({ kind, lasts }) => kind === "delay" && forever <= lasts);
+  const roundTripMs = ({ a, b }: Fault) =>
+    delays
+      .filter((other) => [other.a, other.b].includes(a) && [other.a, other.b].includes(b))
+      .reduce((sum, { size }) => sum + size, 0);
+  return millis(3 * Math.max(0, ...delays.map(roundTripMs)));
+}
+
+/** Whether a query of a client on this host would get a response now. */
+function canRead(world: World, host: string): boolean {
+  const { region = "", gate, postgres } = world.writerFor(host) ?? {};
+  if (!gate?.process.running || !gate.admits() || !postgres?.isPrimary) return false;
+  return postgres.process.running && world.network.connects(host, region, "gate");
+}
+
+/** Runs the command that the holder's status prints. `scheduleApprovals` approves failovers in mode `approve`. */
+function actAsOperator({ kernel, siteList }: World, injector: FaultInjector): void {
+  for (const site of siteList) {
+    const decision = storeAt(site)?.holderState?.move?.decision;
+    if (decision?.kind !== "hold") continue;
+    if (decision.code === "would-lose-writes" || decision.code === "did-not-help") {
+      kernel.hit(`an operator approved: ${decision.code}`);
+      injector.ask("approve", null);
+    } else if (decision.code === "mode" && !decision.awaitsApproval) {
+      kernel.hit("an operator switched over");
+      injector.ask("switchover", null);
+    }
+  }
+}
+
+/** With `survive: zone`, a published follower may take over within the RPO (SURVIVE-4). */
+function hasFollowerWithinRpo({ oracle, members, sites }: World, lost: ReadonlySet<Site>): boolean {
+  const { rpo, followers = [] } = oracle.evidence?.durable ?? {};
+  return followers.some(({ member }) => {
+    const postgres = members.get(member);
+    const site = postgres && sites.get(postgres.region);
+    return rpo && site && !lost.has(site) && rpo.position <= postgres.disk.position;
+  });
+}
+
+function storeAt({ agent }: Site) {
+  return agent.process.running ? agent.state?.dataStores[storeName] : undefined;
 }

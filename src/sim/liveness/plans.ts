@@ -3,23 +3,37 @@
  * the faults of the other regions never end. `oracle.ts` judges what clients get meanwhile.
  */
 
+import { defaultStoragePolicy } from "../../core/model/database/storage.ts";
+import { hostsOf } from "../../core/model/hosts.ts";
+import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { Random } from "../../core/model/primitives/random.ts";
 import type { ProfileName } from "../../core/model/profile.ts";
 import { nothingAblated } from "../ablation.ts";
 import { type Fault, type FaultKind, fault, forever } from "../fault.ts";
 import { type Micros, seconds } from "../kernel.ts";
 import { noTimingGuarantees, type Plan } from "../plan.ts";
-import { plainShape, type Shape } from "../shapes.ts";
+import { plainShape, type Shape, topologyOf } from "../shapes.ts";
+import { twoRegionShape } from "../two-regions/plans.ts";
+
+const pair = { members: 2, witnesses: 1 };
+const asynchronous = { replication: "asynchronous", rpoMs: 5000 } as const;
+const zones = { layout: ["ab", "a", "a"], members: 3, witnesses: 1 };
 
 const shapes: readonly Partial<Shape>[] = [
   {},
-  {},
-  { members: 2, witnesses: 1, hasWalCopy: true },
-  { members: 2, witnesses: 1, hasWalCopy: true },
-  { members: 2, witnesses: 1 },
+  { ...pair, hasWalCopy: true },
+  { ...pair, hasWalCopy: true },
+  pair,
   { strict: true },
-  { replication: "asynchronous", rpoMs: 2000 },
   { members: 5, acknowledgements: 2 },
+  { ...asynchronous, rpoMs: 2000 },
+  { ...asynchronous, ...pair },
+  { ...asynchronous, ...pair, strict: true },
+  { ...asynchronous, ...zones },
+  zones,
+  { ...zones, survive: "zone", rpoMs: 5000 },
+  { ...zones, survive: "zone", rpoMs: 5000 },
+  twoRegionShape("a"),
 ];
 
 const processFaults: readonly FaultKind[] = [
@@ -45,7 +59,13 @@ const linkFaults: readonly FaultKind[] = [
   "resend",
   "flap",
 ];
-const transientFaults: readonly FaultKind[] = [...processFaults, ...linkFaults, "kill-postgres"];
+const diskFaults: readonly FaultKind[] = ["disk-full", "disk-hung", "storage-stalled", "storage-slow"];
+const transientFaults: readonly FaultKind[] = [
+  ...processFaults,
+  ...linkFaults,
+  ...diskFaults,
+  "kill-postgres",
+];
 
 /** By then all standbys are published. */
 const faultsFrom = seconds(10);
@@ -53,53 +73,36 @@ const healAt = seconds(16);
 
 export function livenessPlan(seed: number, profile?: ProfileName): Plan {
   const random = new Random(seed, "liveness");
-  const baseShape = {
+  const shape: Shape = {
     ...plainShape,
     ...random.pick(shapes),
     profile: random.pick(["fitted", "balanced"] as const),
+    mode: random.chance(0.2) ? "approve" : "auto",
+    storage: defaultStoragePolicy,
+    probesPorts: true,
   };
-  const count = baseShape.members + baseShape.witnesses;
-  const regions = Array.from({ length: count }, (_, index) => index);
-  // The first region has the primary, so its faults matter most.
-  const candidates = random.chance(0.6)
-    ? [0, ...random.shuffled(regions.slice(1))]
-    : random.shuffled(regions);
-  const minority = candidates.slice(0, random.between(1, Math.floor(count / 2)));
+  const hosts = Array.from({ length: shape.members + shape.witnesses }, (_, index) => index);
+  const startOf = () => faultsFrom + random.below(healAt - faultsFrom);
   const faults: Fault[] = [];
   for (let remaining = random.below(3); remaining > 0; remaining--) {
-    const at = faultsFrom + random.below(healAt - faultsFrom);
+    const at = startOf();
     faults.push(
-      ...faultsForRegion(
-        random,
-        random.pick(transientFaults),
-        random.pick(regions),
-        regions,
-        at,
-        healAt - at,
-      ),
+      ...faultsFor(random, random.pick(transientFaults), [random.pick(hosts)], hosts, at, healAt - at),
     );
   }
-  for (const region of minority)
+  const minority = drawMinority(random, shape);
+  for (const group of minority)
     for (let remaining = random.between(1, 2); remaining > 0; remaining--) {
-      const kind = random.pick(random.chance(0.5) ? processFaults : linkFaults);
-      faults.push(
-        ...faultsForRegion(
-          random,
-          kind,
-          region,
-          regions,
-          faultsFrom + random.below(healAt - faultsFrom),
-          forever,
-        ),
-      );
+      const kinds = random.pick([processFaults, processFaults, linkFaults, linkFaults, diskFaults]);
+      faults.push(...faultsFor(random, random.pick(kinds), group, hosts, startOf(), forever));
     }
   return {
     ...noTimingGuarantees,
     world: {
       seed,
-      shape: { ...baseShape, ...(profile && { profile }), edges: count, probesPorts: true },
+      shape: { ...shape, ...(profile && { profile }), edges: hosts.length },
       store: "etcd",
-      clients: count,
+      clients: hosts.length,
       thinkMs: 400,
       ablation: nothingAblated,
       tellStory: false,
@@ -107,32 +110,54 @@ export function livenessPlan(seed: number, profile?: ProfileName): Plan {
     },
     faults,
     healAt,
-    minority,
+    minority: minority.flat(),
   };
 }
 
-/** A link fault affects all or some of the region's links, in one direction. */
-function faultsForRegion(
+/** Groups of hosts that fail together: each is a whole region, or one of its hosts. */
+function drawMinority(random: Random, shape: Shape): readonly (readonly number[])[] {
+  const hosts = hostsOf(topologyOf(shape)).map(({ region }, index) => ({ region, index }));
+  const [home = [], ...others] = [...groupBy(hosts, ({ region }) => region).values()].map((region) =>
+    region.map(({ index }) => index),
+  );
+  // A region that has all votes is no minority, but each of its hosts is.
+  const [first = [], ...rest] = shape.votesAtHome
+    ? [...home.map((host) => [host]), ...others]
+    : [home, ...others];
+  // The first has the primary, so its faults matter most.
+  const candidates = random.chance(0.6)
+    ? [first, ...random.shuffled(rest)]
+    : random.shuffled([first, ...rest]);
+  return candidates
+    .slice(0, random.between(1, Math.floor(rest.length / 2)))
+    .map((region) => (random.chance(0.5) ? region : [random.pick(region)]));
+}
+
+/** A link fault affects all or some of the group's links to other hosts, in one direction. */
+function faultsFor(
   random: Random,
   kind: FaultKind,
-  region: number,
-  regions: readonly number[],
+  group: readonly number[],
+  hosts: readonly number[],
   at: Micros,
   lasts: Micros,
 ): readonly Fault[] {
-  if (!linkFaults.includes(kind)) return [fault(kind, at, { a: region, lasts })];
   const sizes: Partial<Record<FaultKind, number>> = {
-    // A synchronous commit takes up to two round trips here, so longer delays to an only standby exceed the bound of LIVE-1.
-    delay: random.skewed(50, 1000),
+    delay: random.skewed(50, 3000),
     resend: random.pick([0.05, 0.15, 0.3]),
     flap: random.skewed(300, 6000),
+    "storage-slow": random.between(400, 900),
   };
+  const size = sizes[kind] ?? 0;
+  if (!linkFaults.includes(kind)) return group.map((a) => fault(kind, at, { a, lasts, size }));
   const share = random.pick([1, 1, 0.5]);
   const isReversed = random.chance(0.3);
-  return regions
-    .filter((other) => other !== region && random.chance(share))
-    .map((other) => {
-      const [a, b] = isReversed ? [other, region] : [region, other];
-      return fault(kind, at, { a, b, lasts, size: sizes[kind] ?? 0 });
-    });
+  return hosts
+    .filter((other) => !group.includes(other) && random.chance(share))
+    .flatMap((other) =>
+      group.map((host) => {
+        const [a, b] = isReversed ? [other, host] : [host, other];
+        return fault(kind, at, { a, b, lasts, size });
+      }),
+    );
 }
