@@ -158,7 +158,9 @@ function locationOf(
 function replicationOf(replication: NonNullable<Composition["replication"]>): object {
   if (replication.kind === "synchronous") return keyedByKind(replication);
   const rpo = formatDuration(replication.rpoMs);
-  return replication.kind === "zones" ? { synchronous: { survive: "zone", rpo } } : { asynchronous: { rpo } };
+  return replication.kind === "zones"
+    ? { synchronous: { survive: "zone", rpo } }
+    : { asynchronous: { rpo, strict: false } };
 }
 
 function dataStoreOf(composition: Composition): object {
