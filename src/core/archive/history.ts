@@ -127,6 +127,11 @@ function ownerOf(backup: ArchivedBackup, facts: readonly BranchFacts[]): string 
     ({ record }) => record.member === backup.member,
   ];
   let candidates = namesakesOf(backup, facts);
+  // The record of its branch is lost, but a child still names that branch.
+  if (candidates.length === 0)
+    return facts
+      .flatMap(({ record, lineage }) => (record.systemId === backup.systemId ? lineage : []))
+      .find(({ timeline }) => timeline === backup.timeline)?.id;
   for (const fits of clues) if (candidates.some(fits)) candidates = candidates.filter(fits);
   return candidates.toSorted((a, b) => a.record.startedAt - b.record.startedAt).at(-1)?.id;
 }
@@ -155,10 +160,12 @@ function epochMinOf(id: string, all: ReadonlyMap<string, ArchivedTimeline>): Epo
   return isLate && parent !== null ? Math.min(epoch, epochMinOf(parent, all) + 1) : epoch;
 }
 
-/** Whether `a` took over after `b`. A recovery continues above every epoch that the lost side can reach (RECOVERY-4). */
-export function succeeds(a: Branch, b: Branch): boolean {
+/** Whether `a` may have taken over after `b`. A recovery continues above every epoch that the lost side can reach (RECOVERY-4). */
+function succeeds(a: Branch, b: Branch): boolean {
   return (b.bootstrappedAt - a.bootstrappedAt || b.epochMin - a.record.epoch) < 0;
 }
+
+export const clearlySucceeds = (a: Branch, b: Branch) => succeeds(a, b) && !succeeds(b, a);
 
 /** HISTORY-2. The leaves that no other has outlived, the one written last first. */
 function survivorsOf(leaves: readonly Branch[]): readonly Branch[] {
@@ -219,7 +226,7 @@ export function activeAmong<T extends Activity>({ latest }: History, all: readon
 /** Whether `branch`, which cannot be restored to `to`, may have been active then instead of `found`. */
 export function mayHaveReplaced(history: History, branch: Branch, found: Activity, to: WallMs): boolean {
   const then = ownPartOf(history, branch, found.branch).findLast(({ record }) => record.startedAt <= to);
-  if (then === undefined || succeeds(found.on, then)) return false;
+  if (then === undefined || clearlySucceeds(found.on, then)) return false;
   return branch === history.latest || (!found.isOngoing && found.at <= branch.writtenAt);
 }
 

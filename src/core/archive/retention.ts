@@ -6,7 +6,7 @@
 import type { ArchivedBackup } from "../model/archive.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { WallMs } from "../model/time.ts";
-import { type Branch, clockErrorMs, type History, ownPartOf, succeeds } from "./history.ts";
+import { type Branch, clearlySucceeds, clockErrorMs, type History, ownPartOf } from "./history.ts";
 
 export interface Retention {
   /** The backups to keep, apart from monthly ones. */
@@ -71,5 +71,5 @@ function hasHoleAfter(
   const then = latest.lineage
     .flatMap(({ id }) => history.branches.get(id) ?? [])
     .findLast(({ record }) => record.startedAt <= start.record.startedAt);
-  return then === undefined || !succeeds(then, start);
+  return then === undefined || !clearlySucceeds(then, start);
 }

@@ -24,8 +24,8 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import { walNeededFrom } from "./decisions/progress.ts";
 import {
   claimOf,
+  hasReached,
   isAlive,
-  isOnTimeline,
   isOurTurn,
   reportOn,
   type Source,
@@ -128,7 +128,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, isAgent
       const after = recordOf(dataStore.name, place);
       if (!shipped || after?.by !== region) return;
       if (!shipped.isComplete) loop.wake();
-      if (!source.isStopped && isOnTimeline(shipped.upTo, source)) void upkeep?.runDue(wal, source, after);
+      if (!source.isStopped && hasReached(shipped, source)) void upkeep?.runDue(wal, source, after);
     });
     // A major upgrade holds clients until the last WAL of the old version is archived.
     runtime.listeners.add(

@@ -15,8 +15,8 @@ import { afterBackup, afterShipping, type DueTask, nextTask } from "./decisions/
 import { restorableFrom, withMark } from "./decisions/schedule.ts";
 import {
   completeUntil,
+  hasReached,
   isAlive,
-  isOnTimeline,
   reportOn,
   type Source,
   shouldYieldTurn,
@@ -78,7 +78,7 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
     if (logged !== "") log("info", `${title} has resumed`);
     logged = "";
     if (shipped.gap) log("alarm", `${title} has a gap: WAL was removed before it was archived`);
-    const until = isOnTimeline(shipped.upTo, source)
+    const until = hasReached(shipped, source)
       ? completeUntil(shipped.upTo.position, source.known, awaited)
       : null;
     if (until !== null) awaited = null;

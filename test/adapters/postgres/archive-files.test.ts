@@ -12,7 +12,11 @@ import { promisify } from "node:util";
 import { DirectoryObjects } from "../../../src/adapters/objects/directory.ts";
 import { PackedObjects } from "../../../src/adapters/objects/packed.ts";
 import { readCatalogue } from "../../../src/adapters/postgres/archive/catalogue.ts";
-import { planRestore, type RestorePlan } from "../../../src/adapters/postgres/archive/plan-restore.ts";
+import {
+  type BranchChoice,
+  planRestore,
+  type RestorePlan,
+} from "../../../src/adapters/postgres/archive/plan-restore.ts";
 import { pruneArchive } from "../../../src/adapters/postgres/archive/prune.ts";
 import { restoreFromArchive } from "../../../src/adapters/postgres/archive/restore.ts";
 import { checkArchive } from "../../../src/adapters/postgres/archive/routine-check.ts";
@@ -329,6 +333,28 @@ test("RESTORE-7: a moment is restored from the history that led then", async () 
     [13_000, false, 12_000],
     [16_000, false, 12_000],
   ]);
+});
+
+test("HISTORY-2: of two branches that were written at the same time, the served or the named one is the latest", async () => {
+  const place = placeIn();
+  const shared = new MadeWal();
+  shared.fill(100);
+  shared.commit(noon + 2000);
+  await addTimeline(place, id);
+  await addBackup(place, "a", {});
+  const history = `1\t${formatLsn(shared.at)}\tno recovery target specified\n`;
+  for (const branch of ["7-00000002-b", "7-00000002-c"]) {
+    await addTimeline(place, branch, { timeline: 2, parent: id, history, epoch: 2 });
+    await addWal(place, branch, shared, [], 2);
+  }
+  const latest = (choice: BranchChoice) => planRestore(place, null, within(), choice);
+  const code = "HOLDFAST_RESTORE_IMPOSSIBLE";
+  for (const choice of [{}, { branch: "00000002-d" }])
+    for (const message of [/--branch 00000002-b:/, /--branch 00000002-c:/])
+      await assert.rejects(latest(choice), { code, message });
+  assert.equal((await latest({ served: "7-00000002-b" })).branch, "7-00000002-b");
+  const named = await latest({ served: "7-00000002-b", branch: "00000002-c" });
+  assert.deepEqual([named.branch, named.isAbandoned], ["7-00000002-c", true]);
 });
 
 test("RESTORE-7: a place that has missed a timeline refuses the moments at which it may have led", async () => {

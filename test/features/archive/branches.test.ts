@@ -22,16 +22,17 @@ const before: ArchiveRecord = {
   marks: [{ xid: "5", begunAt: 3, doneAt: 4 }],
 };
 
+const facts = {
+  startedAt: 10,
+  keys: undefined,
+  epoch: 3,
+  timeline: 3,
+  isRewound: false,
+  isUpgraded: false,
+};
+
 function afterFork(forkedAt: number, change: Partial<Shipment> = {}): ArchiveRecord {
   const upTo = { timeline: "7-00000003-b", position: forkedAt };
-  const facts = {
-    startedAt: 10,
-    keys: undefined,
-    epoch: 3,
-    timeline: 3,
-    isRewound: false,
-    isUpgraded: false,
-  };
   return {
     ...before,
     ...afterShipping(before, {
@@ -60,8 +61,19 @@ test("marks and backups in abandoned WAL are forgotten, and a new backup may beg
 
 test("a base backup follows a recovery, but not a failover", () => {
   assert.equal(afterFork(900).backupRequestedAt, undefined);
-  const recovered = afterFork(900, { epoch: 1_000_003 });
-  assert.deepEqual([recovered.backupRequestedAt, recovered.upTo?.epoch], [10, 1_000_003]);
+  assert.equal(afterFork(900, { epoch: 1_000_003 }).backupRequestedAt, 10);
+});
+
+test("a branch is not taken for the primary's while the shipper only passes it", () => {
+  const passed = afterFork(800);
+  assert.equal(passed.upTo?.epoch, undefined);
+  const shipped = {
+    upTo: { timeline: "7-00000003-c", position: 950 },
+    isComplete: true,
+    gap: null,
+    begins: null,
+  };
+  assert.equal(afterShipping(passed, { ...shipped, ...facts }).upTo?.epoch, 3);
 });
 
 test("a backup that finishes after a change of branch is not reported as restorable", () => {

@@ -25,8 +25,6 @@ export interface Catalogue {
   readonly backups: readonly ArchivedBackup[];
 }
 
-export type ArchivedRange = BranchRange;
-
 /** `served`: the ID of the branch that the deployment serves, if it is known (HISTORY-2). */
 export async function readHistory(place: Objects, signal: AbortSignal, served?: string): Promise<History> {
   const catalogue = await readCatalogue(place, signal);
@@ -116,11 +114,11 @@ export async function readRecord<T extends { readonly schema: 1 }>(
 }
 
 /** The WAL that leads to the timeline `id`, oldest first. Timelines from before the archive are missing. */
-export function lineageOf({ timelines }: Pick<Catalogue, "timelines">, id: string): readonly ArchivedRange[] {
+export function lineageOf({ timelines }: Pick<Catalogue, "timelines">, id: string): readonly BranchRange[] {
   const last = timelines.get(id);
   if (last === undefined) return [];
   const stretches = parseHistory(last.timeline, last.history);
-  const found: ArchivedRange[] = [];
+  const found: BranchRange[] = [];
   let at: string | null = id;
   for (const stretch of stretches.toReversed()) {
     if (at === null || timelineOf(at) !== stretch.timeline) break;
@@ -136,7 +134,7 @@ export function lineageOf({ timelines }: Pick<Catalogue, "timelines">, id: strin
  */
 export function historiesOf(
   { branches }: History,
-  lineage: readonly ArchivedRange[],
+  lineage: readonly BranchRange[],
   last: number,
 ): ReadonlyMap<string, string> {
   const own = lineage.flatMap(({ id }) => branches.get(id)?.record ?? []);

@@ -4,8 +4,10 @@
  *
  * CATCHUP-1. Only WAL that leads to the timeline and epoch of the upstream is used, and only if the standby's last bytes are part of it.
  */
+
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import type { BranchRange } from "../../../core/archive/history.ts";
 import { readWalName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { messageOf } from "../../../core/model/error-code.ts";
@@ -18,7 +20,7 @@ import { openUpstream } from "../replication/open-upstream.ts";
 import { AuxiliaryProcess } from "../server/process/activity.ts";
 import type { Server } from "../server/server.ts";
 import { writeDurable } from "../server/storage/durable-file.ts";
-import { type ArchivedRange, lineageOf, readCatalogue } from "./catalogue.ts";
+import { lineageOf, readCatalogue } from "./catalogue.ts";
 import { readArchived, type Segment, segmentsFrom } from "./segments.ts";
 
 /** Bounds the disk space for WAL that is not replayed yet. */
@@ -36,7 +38,7 @@ const attemptsMax = 3;
 
 interface Source {
   readonly place: Objects;
-  readonly lineage: readonly ArchivedRange[];
+  readonly lineage: readonly BranchRange[];
   readonly segmentBytes: number;
   /** Where the WAL that the primary still has begins. */
   readonly retainedFrom: Lsn;

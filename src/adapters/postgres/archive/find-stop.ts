@@ -8,6 +8,7 @@
  * before it commits.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { clockErrorMs } from "../../../core/archive/history.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
@@ -36,8 +37,6 @@ export interface RecoveryStop {
   readonly commits: readonly { readonly lsn: Lsn; readonly at: WallMs }[];
 }
 
-/** Clocks of hosts and of a store of objects may differ by so much. */
-const clockErrorMs = 600_000;
 /** A few milliseconds of work. An agent that holds a lease plans a restore when it seeds a member. */
 const bytesPerTurn = 2 ** 18;
 

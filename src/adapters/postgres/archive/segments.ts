@@ -1,11 +1,11 @@
 /** The WAL that leads to a timeline, segment after segment, as PostgreSQL's recovery asks for it. */
+import type { BranchRange } from "../../../core/archive/history.ts";
 import { segmentName, withoutCovered, withoutGap } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { groupBy } from "../../../core/model/primitives/group-by.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import type { ArchivedRange } from "./catalogue.ts";
 import { forEachConcurrently } from "./concurrently.ts";
 import { isWalOf } from "./wal-bytes.ts";
 import { listStoredWal, type StoredWal } from "./wal-listing.ts";
@@ -44,7 +44,7 @@ const assembled = new WeakMap<Segment["objects"], Buffer>();
 /** The segments from that of `from` on. */
 export async function segmentsFrom(
   place: Objects,
-  lineage: readonly ArchivedRange[],
+  lineage: readonly BranchRange[],
   from: Lsn,
   segmentBytes: number,
   signal: AbortSignal,

@@ -12,6 +12,7 @@ import {
   oldestUsableBackup,
   restorableFrom,
 } from "./schedule.ts";
+import { hasReached } from "./turn.ts";
 
 export interface Shipment extends WalShipResult {
   readonly startedAt: WallMs;
@@ -37,7 +38,7 @@ export function afterShipping(before: ArchiveRecord, shipment: Shipment): Partia
   const isLeft =
     isOtherBranch && (shipment.isRewound || isRecovered || forkedAt < (before.upTo?.position ?? 0));
   return {
-    upTo: timelineOf(upTo.timeline) === shipment.timeline ? { ...upTo, epoch } : upTo,
+    upTo: hasReached(shipment, shipment) ? { ...upTo, epoch } : upTo,
     keys,
     problem: "",
     isPlaceFault: undefined,

@@ -6,7 +6,7 @@
 import { timelineOf } from "../../../core/archive/layout.ts";
 import { isStoppedFor } from "../../../core/machine/cutover.ts";
 import type { AgentState } from "../../../core/machine/state.ts";
-import type { ArchivedUpTo, ArchiveRecord } from "../../../core/model/archive.ts";
+import type { ArchivedUpTo, ArchiveRecord, WalShipResult } from "../../../core/model/archive.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { hostOf, hostOfMember } from "../../../core/model/hosts.ts";
 import type { RegionName } from "../../../core/model/id.ts";
@@ -134,7 +134,15 @@ export function shouldTakeOverTurn({
   return streamedFrom <= upTo.position && upTo.position <= source.end;
 }
 
-export function isOnTimeline(upTo: ArchivedUpTo, { timeline }: Source): boolean {
+/** A shipper that is on its way to the primary's branch may pass another one with the same number (HISTORY-1). */
+export function hasReached(
+  { upTo, forkedAt }: WalShipResult,
+  { timeline }: Pick<Source, "timeline">,
+): boolean {
+  return forkedAt === undefined && timelineOf(upTo.timeline) === timeline;
+}
+
+function isOnTimeline(upTo: ArchivedUpTo, { timeline }: Source): boolean {
   return timelineOf(upTo.timeline) === timeline;
 }
 

@@ -90,7 +90,8 @@ interface Term {
   readonly ancestors: readonly Term[];
   readonly rows: number[];
   readonly isRewound: boolean;
-  isArchived: boolean;
+  /** A branch of the archive that has its WAL, once there is one. */
+  branch?: string;
 }
 
 /** A deployment with its own control store. */
@@ -129,7 +130,6 @@ export async function playHistory(
     ancestors: [],
     rows: [],
     isRewound: false,
-    isArchived: false,
   };
   const record = { schema: 1, by: "a", beat: 0, upTo: null, completeAt: null, problem: "" } as const;
   const model = new Model(engine, new Random(seed, "choices"), { term, record }, signal);
@@ -243,7 +243,6 @@ class Model {
       ancestors: [...from.term.ancestors, from.term],
       rows: [...from.rows],
       isRewound,
-      isArchived: false,
     };
   }
 
@@ -336,7 +335,8 @@ class Model {
     }
     side.record = { ...side.record, completeAt: startedAt };
     for (const row of rows) this.#archivedRows.add(row);
-    for (const term of [...ancestors, side.term]) term.isArchived = true;
+    side.term.branch = side.record.upTo?.timeline ?? "";
+    for (const term of ancestors) term.branch ??= side.term.branch;
     await this.#engine.pass(1000);
   }
 
@@ -362,7 +362,8 @@ class Model {
     const { from, completeAt } = this.#status();
     assert.ok(from !== null && completeAt !== null);
     return this.#moments.filter(
-      ({ at, states }) => from <= at && at <= completeAt && states.every(({ term }) => term.isArchived),
+      ({ at, states }) =>
+        from <= at && at <= completeAt && states.every(({ term }) => term.branch !== undefined),
     );
   }
 
@@ -414,7 +415,11 @@ class Model {
       : [found];
     const commitsLater = ({ term, rows }: (typeof states)[number]) =>
       this.#archivedRows.has(term.rows[rows.length] ?? 0);
-    if (states.filter(commitsLater).length > 1) await assert.rejects(planWith({}), /choose one/);
+    // One side of a split may have no base backup from before that time.
+    const sides = states.length > 1 ? states.filter(commitsLater) : [];
+    const restorable = await Promise.allSettled(sides.map(({ term }) => planWith({ branch: term.branch })));
+    if (restorable.filter(({ status }) => status === "fulfilled").length > 1)
+      await assert.rejects(planWith({}), /choose one/);
     const own = states.filter(({ term }) => term === current);
     const wanted = own.length > 0 ? own : states;
     const seen = [];

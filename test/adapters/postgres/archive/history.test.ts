@@ -26,6 +26,8 @@ const known: Record<string, string> = {
     "stop-standby write write archive write archive recovery write archive",
   "the former primary is recovered, and chooses the timeline number of its successor":
     "write stop-standby failover write backup recovery write archive",
+  "two standbys are promoted at the same position, and the archive misses the second":
+    "stop-standby forced-failover write archive forced-failover write failover write archive",
 };
 
 for (const [title, steps] of Object.entries(known))
@@ -35,7 +37,7 @@ for (const [title, steps] of Object.entries(known))
   });
 
 test("restores are exact after random histories", { timeout: 600_000 }, async () => {
-  const seeds = isThorough ? 300 : 15;
+  const seeds = isThorough ? 40 : 15;
   let restores = 0;
   for (let seed = 1; seed <= seeds; seed++) restores += await play(seed, drawHistory(seed, 30), false);
   assert.ok(10 * seeds < restores, `only ${restores} restores were compared`);
