@@ -14,6 +14,7 @@
 
 import { unusableAfterMs } from "../../core/model/database/reachability.ts";
 import { isVoteQuorum, votersByRegionOf } from "../../core/model/voters.ts";
+import { forwardingModeAt } from "../../core/sql/gate.ts";
 import { type Fault, forever } from "../fault.ts";
 import type { FaultInjector } from "../fault-injector.ts";
 import { type Micros, millis, seconds } from "../kernel.ts";
@@ -86,9 +87,10 @@ function commitDelay(faults: readonly Fault[]): Micros {
 
 /** Whether a query of a client on this host would get a response now. */
 function canRead(world: World, host: string): boolean {
-  const { region = "", gate, postgres } = world.writerFor(host) ?? {};
-  if (!gate?.process.running || !gate.admits() || !postgres?.isPrimary) return false;
-  return postgres.process.running && world.network.connects(host, region, "gate");
+  const writer = world.writerFor(host);
+  if (!writer?.gate?.process.running || !writer.postgres?.isPrimary) return false;
+  const passes = forwardingModeAt(writer.gate.state, writer.host.monotonicMs()) === "pass";
+  return passes && writer.postgres.process.running && world.network.connects(host, writer.region, "gate");
 }
 
 /** Runs the command that the holder's status prints. `scheduleApprovals` approves failovers in mode `approve`. */
@@ -106,13 +108,17 @@ function actAsOperator({ kernel, siteList }: World, injector: FaultInjector): vo
   }
 }
 
-/** With `survive: zone`, a published follower may take over within the RPO (SURVIVE-4). */
-function hasFollowerWithinRpo({ oracle, members, sites }: World, lost: ReadonlySet<Site>): boolean {
+/** With `survive: zone`, a published follower may take over within the RPO, once the faulty hosts are silent (SURVIVE-4). */
+function hasFollowerWithinRpo({ oracle, members, sites, topology }: World, lost: ReadonlySet<Site>): boolean {
   const { rpo, followers = [] } = oracle.evidence?.durable ?? {};
   return followers.some(({ member }) => {
     const postgres = members.get(member);
     const site = postgres && sites.get(postgres.region);
-    return rpo && site && !lost.has(site) && rpo.position <= postgres.disk.position;
+    if (!rpo || !site || lost.has(site)) return false;
+    const isHeard = ({ region }: Site) =>
+      site.host.monotonicMs() - (site.agent.state?.agents[region]?.seenAt ?? 0) <
+      2 * topology.profile.leaseMs;
+    return rpo.position <= postgres.disk.position && ![...lost].some(isHeard);
   });
 }
 
