@@ -155,7 +155,7 @@ export async function postgresEngine(root: string, signal: AbortSignal): Promise
       return start(dataDir, [
         "create role replicator login superuser replication",
         schema,
-        "create table acked (id int)",
+        "create table public.acked (id int)",
       ]);
     },
     restore: (plan) =>
