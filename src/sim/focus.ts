@@ -187,6 +187,7 @@ function asynchronousPlan(random: Random, world: WorldOptions): Plan {
     profile: world.shape.profile,
     witnesses: random.pick([0, 2]),
     replication: "asynchronous",
+    strict: world.seed % 3 !== 0,
     rpoMs: random.pick([1000, 3000]),
   };
   const at = seconds(14) + random.below(seconds(2));

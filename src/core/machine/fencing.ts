@@ -120,7 +120,7 @@ export function sendGateMode(context: TransitionContext, draft: DataStoreDraft, 
 /** GATE-6 */
 function confirmedFreezeOf({ holderState, local }: DataStoreDraft): { readonly frozenAt?: InstantMs } {
   const frozenAt = holderState?.frozenAt;
-  const isFrozen = holderState?.frozen && !local.fencingOp && local.inspection?.frozen;
+  const isFrozen = holderState?.frozen === "rpo" && !local.fencingOp && local.inspection?.frozen;
   return isFrozen && frozenAt !== undefined ? { frozenAt } : {};
 }
 
