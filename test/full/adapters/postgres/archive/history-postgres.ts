@@ -41,7 +41,7 @@ export async function postgresEngine(root: string, signal: AbortSignal): Promise
 
   const copyOf = async (dataDir: string) => {
     const copy = newDirectory();
-    await run("cp", "-a", `${dataDir}/.`, copy);
+    await promisify(execFile)("cp", ["-a", `${dataDir}/.`, copy]);
     rmSync(join(copy, "postmaster.pid"), { force: true });
     return copy;
   };
