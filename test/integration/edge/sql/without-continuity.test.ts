@@ -44,6 +44,25 @@ test("SESSIONMOVE-2: an idle session continues after a failover, and no statemen
   await idle.end();
 });
 
+test("SESSIONMOVE-1: a switchover fails no statement of busy sessions, and runs each once", async () => {
+  const clients = [await world.connect(), await world.connect()];
+  let isOver = false;
+  const writers = clients.map(async (client) => {
+    let commits = 0;
+    do {
+      for (const sql of ["begin", "insert into notes values ('moved')", "commit"]) await client.query(sql);
+      commits++;
+    } while (!isOver);
+    await client.end();
+    return commits;
+  });
+  await world.switchOver();
+  await world.addStandby();
+  isOver = true;
+  const commits = (await Promise.all(writers)).reduce((sum, count) => sum + count);
+  assert.equal(await send(world.observer, "select count(*) from notes where tag = 'moved'"), String(commits));
+});
+
 test("SESSIONMOVE-3: an idle session closes after a failover that has lost writes", async () => {
   const idle = await idleSession("insert into notes values ('before')");
   await world.failOver({ losesData: true });
