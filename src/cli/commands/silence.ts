@@ -44,7 +44,12 @@ export function register(program: Command): void {
       if (!off && reason.trim() === "") return reportError("give the reason with --reason TEXT", exit.usage);
       const connection = connect(options);
       const view = await connection.ask((client) => client.status());
-      const body = { ...scope, forMs: options.for ?? 0, by: userName(), why: reason };
+      const body = {
+        ...scope,
+        forMs: options.for ?? 0,
+        by: userName(),
+        why: reason.trim() || "no reason given",
+      };
       await connection.ask((client) => client.silence(body));
       if (off) return print([`${describeScope(scope)} are no longer silenced`]);
       const covered = conditionsOf(view).filter((condition) => covers(scope, condition, view));

@@ -1,5 +1,4 @@
 /** The details of `holdfast status` leave out what its list of tasks has already stated. */
-import { withAdvice } from "../../core/model/diagnostic.ts";
 import type { StatusView } from "../../core/model/status.ts";
 
 /** Whether a task has this diagnostic's key, or contains this text. */
@@ -9,6 +8,6 @@ export function isAlreadyReported(
 ): boolean {
   const { now = [], byMorning = [] } = account ?? {};
   return [...now, ...byMorning].some((task) =>
-    typeof problem === "string" ? withAdvice(task).includes(problem) : task.key === problem.key,
+    typeof problem === "string" ? `${task.text}: ${task.advice}`.includes(problem) : task.key === problem.key,
   );
 }

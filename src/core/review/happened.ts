@@ -64,5 +64,6 @@ function describeLoss({ losses = [], epoch }: DataStoreView, move: PrimaryMove):
   if (move.kind === "restore") return "later writes were set aside";
   const known = losses.filter((loss) => epoch - 1 <= loss.epoch && loss.transactions !== undefined);
   if (known.length > 0) return "writes were lost";
-  return move.mayHaveLostWrites ? "writes may have been lost" : "no acknowledged write was lost";
+  if (move.mayHaveLostWrites) return "writes may have been lost";
+  return losses.length > 0 ? "an earlier loss of writes is not settled" : "no acknowledged write was lost";
 }

@@ -1,7 +1,7 @@
 /** The routes of alerts. */
 import { z } from "zod";
 import { silenceMaxMs } from "../../core/model/silence.ts";
-import { by, millis, text, why, writeRoute } from "../../runtime/routes.ts";
+import { by, millis, text, writeRoute } from "../../runtime/routes.ts";
 
 const actorBodySchema = z.strictObject({ by });
 
@@ -16,12 +16,12 @@ export const alertRoutes = {
     responseSchema: null,
     summary: "Stop the notifications for a scope for a limited time, or end that silence",
     needs: ["silence"],
-    requestSchema: z
-      .strictObject({ ...scope, by, why, forMs: z.int().min(0).max(silenceMaxMs).describe("0 ends it") })
-      .refine((body) => body.forMs === 0 || body.why.trim() !== "", {
-        path: ["why"],
-        error: "give a reason",
-      }),
+    requestSchema: z.strictObject({
+      ...scope,
+      by,
+      why: text.trim().min(1).max(1000),
+      forMs: z.int().min(0).max(silenceMaxMs).describe("0 ends the silence"),
+    }),
     answers: {
       204: "accepted",
       409: "an unknown name, no such silence, an agent is too old, or the control store did not save it",

@@ -37,6 +37,7 @@ test("the headline names the lost region, the time of the failover, and its cost
   assert.match(after(0, { mayHaveLostWrites: true }).join(), /writes may have been lost$/);
   const loss = { id: "1", epoch: 2, member: "pg-west", region: "west", text: "", transactions: 3 };
   assert.match(after(0, {}, { losses: [loss] }).join(), /writes were lost$/);
+  assert.match(after(0, {}, { losses: [{ ...loss, epoch: 1 }] }).join(), /earlier loss/);
 });
 
 test("a failover stays in the headline overnight, and a switchover for an hour", () => {

@@ -2,6 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
+import { actionOf } from "../../../src/agent/api/actions.ts";
+import type { UsersRecord } from "../../../src/core/model/access/users.ts";
 import { diagnostic } from "../../../src/core/model/diagnostic.ts";
 import type { SilenceScope } from "../../../src/core/model/silence.ts";
 import { covers } from "../../../src/core/review/silences.ts";
@@ -39,6 +41,15 @@ test("a silence is refused for an unknown name, and while an older agent could s
   for (const scope of [{ service: "ordres" }, { region: "wset" }, { dataStore: "db" }])
     assert.equal(await start().isAccepted(scope, 1000), false);
   assert.equal(await start(false).isAccepted({}, 1000), false);
+});
+
+test("the audit entry of a silence names its duration and scope", () => {
+  const body = { service: "orders", forMs: 7_200_000, by: "ana", why: "a test" };
+  assert.deepEqual(actionOf("silence", ["silence"], "", body, {} as UsersRecord), {
+    act: "silence",
+    on: { service: "orders" },
+    did: "silence, for 2 h, alerts of service orders",
+  });
 });
 
 test("a silence covers the problems of its whole scope, and never break-glass access", () => {

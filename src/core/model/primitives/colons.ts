@@ -22,10 +22,10 @@ export function withoutColonChain(line: string): string {
   return text + close();
 }
 
-/** Joins with a colon, or starts a new sentence where that would make a chain. */
+/** Joins with a colon, or starts a new sentence where that would make three. */
 export function joinClauses(first: string, second: string): string {
   const joined = `${first}: ${second}`;
-  if (withoutColonChain(joined) === joined) return joined;
+  if (joined.split(": ").length - 1 <= colonsMax) return joined;
   if (second.startsWith("holdfast ")) return `${first}. Run: ${second}`;
   // A word with a hyphen or a digit is a name.
   return `${first}. ${second.replace(/^[a-z](?=[a-z]*,? )/, (letter) => letter.toUpperCase())}`;
