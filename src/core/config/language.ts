@@ -132,7 +132,7 @@ const topology = object({
       onSlow: byDefault(
         flag,
         "true",
-        "Whether Holdfast also acts on slow storage. The primary moves by a switchover, as it does when all its links to other regions lose packets. If this is off, flapping links move nothing either.",
+        "Whether Holdfast also acts on slow storage, packet loss and flapping links. Every automatic switchover except a failback needs it; heavy loss and flapping cause a failover.",
       ),
       slowAbove: byDefault(
         duration("250ms", 1, 60_000),
@@ -152,12 +152,12 @@ const topology = object({
       holdDown: byDefault(
         duration("10m", 0, 86_400_000),
         "10m",
-        "Minimum time between two storage-related moves of the primary of a data store.",
+        "Minimum time before a failover from stalled storage, or a switchover for storage, the network or the RPO, after another such move.",
       ),
       perDayMax: byDefault(
         integer(0, 100, 3),
         "3",
-        "Maximum number of storage-related moves of the primary of a data store in 24 hours.",
+        "Maximum number of those moves of a data store in 24 hours.",
       ),
     }),
     "When stalled or slow storage moves a primary. Absent: the defaults of its fields apply.",

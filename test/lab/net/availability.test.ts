@@ -63,9 +63,12 @@ test("faults in two regions, or one during an outage of etcd, leave no healthy m
 });
 
 test("a lost remote standby, blocked replication or an outage of etcd is exempt from no limit in any layout", () => {
+  const faults: ScenarioFault[] = [lost("east"), replicationCut, storeKill];
   for (const replication of ["synchronous", "asynchronous", "zones"] as const)
-    for (const fault of [lost("east"), replicationCut, storeKill])
-      assert.deepEqual(judged([fault], { replication }), both, `${replication} ${fault.fault}`);
+    assert.deepEqual(
+      faults.map((fault) => judged([fault], { replication })),
+      [both, both, both],
+    );
 });
 
 test("a primary that is lost after its standbys lagged may hold writes, but not reads", () => {

@@ -511,12 +511,12 @@ void test("a primary finds out whether a standby that still counts as streaming 
   await client.end();
   process.kill(pid, "SIGSTOP");
   try {
-    assert.equal((await a.confirmFlush("pg-b", 500, within(10_000))).kind, "failed");
-    ok(await a.confirmFlush("pg-c", 3000, within(10_000)));
+    assert.equal((await a.confirmFlush!("pg-b", 500, within(10_000))).kind, "failed");
+    ok(await a.confirmFlush!("pg-c", 3000, within(10_000)));
   } finally {
     process.kill(pid, "SIGCONT");
   }
-  ok(await a.confirmFlush("pg-b", 3000, within(10_000)));
+  ok(await a.confirmFlush!("pg-b", 3000, within(10_000)));
 });
 
 void test("a planned end takes no shutdown where everybody has everything, and one where somebody waits for it", {
