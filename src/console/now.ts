@@ -7,7 +7,7 @@ import { type LossView, reapplyCommand } from "../core/model/database/loss.ts";
 import { worstOf } from "../core/model/diagnostic.ts";
 import { withoutCommand } from "../core/model/primitives/describe.ts";
 import type { RecentView } from "../core/model/review/recent.ts";
-import { describeSilence } from "../core/model/silence.ts";
+import { describeSilences } from "../core/model/review/silence.ts";
 import type { SituationView, Todo } from "../core/model/situation.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { conditionsOf } from "../core/review/conditions.ts";
@@ -59,7 +59,7 @@ function Verdict(props: {
       ${happened.length > 0 && html`<p class="happened">${happened.join(". ")}.</p>`}
       ${!isOld && now.length + byMorning.length > 0 && html`<p><b>${operatorActionText(view, you)}</b></p>`}
       ${!isOld && writes.map((text) => html`<p key=${text}>${withoutCommand(text)}.</p>`)}
-      ${(view.silences ?? []).map(describeSilence).map((text) => html`<p key=${text}><b>${text}.</b></p>`)}
+      ${describeSilences(view).map((text) => html`<p key=${text}><b>${text}.</b></p>`)}
       ${until && html`<p>${until.slice(0, 1).toUpperCase() + withoutCommand(until.slice(1))}.</p>`}
     </div>
   </section>`;

@@ -1,7 +1,12 @@
 /** `holdfast incident silence`: stop notifications during planned work, or list the silences. */
 import type { Command } from "commander";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
-import { describeScope, describeSilence, type SilenceScope, silenceMaxMs } from "../../core/model/silence.ts";
+import {
+  describeScope,
+  describeSilences,
+  type SilenceScope,
+  silenceMaxMs,
+} from "../../core/model/review/silence.ts";
 import { conditionsOf } from "../../core/review/conditions.ts";
 import { covers } from "../../core/review/silences.ts";
 import { userName } from "../../host/accounts.ts";
@@ -62,9 +67,9 @@ export function register(program: Command): void {
 }
 
 async function list(options: Options): Promise<void> {
-  const { silences = [] } = await connect(options).ask((client) => client.status());
+  const { silences = [], saidAt = Date.now() } = await connect(options).ask((client) => client.status());
   if (options.json) print([JSON.stringify(silences, null, 2)]);
-  else print(silences.length === 0 ? ["no silence is active"] : silences.map(describeSilence));
+  else print(silences.length === 0 ? ["no silence is active"] : describeSilences({ silences, saidAt }));
 }
 
 function print(lines: readonly string[]): void {

@@ -4,7 +4,7 @@ import { withAdvice } from "../../core/model/diagnostic.ts";
 import { withoutColonChain } from "../../core/model/primitives/colons.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import { recentMs } from "../../core/model/review/outcomes.ts";
-import { describeSilence } from "../../core/model/silence.ts";
+import { describeSilences } from "../../core/model/review/silence.ts";
 import type { Todo } from "../../core/model/situation.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { causesOf } from "../../core/review/causes.ts";
@@ -89,7 +89,14 @@ function labelled(label: string, lines: readonly string[]): readonly string[] {
 
 /** What other operators are doing: plan runs, silences, break-glass access, and actions that wait for approval. */
 function accessLines(
-  { breakGlass = [], closedBreakGlass = [], proposals = [], runs = [], silences = [] }: StatusView,
+  {
+    breakGlass = [],
+    closedBreakGlass = [],
+    proposals = [],
+    runs = [],
+    silences = [],
+    saidAt = 0,
+  }: StatusView,
   paint: Paint,
 ): string[] {
   const time = (at: number) => new Date(at).toISOString();
@@ -99,7 +106,7 @@ function accessLines(
         ? `the plan ${plan}, started by ${by}, is running; "holdfast plan runs ${id}"`
         : `${paint("yellow", `the plan ${plan} waits for an operator:`)} ${first}; "holdfast plan runs ${id}"`,
     ),
-    ...silences.map((silence) => paint("yellow", describeSilence(silence))),
+    ...describeSilences({ silences, saidAt }).map((text) => paint("yellow", text)),
     ...breakGlass.map(
       ({ by, why, until }) =>
         `${paint("red", `${by} has emergency admin access until ${time(until)}:`)} ${why}`,

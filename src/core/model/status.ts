@@ -19,10 +19,10 @@ import type { LeaseRecord, MemberState, RequestRecord, RestoreTarget, RpoReport 
 import type { DependencyView } from "./review/checks.ts";
 import type { FaultOrder } from "./review/fault.ts";
 import type { OutcomesView } from "./review/outcomes.ts";
+import type { Silence } from "./review/silence.ts";
 import type { ActiveTopologyView } from "./rollout.ts";
 import type { RegionState } from "./routing.ts";
 import type { RunSummary } from "./run.ts";
-import type { Silence } from "./silence.ts";
 import type { SituationView } from "./situation.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 import type { HostLocation, PolicyMode } from "./topology.ts";

@@ -90,6 +90,7 @@ export function nextAlertStep(last: AlertRecord | null, facts: AlertFacts): Aler
   const open = isOpen ? before : null;
   if (open === null && worth.length === 0) return { record: null, due: [] };
   const current = conditionsOf(facts.view);
+  // ALARM-8.
   const silenced = new Set(current.filter((one) => isSilenced(facts.view, one)).map(({ key }) => key));
   const followed = stillAcknowledged(
     follow(open ?? opened(facts, before?.closedAt ?? null), worth, silenced, facts),

@@ -1,6 +1,6 @@
 /** Decides which problems a silence covers. Break-glass access is never silenced, because its alert guards against misuse. */
 import type { Diagnostic } from "../model/diagnostic.ts";
-import type { SilenceScope } from "../model/silence.ts";
+import type { SilenceScope } from "../model/review/silence.ts";
 import { memberAndWalCopyViews, type StatusView } from "../model/status.ts";
 
 export function isSilenced(view: StatusView, condition: Diagnostic): boolean {

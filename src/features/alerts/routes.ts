@@ -1,6 +1,6 @@
 /** The routes of alerts. */
 import { z } from "zod";
-import { silenceMaxMs } from "../../core/model/silence.ts";
+import { silenceMaxMs } from "../../core/model/review/silence.ts";
 import { by, millis, text, writeRoute } from "../../runtime/routes.ts";
 
 const actorBodySchema = z.strictObject({ by });

@@ -6,7 +6,7 @@ import {
   type Silence,
   type SilenceBody,
   type SilencesRecord,
-} from "../../core/model/silence.ts";
+} from "../../core/model/review/silence.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import { watchRecords } from "../../runtime/records.ts";

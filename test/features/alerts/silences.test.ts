@@ -5,7 +5,7 @@ import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { actionOf } from "../../../src/agent/api/actions.ts";
 import type { UsersRecord } from "../../../src/core/model/access/users.ts";
 import { diagnostic } from "../../../src/core/model/diagnostic.ts";
-import type { SilenceScope } from "../../../src/core/model/silence.ts";
+import type { SilenceScope } from "../../../src/core/model/review/silence.ts";
 import { covers } from "../../../src/core/review/silences.ts";
 import { watchSilences } from "../../../src/features/alerts/silences.ts";
 import type { Store } from "../../../src/ports/store.ts";

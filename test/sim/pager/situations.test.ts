@@ -1,7 +1,7 @@
 /** Which situations page, with the production rules from the edge's counters to the notification. @own-process */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { SilenceScope } from "../../../src/core/model/silence.ts";
+import type { SilenceScope } from "../../../src/core/model/review/silence.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import type { Service } from "../../../src/core/model/topology.ts";
 import { changeAtMs, type Load, notificationsIn, type Reply, type Situation } from "./world.ts";
@@ -210,7 +210,7 @@ for (const [name, situation] of Object.entries(quiet))
     assert.deepEqual(await notificationsIn(situation, 300_000), []);
   });
 
-test("a silenced page is neither repeated nor resolved while its problem lasts", async () => {
+test("ALARM-8: a silenced page is neither repeated nor resolved while its problem lasts", async () => {
   const view = silence({ service: "orders" }, Number.POSITIVE_INFINITY, 50_000);
   const sent = await notificationsIn({ loads: [{ everyMs: 5000, after: fails }], view }, 3_700_000);
   assert.deepEqual(

@@ -1,6 +1,7 @@
 /** Silences: for a limited time, the problems that they match send no notification. The status still shows them. */
-import type { RegionName, ServiceName, StoreName } from "./id.ts";
-import type { SpanMs, WallMs } from "./time.ts";
+import type { RegionName, ServiceName, StoreName } from "../id.ts";
+import { describeSpan } from "../primitives/describe.ts";
+import type { SpanMs, WallMs } from "../time.ts";
 
 /** A problem must match every field that is present, so an empty scope matches all. */
 export interface SilenceScope {
@@ -44,7 +45,15 @@ export function describeScope({ service, dataStore, region, code }: SilenceScope
   return parts.length === 0 ? "all alerts" : `alerts ${parts.join(" ")}`;
 }
 
-export function describeSilence(silence: Silence): string {
-  const until = new Date(silence.until).toISOString().replace(/\.\d+Z/, "Z");
-  return `${silence.by} has silenced ${describeScope(silence)} until ${until} (${silence.why})`;
+export function describeSilences({
+  silences = [],
+  saidAt = 0,
+}: {
+  readonly silences?: readonly Silence[];
+  readonly saidAt?: WallMs;
+}): readonly string[] {
+  return silences.map((silence) => {
+    const left = describeSpan(60_000 * Math.ceil((silence.until - saidAt) / 60_000));
+    return `${silence.by} has silenced ${describeScope(silence)} for another ${left} (${silence.why})`;
+  });
 }
