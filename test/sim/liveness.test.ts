@@ -46,7 +46,7 @@ test("plans have every layout, mode approve and lasting disk faults", () => {
     );
 });
 
-/** `isKnownFailure` marks an outage that is not fixed. Remove the mark with the fix. */
+/** `isKnownFailure` marks an outage that is not fixed, although the rules allow it (LIVE-3). Remove the mark with the fix. */
 interface KeptPlan {
   readonly name: string;
   readonly isKnownFailure?: true;
@@ -59,7 +59,7 @@ for (const line of readFileSync(new URL("liveness-plans.jsonl", import.meta.url)
   const { name, isKnownFailure, plan } = JSON.parse(line) as KeptPlan;
   test(isKnownFailure ? `expected failure: no service if ${name}` : `a majority is served if ${name}`, () => {
     const { violation, sometimes } = run(plan);
-    assert.equal(violation?.invariant, isKnownFailure && "LIVE-1");
+    assert.equal(violation, null);
     assert.equal(sometimes.has("a majority was served while faults lasted"), !isKnownFailure);
   });
 }
