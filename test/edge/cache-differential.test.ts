@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
-import { defaultLifetimeMs } from "../../src/core/traffic/freshness.ts";
+import { defaultLifetimeMs } from "../../src/core/traffic/cache/freshness.ts";
 import { ResponseCache } from "../../src/edge/cache/response-cache.ts";
 
 const logins = [

@@ -1,17 +1,17 @@
 /**
  * Migrates all records of a topology to another control store, so that agents can never act on both.
  *
- * - MOVE-1. A lease is never in both stores at once. A compare-and-swap on exactly the copied revision
+ * - MIGRATE-1. A lease is never in both stores at once. A compare-and-swap on exactly the copied revision
  *   removes it from the source, and only then is it written to the target. If its holder renews it first, the
  *   compare-and-swap fails and the migration is undone. A later renewal fails by LEASE-3, and an agent that
  *   finds no lease claims none (LEASE-2).
- * - MOVE-2. Both stores keep a transfer copy of a removed lease until it is in the target. So a kill, a power
+ * - MIGRATE-2. Both stores keep a transfer copy of a removed lease until it is in the target. So a kill, a power
  *   cut or the loss of either store loses nothing at any step, and the same command resumes.
  * - Both stores have a marker until the target is complete, and the source keeps it permanently. An agent
  *   that starts on a marked store refuses to act (`marker.ts`).
- * - MOVE-4. All records are read back and compared before the first lease is removed, and again before the
+ * - MIGRATE-4. All records are read back and compared before the first lease is removed, and again before the
  *   target's marker is removed.
- * - MOVE-5. After an unknown outcome, the record is read again.
+ * - MIGRATE-5. After an unknown outcome, the record is read again.
  *
  * The migration first checks that no agent is writing, for longer than a running agent is ever silent. Its
  * safety does not depend on that check.
@@ -136,7 +136,7 @@ export async function undo(
           ? `${options.from.name} has already transferred its leases to ${marker.other}: move them back from there`
           : `there is no unfinished migration from ${options.from.name}`,
     };
-  // MOVE-1: in `leaving`, no lease is in the target yet. This write changes the mark, so another run can no longer go on to
+  // MIGRATE-1: in `leaving`, no lease is in the target yet. This write changes the mark, so another run can no longer go on to
   // `left`.
   const marked = await setMarker(from, found.revision, { ...marker, run: options.id });
   const leaseCopies = records.filter(({ key }) => key.startsWith(migratingLeasePrefix));
@@ -169,7 +169,7 @@ export async function undo(
 
 /**
  * Gives a lease a new revision, even if it was never taken out. A run that was suspended knows only the old revision, and can
- * no longer take the lease out (MOVE-1). `text`: the record, if it was taken out.
+ * no longer take the lease out (MIGRATE-1). `text`: the record, if it was taken out.
  */
 async function renew(from: Store, key: string, text: string): Promise<void> {
   for (let tries = 0; tries < triesMax; tries += 1) {
@@ -182,7 +182,7 @@ async function renew(from: Store, key: string, text: string): Promise<void> {
   );
 }
 
-/** MOVE-4: the records that the target must have besides mark and leases. */
+/** MIGRATE-4: the records that the target must have besides mark and leases. */
 function expected(plan: MovePlan): Map<string, string> {
   const wanted = new Map(plan.others);
   for (const { dataStore, revision, text } of plan.leases) {
@@ -193,7 +193,7 @@ function expected(plan: MovePlan): Map<string, string> {
 }
 
 /**
- * MOVE-2: writes transfer copies to both stores and everything else to the target, and removes records that
+ * MIGRATE-2: writes transfer copies to both stores and everything else to the target, and removes records that
  * the source lacks.
  */
 async function copy(
@@ -239,7 +239,7 @@ async function raiseRevision(
   });
 }
 
-/** MOVE-1. Returns null when all leases are removed, or a message if one was renewed meanwhile. */
+/** MIGRATE-1. Returns null when all leases are removed, or a message if one was renewed meanwhile. */
 async function removeLeases(
   from: Store,
   plan: MovePlan,
@@ -262,7 +262,7 @@ async function putLeases(to: Store, plan: MovePlan, reportProgress: (text: strin
   }
 }
 
-/** Checks MOVE-4, and then removes the mark, so that the target is a store like any other. */
+/** Checks MIGRATE-4, and then removes the mark, so that the target is a store like any other. */
 async function finish(to: MigrationStore, plan: MovePlan): Promise<void> {
   const leases = plan.leases.map(({ dataStore, text }) => [recordKeys.lease(dataStore), text] as const);
   await verify(to, new Map([...plan.others, ...leases]));
@@ -350,7 +350,7 @@ async function swap(
     if (outcome.kind === "succeeded") return outcome.revision;
     if (outcome.kind === "conflict")
       return (outcome.current?.value ?? null) === value ? (outcome.current?.revision ?? 0) : null;
-    // MOVE-5: repeated against the same revision, so at most one of the attempts can succeed (TRAP-8).
+    // MIGRATE-5: repeated against the same revision, so at most one of the attempts can succeed (TRAP-8).
     because = outcome.because;
     await pause(100);
   }

@@ -1,5 +1,5 @@
 /** Adapts a cached response to a request: in full, as a byte range, or as a 304. */
-import { parseHttpDate } from "../../core/traffic/freshness.ts";
+import { parseHttpDate } from "../../core/traffic/cache/freshness.ts";
 import { valuesOf, withoutFields } from "../clients/fields.ts";
 
 export interface CacheHit {

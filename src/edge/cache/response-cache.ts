@@ -3,18 +3,23 @@
  * error), and fresh ones to save a request, if `cache` is on or they are `public` and `immutable` files.
  *
  * The cache is limited in bytes and evicts the least recently used entry first. The core decides what may be stored and
- * served (`core/traffic/stale`, `core/traffic/freshness`).
+ * served (`core/traffic/cache/stale`, `core/traffic/cache/freshness`).
  */
-import { credentialsOf } from "../../core/traffic/credentials.ts";
-import { defaultFreshnessOf, type Freshness, freshnessOf, mayReuse } from "../../core/traffic/freshness.ts";
-import { hashOf } from "../../core/traffic/rendezvous.ts";
+import { credentialsOf } from "../../core/traffic/cache/credentials.ts";
+import {
+  defaultFreshnessOf,
+  type Freshness,
+  freshnessOf,
+  mayReuse,
+} from "../../core/traffic/cache/freshness.ts";
 import {
   type Directives,
   mayServe,
   parseCacheControl,
   type StalePolicy,
   stalePolicyOf,
-} from "../../core/traffic/stale.ts";
+} from "../../core/traffic/cache/stale.ts";
+import { hashOf } from "../../core/traffic/rendezvous.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { copyStrings, listOf, valuesOf, withoutFields } from "../clients/fields.ts";
 import {

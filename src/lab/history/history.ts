@@ -1,15 +1,15 @@
 /**
  * Judges a history of clients' operations and their answers. A pure function that uses no other evidence.
  *
- * - HISTORY-1. Every object by itself behaves as if there were one copy of it and every operation took effect at one instant
+ * - LINEARIZE-1. Every object by itself behaves as if there were one copy of it and every operation took effect at one instant
  *   between its sending and its answer (linearizability, Herlihy and Wing 1990). So no acknowledged write is lost or doubled, no
  *   read at the primary is stale, and refused operations have no effect.
  * - An operation without an answer takes effect once, at any time after it was sent, or never.
- * - HISTORY-3. Every snapshot of a bank keeps the sum, and no account is overdrawn where that is forbidden.
- * - HISTORY-4. Two members never acknowledge at the same time; epochs never go down, for one client or between them (SAFE-2, SAFE-3).
- * - HISTORY-5. A history that could not have failed is `unknown`, and `problems` has the reasons. The same holds if a search
+ * - LINEARIZE-3. Every snapshot of a bank keeps the sum, and no account is overdrawn where that is forbidden.
+ * - LINEARIZE-4. Two members never acknowledge at the same time; epochs never go down, for one client or between them (SAFE-2, SAFE-3).
+ * - LINEARIZE-5. A history that could not have failed is `unknown`, and `problems` has the reasons. The same holds if a search
  *   reaches its limit.
- * - HISTORY-6. A session that continues at another member is still one client: it sees all that it was told, by HISTORY-1 and HISTORY-4.
+ * - LINEARIZE-6. A session that continues at another member is still one client: it sees all that it was told, by LINEARIZE-1 and LINEARIZE-4.
  *
  * Serializability across objects is not checked: snapshot isolation permits write skew, which PostgreSQL shows without any fault,
  * and a failover does not make it worse.
@@ -119,7 +119,7 @@ export function checkHistory(history: History, options: Partial<CheckOptions> = 
   };
 }
 
-/** HISTORY-6: after any other outcome a client begins a new session. */
+/** LINEARIZE-6: after any other outcome a client begins a new session. */
 function countMoves(operations: readonly Operation[]): number {
   let moves = 0;
   for (const some of groupBy(operations, ({ client }) => client).values())
@@ -138,7 +138,7 @@ function worstOf(verdicts: readonly Verdict[]): Verdict {
   return verdicts.includes("unknown") ? "unknown" : "valid";
 }
 
-/** HISTORY-5: a write without a later read may be lost, and a history without writes or reads shows nothing. */
+/** LINEARIZE-5: a write without a later read may be lost, and a history without writes or reads shows nothing. */
 function whyItProvesNothing({ operations }: History): readonly string[] {
   const acknowledged = operations.filter((operation) => resultOf(operation) !== null);
   const writes = acknowledged.filter(mayWrite);

@@ -338,7 +338,7 @@ test("the revisions that leases get are not soon those that seals of the old sto
   assert.deepEqual(await contents(to), moved);
 });
 
-/** MOVE-1 and MOVE-2. */
+/** MIGRATE-1 and MIGRATE-2. */
 async function noLeaseTwiceOrLost(from: Store, to: Store, when: string): Promise<void> {
   const [here, there] = [await contents(from), await contents(to)];
   for (const name of members.keys()) {

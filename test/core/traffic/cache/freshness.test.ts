@@ -6,8 +6,8 @@ import {
   freshnessOf,
   mayReuse,
   parseHttpDate,
-} from "../../../src/core/traffic/freshness.ts";
-import { parseCacheControl } from "../../../src/core/traffic/stale.ts";
+} from "../../../../src/core/traffic/cache/freshness.ts";
+import { parseCacheControl } from "../../../../src/core/traffic/cache/stale.ts";
 
 const hour = 3_600_000;
 const now = Date.UTC(2026, 10, 21, 12, 0, 0);

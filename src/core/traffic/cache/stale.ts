@@ -8,7 +8,7 @@
  *   none if the client asks for `no-cache` or `max-age=0`.
  * - It serves no response that is older than the service's rules allow, or than its own `stale-if-error`.
  */
-import type { InstantMs, SpanMs } from "../model/time.ts";
+import type { InstantMs, SpanMs } from "../../model/time.ts";
 
 /** Directive (lower case) -> its argument, empty when it has none. */
 export type Directives = ReadonlyMap<string, string>;

@@ -11,7 +11,7 @@
  *   section 3, `stale-while-revalidate`), and never when it is older than the service's rules allow.
  * - FRESH-5. Without `cache: true`, only the response to a request without credentials is fresh, and for at most five minutes.
  */
-import type { InstantMs, SpanMs, WallMs } from "../model/time.ts";
+import type { InstantMs, SpanMs, WallMs } from "../../model/time.ts";
 import { type Directives, isPersonal, type ResponseFacts } from "./stale.ts";
 
 export interface FreshnessFacts extends ResponseFacts {

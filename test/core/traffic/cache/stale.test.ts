@@ -1,7 +1,7 @@
 /** What may be kept, and when it may be served old (RFC 9111, RFC 5861). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { mayServe, parseCacheControl, stalePolicyOf } from "../../../src/core/traffic/stale.ts";
+import { mayServe, parseCacheControl, stalePolicyOf } from "../../../../src/core/traffic/cache/stale.ts";
 
 const minute = 60_000;
 const facts = (cacheControl: string, more: Partial<Parameters<typeof stalePolicyOf>[0]> = {}) => ({
