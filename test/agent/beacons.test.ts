@@ -1,4 +1,4 @@
-/** Three regions that hear one another, until one cannot be heard by another: who is named, as every one of them sees it. */
+/** Beacons between three regions: each region identifies the same broken link. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { findFreePorts, systemClock } from "../../src/adapters/adapters.ts";
@@ -8,7 +8,7 @@ import { until } from "../edge/parts/edges.ts";
 
 const names = ["west", "central", "north"] as const;
 
-test("a link that is cut one way is named by every region within ten seconds, and with a wrong token nobody is heard", async () => {
+test("every region identifies a one-way link failure within ten seconds, and beacons with a wrong token are ignored", async () => {
   const [blackHole = 0, stranger = 0, ...ports] = await findFreePorts(5);
   const addresses = () =>
     Object.fromEntries(names.map((name, at) => [name, { host: "127.0.0.1", port: ports[at] as number }]));

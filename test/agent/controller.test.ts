@@ -1,4 +1,4 @@
-/** The loop that lives: the order of events, what it does after a pause, and what when the machine asserts. */
+/** The agent's event loop: event order, process pauses, and assertion failures in the machine. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -75,7 +75,7 @@ function place(perform: (command: Command) => void = () => undefined) {
   };
 }
 
-test("LOOP-1: what an event's commands bring about waits until the event is done", () => {
+test("LOOP-1: an event dispatched by a command is queued until the current event is handled", () => {
   const seenInside: number[] = [];
   const at = place(() => {
     // A port that answers at once, in the middle of a step.
@@ -92,7 +92,7 @@ test("LOOP-1: what an event's commands bring about waits until the event is done
   assert.ok(at.kinds().includes("store-heard"));
 });
 
-test("LOOP-2: after a pause the time is told before what waited for it, and after none it is not", () => {
+test("LOOP-2: a woken event precedes the next event only after a pause", () => {
   const at = place();
   at.controller.dispatch({ kind: "store-heard" });
   at.pass(100);
@@ -104,7 +104,7 @@ test("LOOP-2: after a pause the time is told before what waited for it, and afte
   assert.deepEqual(at.kinds().slice(2), ["woken", "store-heard"]);
 });
 
-test("LOOP-3: when a step fails, the agent is told once and takes no event any more", () => {
+test("LOOP-3: a failed step is reported once, and the loop accepts no more events", () => {
   const at = place(() => {
     throw new Error("a state that cannot be");
   });
@@ -123,14 +123,14 @@ test("LOOP-3: when a step fails, the agent is told once and takes no event any m
   }
 });
 
-test("after its end it takes no event", () => {
+test("a closed controller ignores events", () => {
   const at = place();
   at.controller.close();
   at.controller.dispatch({ kind: "store-heard" });
   assert.deepEqual(at.kinds(), []);
 });
 
-test("what was recorded, run again, comes out the same to the letter; and a line that was changed does not", () => {
+test("replaying a recording gives identical results, and detects a modified line", () => {
   const at = place();
   const story: readonly AgentEventBody[] = [
     { kind: "store-loaded" },

@@ -1,4 +1,7 @@
-/** Records of a newer version, as this one reads them: unknown fields stay, unknown words become `unknown`, the rest is refused. */
+/**
+ * Decoding records of a newer version: unknown fields are preserved, unknown enum values become `unknown`,
+ * and anything else invalid is rejected.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeRecord } from "../../src/agent/store/decode.ts";
@@ -70,27 +73,27 @@ for (const [key, record] of [
   ],
   ["incident/db-3", { schema: 1, id: "db-3", status: "declared", chronicle: { t0: 0 } }],
 ] as const)
-  test(`unknown fields of ${key} stay, at every depth`, () => {
+  test(`unknown fields of ${key} are preserved at every depth`, () => {
     assert.deepEqual(decode(key, grown(record) as object), grown(record));
   });
 
-test("a phase of the lease that is not known is read as unknown, and not refused", () => {
+test("an unrecognized lease phase is decoded as unknown", () => {
   assert.equal(decode<LeaseRecord>("lease/db", { ...committedLease, phase: "resting" }).phase, "unknown");
 });
 
-test("a request of an unknown kind, or in an unknown state, is read as that", () => {
+test("an unrecognized request kind or status is decoded as unknown", () => {
   assert.equal(decode<RequestRecord>("request/a", { ...request, kind: "split" }).kind, "unknown");
   assert.equal(decode<RequestRecord>("request/a", { ...request, status: "scheduled" }).status, "unknown");
 });
 
-test("of an agent's record unknown words are unknown, and unknown sights accuse nobody", () => {
+test("in an agent record, an unrecognized member state becomes unknown and an unrecognized observation becomes suspected", () => {
   const members = { "pg-central": { ...report, state: "delayed" } };
   const read = decode<AgentRecord>("agent/central", { ...agent, members, sees: { "shop/west": "slow" } });
   assert.equal(read.members["pg-central"]?.state, "unknown");
   assert.deepEqual(read.sees, { "shop/west": "suspected" });
 });
 
-test("what a later version may leave out of an agent's record says nothing", () => {
+test("fields omitted from an agent record default to empty", () => {
   const { schema, region, boot, beat } = agent;
   const read = decode<AgentRecord>("agent/central", { schema, region, boot, beat });
   assert.deepEqual([read.expired, read.members, read.sees, read.holding], [{}, {}, {}, {}]);
@@ -102,7 +105,7 @@ for (const [what, change] of [
   ["another schema", { schema: 2 }],
   ["null where the holder belongs", { holder: null }],
 ] as const)
-  test(`a lease with ${what} is refused`, () => {
+  test(`a lease with ${what} is rejected`, () => {
     const text = JSON.stringify({ ...committedLease, ...change });
     assert.equal(decodeRecord("lease/db", text).kind, "poisoned");
   });

@@ -1,4 +1,7 @@
-/** A change of primary as one trace: each region's agent adds its part, and nobody asks the others for an id. */
+/**
+ * A change of primary forms one trace: each agent adds its spans and derives the trace ID without
+ * coordination.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createFailoverSpans } from "../../src/agent/telemetry/failover-spans.ts";
@@ -59,7 +62,7 @@ function toldBy(self: string): { readonly spans: readonly Span[]; readonly lines
   return { spans, lines };
 }
 
-test("the agents of three regions send one trace of a failover, each part once", () => {
+test("the agents of three regions export one failover trace without duplicate spans", () => {
   const told = ["west", "central", "east"].map(toldBy);
   const spans = told.flatMap((each) => each.spans);
   assert.equal(new Set(spans.map(({ traceId }) => traceId)).size, 1);
@@ -79,7 +82,7 @@ test("the agents of three regions send one trace of a failover, each part once",
   assert.deepEqual([heard?.beganAt, heard?.endedAt], [5000, 6700]);
 });
 
-test("the logs of three regions have the ids of that trace", () => {
+test("the logs of all three regions carry the IDs of the failover trace", () => {
   const told = ["west", "central", "east"].map(toldBy);
   const spans = new Set(
     told.flatMap((each) => each.spans.map(({ traceId, spanId }) => `${traceId} ${spanId}`)),

@@ -1,4 +1,4 @@
-/** What an agent adds to its report of a member from the answers of its gate, or from their absence. */
+/** What an agent adds to a member's report from the gate's responses, or from their absence. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -26,20 +26,20 @@ async function urgenciesAfter(errors: readonly Error[], state: "primary" | "stan
   return urgencies;
 }
 
-test("a gate is missed after 15 s in which nobody listens, and no longer once it gives any answer", async () => {
+test("a gate is reported down after 15 s of refused connections, until it sends any response", async () => {
   const errors = [...Array(4).fill(refused), new EdgeError("HOLDFAST_EDGE_ANSWER", "unknown route")];
   assert.deepEqual(await urgenciesAfter(errors), ["", "", "", "", "page", ""]);
   assert.equal((await urgenciesAfter(errors, "standby"))[4], "look");
 });
 
-test("an edge that is only late has a minute, and one whose certificate the agent refuses serves its clients", async () => {
+test("a gate that times out is reported after a minute, and one with an untrusted certificate pages no operator", async () => {
   const late = unreachable(new DOMException("too late", "TimeoutError"));
   assert.equal((await urgenciesAfter(Array(13).fill(late))).indexOf("page"), 12);
   const distrusted = unreachable({ code: "CERT_HAS_EXPIRED" });
   assert.equal((await urgenciesAfter(Array(13).fill(distrusted))).indexOf("page"), -1);
 });
 
-test("a primary's inspection names the sessions with long work, and none whose state only keeps them from moving", async () => {
+test("a primary's inspection lists sessions with long-running work, but not idle sessions that cannot move", async () => {
   const session = (backendPid: number, isWork: boolean) => ({
     backendPid,
     address: "10.0.0.1",

@@ -1,4 +1,4 @@
-/** What people ask for, where the control store does not always say whether it has written. */
+/** API handlers for operator requests, including control store writes with an unknown outcome. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -60,7 +60,7 @@ function handlersWith(
   return { handlers, writes, acknowledged };
 }
 
-test("a request whose answer was lost is written again as it was, and is one request", async () => {
+test("a write without a response is retried unchanged, and creates one request", async () => {
   const { handlers, writes } = handlersWith(2);
   const outcome = await handlers.submit("r1", wish, AbortSignal.timeout(5000));
   assert.equal(outcome.kind, "accepted");
@@ -68,7 +68,7 @@ test("a request whose answer was lost is written again as it was, and is one req
   assert.equal(new Set(writes).size, 1);
 });
 
-test("what is not known when the time is over is told as such, of requests and of levels", async () => {
+test("a request or degradation order that times out reports an unknown outcome", async () => {
   const { handlers } = handlersWith(Number.POSITIVE_INFINITY);
   const level = { level: 0, forMs: 0, by: "lead", why: "" };
   const service = topology.services[0]?.name ?? "";
@@ -81,7 +81,7 @@ test("what is not known when the time is over is told as such, of requests and o
   }
 });
 
-test("a request that is sent again is not refused for the epoch that it has led to", async () => {
+test("a retried request is not rejected because of the epoch change that it caused", async () => {
   const record: RequestRecord = {
     schema: 1,
     id: "r1",
@@ -96,7 +96,7 @@ test("a request that is sent again is not refused for the epoch that it has led 
   assert.deepEqual(outcome, { kind: "accepted", record, repeated: true });
 });
 
-test("who decides on a failover has acknowledged its alarm", async () => {
+test("approving a failover or allowing data loss acknowledges the alert", async () => {
   for (const [kind, who] of [
     ["switchover", []],
     ["approve", ["ann"]],
@@ -108,7 +108,7 @@ test("who decides on a failover has acknowledged its alarm", async () => {
   }
 });
 
-test("a restart is not asked for while an agent may be of a version that knows none", async () => {
+test("a restart is rejected while an agent's version may not support it", async () => {
   const { handlers, writes } = handlersWith(0);
   const outcome = await handlers.submit("r1", { ...wish, kind: "restart" }, AbortSignal.timeout(5000));
   assert.ok(outcome.kind === "refused");
@@ -116,14 +116,14 @@ test("a restart is not asked for while an agent may be of a version that knows n
   assert.equal(writes.length, 0);
 });
 
-test("an approval is for the primary that is lost now, and for no later one", async () => {
+test("an approval applies only to the current epoch", async () => {
   const { handlers } = handlersWith(0, {}, { record: committedLease, revision: 9, seenAt: 0 });
   const outcome = await handlers.submit("r1", { ...wish, kind: "approve" }, AbortSignal.timeout(5000));
   assert.ok(outcome.kind === "accepted");
   assert.equal(outcome.record.ifEpoch, committedLease.epoch);
 });
 
-test("metrics tell how far each archive is behind", () => {
+test("metrics report the lag of each archive", () => {
   const agent = {
     state: () => initialState({ self: "west", boot: "b", topology, at: 0 }),
     counters: () => ({ transitions: 0, commands: 0 }),

@@ -1,4 +1,7 @@
-/** Journeys on schedule: those that read run by themselves, one that writes only if somebody wrote how often. */
+/**
+ * Scheduled synthetic checks: read-only checks run by default, and checks that write need an explicit
+ * interval.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -14,7 +17,7 @@ function journey(name: string, method: string, everyMs: number): SyntheticCheck 
   return { name, everyMs, timeoutMs: 100, steps };
 }
 
-test("a journey that writes runs only as often as its topology says, and failures are counted", async () => {
+test("a synthetic check that writes runs only at its configured interval, and its failures are counted", async () => {
   const all = threeRegions();
   const [service] = all.services;
   assert.ok(service);

@@ -1,4 +1,7 @@
-/** Losses of writes that people settle, in a real store: all regions hear of it, and two at once both count. */
+/**
+ * Settling lost writes in a real store: every region sees a settlement, and concurrent settlements are both
+ * saved.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -19,7 +22,7 @@ async function opened(root: string) {
   return Object.assign(store, { [Symbol.asyncDispose]: () => store.close() });
 }
 
-test("what is settled in one region is shown in none, and nobody's settlement is lost", async () => {
+test("a loss settled in one region is settled in all, and concurrent settlements are preserved", async () => {
   using home = folder();
   await using store = await opened(home.path);
   const runtime = manualRuntime({ store, clock });

@@ -1,4 +1,4 @@
-/** What would happen if a region died now: the pause, what is given up, and what ends. */
+/** The predicted effect of losing each region: write pause, data loss and outages. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { outlookOf } from "../../src/agent/status/outlook.ts";
@@ -49,7 +49,7 @@ function outlook(change: Partial<StatusView> = {}, silent: readonly string[] = [
   return new Map(outlookOf(topology, view).regions.map((one) => [one.region, one]));
 }
 
-test("the loss of the primary's region is a pause with a bound, that of a standby's is nothing", () => {
+test("losing the primary's region causes a bounded write pause, and losing a standby's region has no effect", () => {
   const found = outlook();
   const west = found.get("west");
   assert.equal(west?.severity, "pause");
@@ -61,7 +61,7 @@ test("the loss of the primary's region is a pause with a bound, that of a standb
   assert.deepEqual([found.get("east")?.severity, found.get("east")?.writesWithinMs], ["fine", null]);
 });
 
-test("with a copy of the WAL the loss of the only standby leaves no primary alone, and that of both does", () => {
+test("losing the only standby is harmless only while the WAL copy streams", () => {
   const walCopy: MemberView = { ...memberIn("east"), name: "wal-east", role: "none" };
   const members = ["west", "central"].map(memberIn);
   const durable = { acknowledgements: 1, standbys: ["pg-central", "wal-east"] };
@@ -71,14 +71,14 @@ test("with a copy of the WAL the loss of the only standby leaves no primary alon
   assert.equal(severity({ walCopy: { ...walCopy, streaming: false } }), "worse");
 });
 
-test("what cannot be taken over is said to stop, and the last agents that can decide are counted", () => {
+test("the outlook reports an outage if no member can take over, and counts the remaining agents", () => {
   const takeover = { region: null, needs: "repair", text: "no member can take over" } as const;
   const found = outlook({ dataStores: [{ ...store, takeover }] }, ["east"]);
   assert.equal(found.get("west")?.severity, "down");
   assert.match(found.get("central")?.effects.join() ?? "", /1 of 3 agents are left/);
 });
 
-test("beside etcd the loss of the second region of three stops writes, also just after the first one went", () => {
+test("with etcd, losing a second region of three stops writes, even just after the first loss", () => {
   const lost = {
     name: "east",
     state: "active" as const,
@@ -111,13 +111,13 @@ test("beside etcd the loss of the second region of three stops writes, also just
   assert.doesNotMatch(effects, /continues in/);
 });
 
-test("a region that is silent already takes nothing more with it", () => {
+test("an unresponsive region is shown as gone", () => {
   const found = outlook({ dataStores: [{ ...store, primary: null }] }, ["west", "central"]);
   assert.deepEqual([found.get("west")?.severity, found.get("central")?.severity], ["gone", "gone"]);
   assert.equal(found.get("east")?.severity, "down");
 });
 
-test("agents that are hidden by a silent control store are not counted as lost", () => {
+test("agents hidden by an unresponsive control store are not counted as lost", () => {
   const regions = topology.regions.map(({ name }) => ({
     name,
     state: "active" as const,
@@ -129,7 +129,7 @@ test("agents that are hidden by a silent control store are not counted as lost",
   assert.deepEqual(outlook({ regions }).get("east")?.effects, []);
 });
 
-test("a service that answers in one region only ends with it", () => {
+test("a service available in only one region goes down with that region", () => {
   const service = {
     name: "orders",
     mode: "rw",
@@ -151,7 +151,7 @@ test("a service that answers in one region only ends with it", () => {
   ]);
 });
 
-test("a region that has died is gone, and one with a copy that may take over is not without worth", () => {
+test("without a primary, losing a standby that could take over is reported as harmful", () => {
   const service = {
     name: "orders",
     mode: "rw",

@@ -1,4 +1,4 @@
-/** What the status says about where requests are served. */
+/** Request placement as shown in the status. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { placementViews, withLocalRegions } from "../../src/agent/status/placement-view.ts";

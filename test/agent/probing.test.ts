@@ -1,4 +1,4 @@
-/** How often places are probed, whom a change has looked at too, and what the machine is told of it. */
+/** Health probes: their frequency, extra probes after a change, and the events sent to the machine. */
 
 import assert from "node:assert/strict";
 import { afterEach, beforeEach, mock, test } from "node:test";
@@ -71,7 +71,7 @@ function start(services: readonly Service[], isCautious = false) {
   return { looks, told, slow, broken, problems, pass };
 }
 
-test("a few places are each looked at every second, and a quiet day tells the machine one thing", async () => {
+test("a few endpoints are each probed every second, and unchanged results produce one event", async () => {
   const { looks, told, pass } = start(servicesAt(1, (_, region) => `http://${region}`));
   await pass(10_000);
   assert.ok(27 <= looks.length && looks.length <= 33, `${looks.length} looks in 10 s`);
@@ -112,7 +112,7 @@ test("services behind one address are probed once for all of them", async () => 
   );
 });
 
-test("thousands of places cost a hundred probes a second, spread over the time", async () => {
+test("thousands of endpoints are probed at an even rate of a hundred a second", async () => {
   const { looks, pass } = start(servicesAt(1000, (service, region) => `http://${region}/${service}`));
   await pass(20_000);
   looks.length = 0;
@@ -123,7 +123,7 @@ test("thousands of places cost a hundred probes a second, spread over the time",
   assert.ok(Math.max(...busiest.values()) <= 32, `${Math.max(...busiest.values())} looks in 100 ms`);
 });
 
-test("the loss of a region with a thousand services shows within half a minute, and its return", async () => {
+test("the loss of a region with a thousand services is detected within 30 s, and its recovery within 60 s", async () => {
   const { told, broken, pass } = start(servicesAt(1000, (service, region) => `http://${region}/${service}`));
   const sees: Record<string, string> = {};
   const count = (sight: string) => {
@@ -139,7 +139,7 @@ test("the loss of a region with a thousand services shows within half a minute, 
   assert.equal(count("down"), 0);
 });
 
-test("the status says what a failing health check got, until it passes again", async () => {
+test("the status shows the response to a failing health check until it passes again", async () => {
   const { broken, problems, pass } = start(servicesAt(1, (_, region) => `http://${region}`));
   const advice = (isDown: boolean) => {
     const service: ServiceView = {
@@ -165,7 +165,7 @@ test("the status says what a failing health check got, until it passes again", a
   assert.equal(problems.size, 0);
 });
 
-test("an instance that has accepted a check without responding gets longer for the next", async () => {
+test("an instance that accepts a check without responding gets a longer timeout for the next", async () => {
   const { looks, pass } = start(servicesAt(1, () => "http://busy"));
   await pass(1500);
   assert.deepEqual(
@@ -174,7 +174,7 @@ test("an instance that has accepted a check without responding gets longer for t
   );
 });
 
-test("a slow request excuses a check that waits, but neither an error nor a service that is already down", async () => {
+test("a slow request excuses a check's timeout, unless the check fails or the service is already down", async () => {
   const { told, slow, broken, pass } = start(
     servicesAt(2, (index) => (index === 0 ? "http://busy" : "http://bad")),
   );

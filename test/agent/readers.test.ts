@@ -1,4 +1,4 @@
-/** Who may read from a standby, as its agent orders the gate; and that nobody does when it is promoted. */
+/** The read permissions that an agent gives a standby's gate, and their revocation before a promotion. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -63,7 +63,7 @@ function start(
   return { orders, notes, readers: createReaders(topology, parts, fallbacks), now: clock.now };
 }
 
-test("clients read until what the standby has replayed is too old, and leave before", async () => {
+test("read permission expires when the standby's data becomes stale, and is revoked at a switchover", async () => {
   const { orders, readers, now } = start(async () => true);
   const at = now();
   await readers.reconcile(stateAt(at, 100, 100));
@@ -81,7 +81,7 @@ test("clients read until what the standby has replayed is too old, and leave bef
   );
 });
 
-test("neither a record that may be old nor a primary that the standby does not follow makes its data newer", async () => {
+test("read permission is not extended by a possibly stale record, or by a primary that the standby does not follow", async () => {
   const { orders, readers, now } = start(async () => true);
   const at = now();
   await readers.reconcile(stateAt(at, 100, 100, {}, { aliveSince: at }));
@@ -91,7 +91,7 @@ test("neither a record that may be old nor a primary that the standby does not f
   assert.equal(orders.at(-1)?.until, at + 1002);
 });
 
-test("a promotion waits for the gate to say that nobody reads, and if it is silent, until that is certain", async () => {
+test("a promotion waits until the gate confirms that reads have stopped, or until their permission expires", async () => {
   const willing = start(async () => true);
   await willing.readers.end("pg-east", 5);
   assert.deepEqual(willing.orders, [{ member: "pg-east", epoch: 5, until: 0, leave: false }]);

@@ -1,4 +1,4 @@
-/** `holdfast release` gives back only a cluster that has what was written last. */
+/** `holdfast release` releases only a cluster that has the latest writes. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -36,20 +36,20 @@ async function release(lease: Partial<LeaseRecord>): Promise<string> {
   return refusal || phase;
 }
 
-test("the lease of a cluster that led last is released, also when it has just stopped, or never got as far as to lead", async () => {
+test("the lease is released if the cluster was the last primary, even if it has stopped or was never promoted", async () => {
   assert.equal(await release({}), "released");
   assert.equal(await release({ phase: "vacant" }), "released");
   assert.equal(await release({ phase: "claimed", primary: null }), "released");
 });
 
-test("a cluster that does not lead, or only claims to lead, is not given back: another one has been written to since", async () => {
+test("a cluster is not released if another member was primary more recently", async () => {
   const primary = { member: "pg-east", incarnation: "e#1", epoch: 2 };
   assert.match(await release({ holder: "pg-east", primary }), /^pg-east is the primary/);
   assert.match(await release({ phase: "claimed", primary }), /^pg-west is taking .* over from pg-east/);
   assert.match(await release({ phase: "vacant", primary }), /^pg-west is taking .* over from pg-east/);
 });
 
-test("a lease in a phase of a newer version is left to that version", async () => {
+test("a lease in a phase of a newer version is not released", async () => {
   const phase = "parted" as LeaseRecord["phase"];
   assert.match(await release({ phase }), /newer version/);
 });

@@ -1,4 +1,4 @@
-/** What the control store keeps of past alarms: bounded, and never at the cost of what people wrote. */
+/** Retention of past alerts in the control store: bounded, and operator notes are never deleted. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -59,7 +59,7 @@ function agent(records: Map<string, string>, alarm: AlertRecord | null, since = 
   });
 }
 
-test("the oldest evidence goes when there is too much, but not what people have added to", async () => {
+test("the oldest evidence is pruned at the limit, unless its alert has a review", async () => {
   const ids = Array.from({ length: 60 }, (_, index) => `alarm-${1_000_000 + index}`);
   const records = new Map(ids.map((id) => [`evidence/${id}/west`, JSON.stringify({ schema: 1 })]));
   records.set("review/alarm-1000000", JSON.stringify({ schema: 1, notes: [], actions: [] }));
@@ -70,13 +70,13 @@ test("the oldest evidence goes when there is too much, but not what people have 
   assert.equal(kept.at(-1), "evidence/alarm-1000060/west");
 });
 
-test("a region that was down during the whole alarm leaves no evidence", async () => {
+test("a region that was down during the whole alert stores no evidence", async () => {
   const records = new Map<string, string>();
   await agent(records, alarmOf("alarm-1"), now).collect();
   assert.equal(records.size, 0);
 });
 
-test("notes of before roles were known open, and a role joins them", async () => {
+test("a review record that predates roles is readable, and accepts a role", async () => {
   const old = { schema: 1, notes: [{ at: 1, by: "lead", text: "a" }], actions: [], later: "kept" };
   const records = new Map([["review/alarm-1", JSON.stringify(old)]]);
   const reviews = agent(records, alarmOf("alarm-1"));

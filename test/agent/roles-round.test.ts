@@ -1,4 +1,4 @@
-/** Edges learn whether sessions of SQL clients may outlive a primary. */
+/** Edges are told whether SQL sessions may continue after a change of primary. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,4 +1,4 @@
-/** How often an agent looks at a member: often while anything changes, seldom while it only works. */
+/** An agent inspects a member often while its state changes, and less often while it is stable. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -9,7 +9,7 @@ import type { AgentEventBody } from "../../src/core/machine/event.ts";
 import type { LeaseRecord } from "../../src/core/model/record.ts";
 import { timedRuntime } from "../runtime/runtimes.ts";
 
-test("a member that looks the same is looked at less often, until it changes or somebody asks", async () => {
+test("an unchanged member is inspected less often, until it changes or the round is woken", async () => {
   let now = 0;
   let looks = 0;
   let state = "primary";
@@ -45,7 +45,7 @@ test("a member that looks the same is looked at less often, until it changes or 
   await runtime.ended;
 });
 
-test("a renewal stirs nobody; another phase, epoch or handover, and a request, do", () => {
+test("a request or a change of phase, epoch or handover triggers an inspection, and a renewal does not", () => {
   const stirs = createChangeFilter();
   const lease = (more: Partial<LeaseRecord>) =>
     ({
@@ -63,7 +63,7 @@ test("a renewal stirs nobody; another phase, epoch or handover, and a request, d
   assert.equal(stirs({ kind: "store-heard" }), false);
 });
 
-test("an edge's changed fields are told, and a disk that is damaged or hangs keeps nobody from the rest", async () => {
+test("an edge's changed fields are reported, and a damaged or hung disk does not block the other checks", async () => {
   const outcomes = [
     async () => ({ a: ["http"] }),
     async () => Promise.reject(new Error("damaged")),

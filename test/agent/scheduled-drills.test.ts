@@ -1,4 +1,4 @@
-/** When a rehearsal begins by itself, as an agent in its quiet hour finds out. */
+/** When an agent starts a scheduled drill. */
 
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -16,7 +16,7 @@ import { type Seen, seen, topology } from "../features/plans/decisions/seen.ts";
 const day = 86_400_000;
 const start = Date.parse("2026-12-23T03:05:00Z");
 
-test("a rehearsal begins once all was well for a minute, and never where the topology does not want it", async (context) => {
+test("a scheduled drill starts after a healthy minute, and only in the hour that the topology configures", async (context) => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-rehearsing-"));
   const store = await openSharedStore(root);
   context.after(async () => {

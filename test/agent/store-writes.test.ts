@@ -1,4 +1,4 @@
-/** An agent whose control store is replaced by an older copy of itself while it runs. */
+/** Detecting that the control store was replaced by an older backup while the agent runs. */
 import assert from "node:assert/strict";
 import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -34,7 +34,7 @@ async function reply(store: Store, ...expected: number[]) {
   return { told: told.map(({ kind }) => kind), replaced };
 }
 
-test("an agent notices with its next write that the control store is older than what it has seen there", async (t) => {
+test("an agent detects on its next write that the control store was rolled back", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-replaced-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const open = (name: string) => openSqliteStore({ path: join(folder, name), topology: "t" });
@@ -57,7 +57,7 @@ test("an agent notices with its next write that the control store is older than 
   await restored.close();
 });
 
-test("an agent notices that too if the older copy lacks its record, as after its region was added", async (t) => {
+test("an agent detects a rolled-back control store that lacks its record", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-replaced-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const store = await openSqliteStore({ path: join(folder, "store.db"), topology: "t" });

@@ -1,4 +1,4 @@
-/** How routing tables stand in the control store: small ones as ever, large ones packed, and none that cannot be read. */
+/** Encoding of routing tables in the control store: small tables as plain JSON, large tables compressed. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
@@ -30,19 +30,19 @@ function tableOf(services: number, urlOf = (index: number) => `http://host-${ind
   return { table, keyId: "key", signature: "signature" };
 }
 
-test("a table that agents of 0.1.0 can read stands as they write it, to the letter", () => {
+test("a table that 0.1.0 agents can read is encoded exactly as they encode it", () => {
   const signed = tableOf(300);
   assert.equal(encodeTable(signed), JSON.stringify(signed));
 });
 
-test("a table of five thousand services fits the control store, and comes out whole", () => {
+test("a table of five thousand services fits the control store and round-trips", () => {
   const signed = tableOf(5000);
   const text = encodeTable(signed);
   assert.equal(tableSizeProblem(text), null);
   assert.deepEqual(decodeRecord("routing", text), { kind: "decoded", record: signed });
 });
 
-test("a table that no store takes is told with its size and what helps", () => {
+test("an oversized table is reported with its size and a remedy", () => {
   const text = encodeTable(tableOf(2000, () => `http://${randomBytes(500).toString("hex")}`));
   assert.match(
     tableSizeProblem(text) ?? "",
@@ -50,7 +50,7 @@ test("a table that no store takes is told with its size and what helps", () => {
   );
 });
 
-test("packed services that cannot be read poison nothing", () => {
+test("a table with corrupt compressed services is decoded as poisoned", () => {
   const text = encodeTable(tableOf(2000));
   const torn = JSON.stringify({ ...(JSON.parse(text) as object), packed: "bm90IGRlZmxhdGVk" });
   assert.equal(decodeRecord("routing", torn).kind, "poisoned");

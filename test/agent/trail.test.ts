@@ -1,4 +1,4 @@
-/** What an agent has seen in the last hour goes with it from one topology to the next. */
+/** An agent's history of the last hour survives a topology change. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -11,7 +11,7 @@ import { statusView } from "./api/fake-handlers.ts";
 const calm: StatusView = { ...statusView, routing: { generation: 1 } as never, storeSeenMsAgo: 0 };
 const troubled: StatusView = { ...calm, breakGlass: [{ id: "g1", by: "root", why: "a test", until: 1 }] };
 
-test("another topology makes an agent forget nothing of the last hour, and end nothing that goes on", () => {
+test("a topology change preserves the last hour of history and the active conditions", () => {
   let runtime = manualRuntime();
   let at = 1_000_000;
   let view = calm;

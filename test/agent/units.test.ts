@@ -1,4 +1,4 @@
-/** What an edge is told: all that the topology says of it, what a file says beside that, and nothing twice. */
+/** An edge's configuration merges topology settings with file settings, and rejects duplicates. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -30,7 +30,7 @@ function written(text: string, clients: object) {
   }
 }
 
-test("an edge reads what its topology says of how it serves, and the defaults of the rest", () => {
+test("an edge's configuration has the topology's serving settings, and defaults for the rest", () => {
   const config = written(edit(three, stateDir, [stateDir, ...serving].join("\n")), { graceMs: 1 });
   assert.equal(config.processes, 2);
   assert.deepEqual(config.tls, {
@@ -51,7 +51,7 @@ test("an edge reads what its topology says of how it serves, and the defaults of
   assert.equal(config.graceMs, 1);
 });
 
-test("an edge that orders certificates gets the account, wherever that is configured, and no other does", () => {
+test("only an edge that uses ACME gets the ACME account, wherever ACME is configured", () => {
   const acme = { directory: "https://ca.example/directory", names: ["shop.example.com"] };
   const tls = { listen: { host: "127.0.0.1", port: 8443 }, acme };
   assert.equal(written(three, { tls }).acmeAccount, "the account");
@@ -61,14 +61,14 @@ test("an edge that orders certificates gets the account, wherever that is config
   assert.equal(written(three, {}).acmeAccount, undefined);
 });
 
-test("a file may say what the topology does not", () => {
+test("a file can add edge settings that the topology omits", () => {
   const config = written(three, { processes: 3, cache: true });
   assert.equal(config.processes, 3);
   assert.equal(config.cache, true);
   assert.equal(config.tls, undefined);
 });
 
-test("what both say is refused by name", () => {
+test("a setting in both the topology and the file is rejected by name", () => {
   const text = edit(three, stateDir, [stateDir, "  processes: 2"].join("\n"));
   assert.throws(
     () => written(text, { processes: 2 }),
@@ -76,7 +76,7 @@ test("what both say is refused by name", () => {
   );
 });
 
-test("an agent brings new addresses for SQL clients to the edges of its host, and leaves all else as it is", () => {
+test("an agent updates only the SQL addresses, and only for the edges on its host", () => {
   const stateDir = mkdtempSync(join(tmpdir(), "holdfast-units-"));
   try {
     const place = { topology: topologyOf(three), region: "eu-west", stateDir };
@@ -110,7 +110,7 @@ test("an agent brings new addresses for SQL clients to the edges of its host, an
   }
 });
 
-test("an agent knows which changed fields its edge reads at its next start only", async () => {
+test("an agent lists the changed fields that need an edge restart", async () => {
   const stateDir = mkdtempSync(join(tmpdir(), "holdfast-units-"));
   try {
     const text = edit(
@@ -149,7 +149,7 @@ spec:
   names: { "@": { service: orders } }
 `;
 
-test("an edge that answers DNS looks at the edges of other hosts, and never at itself in their place", () => {
+test("an edge that serves DNS probes the edges of other hosts, never its own loopback address", () => {
   const answering = [stateDir, '  dns: { listen: "127.0.0.1:8153" }'].join("\n");
   const entrances = (...changes: readonly (readonly [string, string])[]) => {
     const text = edit(three, stateDir, answering) + zone;

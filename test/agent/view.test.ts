@@ -1,4 +1,4 @@
-/** What people are told: who serves, who would take over, and what is wrong with which copy. */
+/** The status view: which member serves, which would take over, and each member's problems. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { shownStatus, viewStatus } from "../../src/agent/status/view.ts";
@@ -57,7 +57,7 @@ function view(reports: Readonly<Record<string, Partial<MemberReport>>>, lease = 
   return { servedBy, damaged: dataStores[0]?.members.map((member) => member.damaged ?? "") };
 }
 
-test("a primary whose lease is over is not said to serve, and why nobody leads instead is", () => {
+test("a primary with an expired lease is not shown as serving, and the status explains why there is no primary", () => {
   const state = stateWith({}, committedLease, { mode: "advise" });
   const { leaseMs } = state.topology.profile;
   const later = { ...state, lastStoreWriteAt: 1010 + 2 * leaseMs };
@@ -76,7 +76,7 @@ test("a primary whose lease is over is not said to serve, and why nobody leads i
   assert.match(text, /^holdfast_has_primary\{data_store="orders-db"\} 0$/m);
 });
 
-test("a cluster that is to be adopted, or was given back, serves without Holdfast, and the status says so", () => {
+test("the status shows that an adoptable or released cluster serves without Holdfast", () => {
   const released: LeaseRecord = { ...committedLease, phase: "released", because: "given back" };
   const marked = { west: { state: "stopped", adoptable: true } } as const;
   assert.match(
@@ -89,7 +89,7 @@ test("a cluster that is to be adopted, or was given back, serves without Holdfas
   );
 });
 
-test("people read why a copy does not stream, whichever agent they ask", () => {
+test("the status shows why a standby in another region is not streaming", () => {
   const because = "copied 45 % of 172 MiB";
   const reports = { west: {}, central: { state: "rejoining", streaming: false, because } } as const;
   const { dataStores } = viewStatus(stateWith(reports, committedLease), 1010);
@@ -99,7 +99,7 @@ test("people read why a copy does not stream, whichever agent they ask", () => {
   );
 });
 
-test("an agent without the store says that it does not know, unless the primary has asked it to wait", () => {
+test("an agent without the store reports an unknown state, unless the primary has asked it for a promise", () => {
   const state = stateWith({}, committedLease);
   const at = 1010 + 2 * state.topology.profile.leaseMs;
   assert.match(
@@ -128,7 +128,7 @@ test("an agent without the store says that it does not know, unless the primary 
   );
 });
 
-test("an agent that has just started does not take the last word of a dead primary for its presence", () => {
+test("a restarted agent does not treat a dead primary's last report as proof that it is alive", () => {
   const state = stateWith({}, committedLease);
   const { west } = state.agents;
   assert.ok(west);
@@ -144,7 +144,7 @@ test("an agent that has just started does not take the last word of a dead prima
   assert.deepEqual(alive(state), [true, true, true]);
 });
 
-test("what an agent said is told as past once its next word is overdue, long before it counts as silent", () => {
+test("an agent's report is shown as stale once its next heartbeat is overdue, before it counts as unresponsive", () => {
   for (const replication of ["synchronous", "asynchronous"] as const) {
     const state = stateWith({}, committedLease, { replication, rpoMs: 2000 });
     const since = (ms: number) => {
@@ -177,7 +177,7 @@ test("what an agent said is told as past once its next word is overdue, long bef
   }
 });
 
-test("an agent that has just started does not say that nobody serves", () => {
+test("an agent that has not read the control store yet reports an unknown state", () => {
   const topology = topologyOf(plainShape);
   const state = initialState({ self: "east", boot: "east-3", topology, at: 1000 });
   assert.match(
@@ -186,7 +186,7 @@ test("an agent that has just started does not say that nobody serves", () => {
   );
 });
 
-test("who takes over is told as the mode and the replication have it", () => {
+test("the takeover forecast reflects the failover mode and the replication mode", () => {
   const advised = viewStatus(stateWith({}, committedLease, { mode: "advise" }), 1010).servedBy;
   assert.match(
     advised,
@@ -210,7 +210,7 @@ test("status does not name a drained region or a member with slow storage while 
   );
 });
 
-test("while somebody's commits wait for no standby, no sentence promises that every acknowledged write is kept", () => {
+test("the status promises no zero data loss while a role commits without waiting for a standby", () => {
   const early = [{ who: "role app", mend: 'alter role "app" reset synchronous_commit' }];
   const now = viewStatus(stateWith({ west: { early } }, committedLease), 1010);
   assert.doesNotMatch(JSON.stringify(now), /every acknowledged write/);
@@ -227,7 +227,7 @@ test("while somebody's commits wait for no standby, no sentence promises that ev
   assert.match(before.servedBy, /together hold every acknowledged write/);
 });
 
-test("the last report of a lost primary gives no advice once another member leads", () => {
+test("advice from a lost primary's last report is dropped once another member is primary", () => {
   const early = (region: string) => [{ who: "role app", mend: `on the host of ${region}` }];
   const reports = {
     west: { epoch: 3, early: early("west") },
@@ -238,13 +238,13 @@ test("the last report of a lost primary gives no advice once another member lead
   assert.match(store?.early ?? "", /on the host of central$/);
 });
 
-test("while every copy is whole nothing is said of damage", () => {
+test("the status reports no damage while every member is intact", () => {
   const seen = view({});
   assert.deepEqual(seen.damaged, ["", "", ""]);
   assert.match(seen.servedBy, /if it fails now, central takes over/);
 });
 
-test("a standby's damage is told with what to do, and it is not said to take over", () => {
+test("a damaged standby is reported with a remedy, and is not named as the successor", () => {
   const seen = view({ central: { damaged } });
   assert.match(
     seen.damaged?.[1] ?? "",
@@ -257,17 +257,17 @@ test("a standby's damage is told with what to do, and it is not said to take ove
   assert.match(seen.servedBy, /if it fails now, east takes over/);
 });
 
-test("where every published copy is damaged, nobody takes over without a person", () => {
+test("a takeover needs an operator if every published standby is damaged", () => {
   const seen = view({ central: { damaged }, east: { damaged } });
   assert.match(seen.servedBy, /no member can take over without an operator: .* are damaged/);
 });
 
-test("a primary's damage is told with the way out", () => {
+test("a damaged primary is reported with the switchover command", () => {
   const seen = view({ west: { damaged } });
   assert.match(seen.damaged?.[0] ?? "", /it stays primary.*"holdfast switchover orders-db"/);
 });
 
-test("connections that are taken are told before clients are refused", () => {
+test("high connection usage is reported before clients are refused", () => {
   const taken = (n: number) => ({ connections: { taken: n, max: 97 } });
   const state = stateWith({ west: taken(87), central: taken(88), east: taken(97) }, committedLease);
   const [west, central, east] = viewStatus(state, 1010).dataStores[0]?.members ?? [];
@@ -284,7 +284,7 @@ test("connections that are taken are told before clients are refused", () => {
   assert.match(text, /^holdfast_member_connections_ratio\{data_store="orders-db",member="pg-east"\} 1$/m);
 });
 
-test("a disk that is full or nearly is told, with what is left, and measured", () => {
+test("a full or nearly full disk appears in the status and the metrics", () => {
   const lease = committedLease;
   const state = stateWith(
     { west: { freePercent: 9 }, central: { full: true, freePercent: 0, leastFree: "/srv/wal" }, east: {} },
@@ -304,7 +304,7 @@ test("a disk that is full or nearly is told, with what is left, and measured", (
   assert.doesNotMatch(text, /disk_free_ratio\{[^}]*pg-east/);
 });
 
-test("a metric says of which member pages failed", () => {
+test("a metric identifies the member with checksum failures", () => {
   const text = agentMetrics(stateWith({ central: { damaged } }, committedLease), 1010, {
     transitions: 0,
     commands: 0,
@@ -313,7 +313,7 @@ test("a metric says of which member pages failed", () => {
   assert.match(text, /^holdfast_member_damaged\{data_store="orders-db",member="pg-central"\} 1$/m);
 });
 
-test("logical replication slots are told of: those that a change of primary would leave, and those that it left", () => {
+test("the status lists logical slots that a change of primary would lose or has left behind", () => {
   const slotsOf = (reports: Parameters<typeof stateWith>[0]) =>
     viewStatus(stateWith(reports, committedLease), 1010).dataStores[0]?.members.map(
       ({ slots = "" }) => slots,
@@ -338,7 +338,7 @@ test("logical replication slots are told of: those that a change of primary woul
   assert.deepEqual(slotsOf({ west: { slots: ["cdc"] }, central: { lostSlots: ["cdc"] } })?.[1], "");
 });
 
-test("nothing is told of a logical slot that goes on at every standby, and where one has no copy yet it is named", () => {
+test("a logical slot is reported only while a standby lacks a copy of it", () => {
   const copies = (central: readonly string[], east: readonly string[]) =>
     viewStatus(
       stateWith(
@@ -354,7 +354,7 @@ test("nothing is told of a logical slot that goes on at every standby, and where
   );
 });
 
-test("a service that answers nowhere comes first, and one that is down somewhere is told by whom that is seen", () => {
+test("a service that is down everywhere is reported first, and a partial outage lists its observers", () => {
   const state = stateWith({}, committedLease);
   const [service] = state.topology.services;
   assert.ok(service);
@@ -391,7 +391,7 @@ test("a service that answers nowhere comes first, and one that is down somewhere
   assert.equal(partly.services[0]?.isDown, false);
 });
 
-test("a link that is cut takes no service down: both regions answer, and the link is named", () => {
+test("a broken link between two healthy regions is reported as a link failure, not a service outage", () => {
   const state = stateWith({}, committedLease);
   const seen = (region: string, down: string) => {
     const agent = state.agents[region];
@@ -428,7 +428,7 @@ test("a link that is cut takes no service down: both regions answer, and the lin
   assert.deepEqual(found({ ...status, isStoreLost: true }), []);
 });
 
-test("a new primary is neither called a copy that does not stream nor one that nobody knows of", () => {
+test("a new primary is not reported as a standby that is not streaming, or as unknown", () => {
   const lease: LeaseRecord = { ...committedLease, epoch: 4, holder: "pg-central" };
   const durable = { ...committedLease.durable, standbys: [], acknowledgements: 0 };
   const still = { central: { state: "standby", streaming: false } } as const;
@@ -445,11 +445,11 @@ test("a new primary is neither called a copy that does not stream nor one that n
   assert.equal(claimed?.holding, "pg-central is taking over with epoch 4");
 });
 
-test("a copy whose disk is full is not named as the one that takes over", () => {
+test("a standby with a full disk is not named as the successor", () => {
   assert.match(view({ central: { full: true } }).servedBy, /; if it fails now, east takes over/);
 });
 
-test("a member without its gate is not said to serve, nor to take over", () => {
+test("a member with an unresponsive gate is shown neither as serving nor as the successor", () => {
   const remarks = [{ key: "gate", urgency: "page", text: "its gate does not answer" }] as const;
   assert.match(view({ central: { remarks } }).servedBy, /; if it fails now, east takes over/);
   assert.match(
@@ -462,7 +462,7 @@ test("a member without its gate is not said to serve, nor to take over", () => {
   );
 });
 
-test("settings that wait for a start are named, with what brings them in", () => {
+test("settings that need a restart are listed with the restart command", () => {
   const pending = [
     { name: "shared_buffers", is: "32MB", will: "8GB" },
     { name: "wal_level", is: "logical", will: null },
@@ -476,7 +476,7 @@ test("settings that wait for a start are named, with what brings them in", () =>
   assert.equal(central?.pending, undefined);
 });
 
-test("what an old primary has alone is named from the failover on, and not only when it is back", () => {
+test("possibly lost writes are reported from the failover on, before the old primary returns", () => {
   const away = (lease: LeaseRecord, west: Partial<MemberReport> = {}) =>
     viewStatus(stateWith({ west }, lease), 1010).dataStores[0]?.losses;
   const began = { ...committedLease, epoch: 4, holder: "pg-central", lossAt: 4 };
@@ -498,7 +498,7 @@ test("what an old primary has alone is named from the failover on, and not only 
   );
 });
 
-test("writes that were set aside are named if somebody may have been told that they were done", () => {
+test("diverged writes are reported if they may have been acknowledged", () => {
   const aside = [
     {
       id: "3-20261222T231218000Z",
@@ -620,7 +620,7 @@ const acts: readonly (readonly [
 ];
 
 for (const [act, reports, change, says] of acts)
-  test(`the promise of a takeover changes when ${act}`, () => {
+  test(`the takeover forecast changes when ${act}`, () => {
     const promise =
       /if it fails now, central takes over \(pg-central and pg-east together hold every acknowledged write\); east instead, if it is ahead$/;
     assert.match(viewStatus(stateWith({}, committedLease), 1010).servedBy, promise);
@@ -631,7 +631,7 @@ for (const [act, reports, change, says] of acts)
     assert.match(servedBy, says);
   });
 
-test("an agent that has just started does not take those whom it has not heard yet for silent", () => {
+test("a restarted agent does not treat agents that have not reported yet as unresponsive", () => {
   const heard = stateWith({}, committedLease);
   const { central } = heard.agents;
   assert.ok(central);
@@ -646,7 +646,7 @@ test("an agent that has just started does not take those whom it has not heard y
   assert.match(saidAfter(60_000), /no member can take over/);
 });
 
-test("a primary whose copies hear nothing from it is not said to serve, and they can take over", () => {
+test("a primary without streaming standbys is not shown as serving, and the standbys can take over", () => {
   const seenWith = (streaming: boolean) =>
     viewStatus(stateWith({ central: { streaming }, east: { streaming } }, committedLease), 1010).servedBy;
   assert.match(
@@ -658,7 +658,7 @@ test("a primary whose copies hear nothing from it is not said to serve, and they
   assert.match(servedBy, /^writes to orders-db may wait in west .*: the disk of pg-west is full; /);
 });
 
-test("a standby that has just died is not said to take over, though its own agent said last that it streams", () => {
+test("a standby that the primary no longer streams to is not named as the successor, despite its last report", () => {
   const servedBy = (streamsTo: readonly string[]) =>
     viewStatus(stateWith({ west: { streamsTo } }, committedLease), 1010).servedBy;
   assert.match(servedBy(["pg-central", "pg-east"]), /if it fails now, central takes over/);
@@ -669,13 +669,13 @@ test("a standby that has just died is not said to take over, though its own agen
   assert.match(servedBy([]), /none of them is known to stream; if it fails now, no member can take over/);
 });
 
-test("how long nobody has led is told, so that nobody waits for a takeover that does not come", () => {
+test("the status shows how long a data store has had no primary", () => {
   const state = stateWith({}, committedLease);
   assert.equal(viewStatus(state, 1010).dataStores[0]?.unledMs, undefined);
   assert.equal(viewStatus(state, 91_010).dataStores[0]?.unledMs, 90_000);
 });
 
-test("nobody is said to take over while the control store would lose its majority with the primary", () => {
+test("no successor is named if the control store would lose its majority with the primary's host", () => {
   const state = stateWith({}, committedLease);
   const endpoints = ["http://10.1.0.5:2379", "http://10.2.0.5:2379", "http://10.3.0.5:2379"];
   const shown = (westHost: string, silent: readonly string[]) => {
@@ -699,7 +699,7 @@ test("nobody is said to take over while the control store would lose its majorit
   );
 });
 
-test("a region that people are told is lost is not said to take over, or to vote", () => {
+test("a region reported as lost counts neither as a successor nor as a voter", () => {
   const state = stateWith({}, committedLease);
   const at = 1010 + 3000;
   const west = { ...(state.agents.west as ObservedAgent), seenAt: at };
@@ -714,14 +714,14 @@ test("a region that people are told is lost is not said to take over, or to vote
   assert.match(shown(3000).servedBy, /if it fails now, no member can take over/);
 });
 
-test("a service whose data has no primary is not shown as one that reads and writes", () => {
+test("a service whose data store has no primary is marked in the status", () => {
   const state = stateWith({}, committedLease);
   const unledAt = (at: number) => viewStatus({ ...state, lastStoreWriteAt: at }, at).services[0]?.unled;
   assert.equal(unledAt(1010), undefined);
   assert.deepEqual(unledAt(91_010), [storeName]);
 });
 
-test("a control store that refuses writes, as a full one does, is not said to be down", () => {
+test("a control store that rejects writes is not reported as down", () => {
   const because = "database space exceeded; compact and defragment it";
   const after = (state: AgentState, body: AgentEventBody) =>
     transition(state, { ...body, at: 2000, wall: 2000 }, { digest: () => "" }).state;
@@ -739,7 +739,7 @@ test("a control store that refuses writes, as a full one does, is not said to be
   assert.equal(said(down), "the control store does not answer the agent of east");
 });
 
-test("an agent whose copy does not run says what another one asks of a person", () => {
+test("an agent whose member is not running shows the operator decision that another agent requests", () => {
   const state = stateWith({}, committedLease);
   const at = 1010 + 2 * state.topology.profile.leaseMs;
   const asks = { kind: "loss", awaits: ["west"] } as const;
@@ -758,7 +758,7 @@ test("an agent whose copy does not run says what another one asks of a person", 
   assert.deepEqual(shown("standby"), ["its own reason", undefined]);
 });
 
-test("an edge that does not answer its agent is named, unless its gate is already", () => {
+test("an unresponsive edge is reported, unless its gate already is", () => {
   const view = viewStatus({ ...stateWith({}, committedLease), unresponsivePlanes: ["edge-b"] }, 1010);
   const keysOf = (shown: typeof view) => conditionsOf(shown).map(({ key }) => key);
   assert.ok(keysOf(view).includes("plane-silent/edge-b"));
@@ -770,7 +770,7 @@ test("an edge that does not answer its agent is named, unless its gate is alread
   assert.ok(!keysOf({ ...view, dataStores }).includes("plane-silent/edge-b"));
 });
 
-test("no takeover counts on an agent that has stopped in order, although nobody is woken for it yet", () => {
+test("the takeover forecast excludes a cleanly stopped agent before it is reported as lost", () => {
   const state = stateWith({}, committedLease);
   const now = 1010 + Math.max(2600, 2.6 * state.timing.heartbeatMs);
   const shown = (silence: (region: string) => number | null) =>
@@ -810,7 +810,7 @@ test("the pause of a major upgrade raises no alert until it exceeds its limit", 
   }
 });
 
-test("a silent host is not shown as running its singleton", () => {
+test("an unresponsive host is not shown as running its singleton", () => {
   const running = { key: "singleton-jobs", code: "healthy", urgency: null, text: "" };
   const state = stateWith({ west: { remarks: [running] } }, committedLease);
   const isShownAt = (at: number) =>

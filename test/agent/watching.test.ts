@@ -1,4 +1,7 @@
-/** The control store as events: the order of records, what is gone, what is poisoned, and when all has been told. */
+/**
+ * Turning control store changes into events: order, deletions, poisoned records and the end of the initial
+ * load.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { decodeRecord } from "../../src/agent/store/decode.ts";
@@ -55,7 +58,7 @@ async function told(events: readonly WatchEvent[]) {
   return { lines, log };
 }
 
-test("of a snapshot the leases are told last, and then that all has been told", async () => {
+test("a snapshot emits leases last, followed by store-loaded", async () => {
   const { lines } = await told([
     {
       kind: "snapshot",
@@ -66,7 +69,7 @@ test("of a snapshot the leases are told last, and then that all has been told", 
   assert.deepEqual(lines, ["request/a@2", "lease/db@3", "store-loaded"]);
 });
 
-test("what a later snapshot does not hold is told as gone", async () => {
+test("a record missing from a later snapshot is emitted as deleted", async () => {
   const { lines } = await told([
     { kind: "snapshot", records: [record("request/a", request("a"), 2)], revision: 2 },
     { kind: "lost", because: "away" },
@@ -75,7 +78,7 @@ test("what a later snapshot does not hold is told as gone", async () => {
   assert.deepEqual(lines, ["request/a@2", "store-loaded", "request/a@6 gone", "request/b@5"]);
 });
 
-test("a poisoned record is told to nobody but the log, and what was known stays known", async () => {
+test("a poisoned record is only logged, and the previous value is kept", async () => {
   const { lines, log } = await told([
     { kind: "snapshot", records: [record("lease/db", lease, 1)], revision: 1 },
     {
@@ -92,7 +95,7 @@ test("a poisoned record is told to nobody but the log, and what was known stays 
   );
 });
 
-test("a store that falls silent and answers again is said once each", async () => {
+test("a store outage and its recovery are each logged once", async () => {
   const { log } = await told([
     { kind: "lost", because: "one" },
     { kind: "lost", because: "two" },
@@ -105,7 +108,7 @@ test("a store that falls silent and answers again is said once each", async () =
   ]);
 });
 
-test("a record is decoded, foreign, or poisoned, and never an exception", () => {
+test("decoding returns decoded, foreign or poisoned, and never throws", () => {
   assert.equal(decodeRecord("request/a", request("a")).kind, "decoded");
   assert.equal(decodeRecord("lease/db", lease).kind, "decoded");
   assert.equal(decodeRecord("future/a", "{}").kind, "foreign");

@@ -1,4 +1,4 @@
-/** What the console makes of the agent's answer to a second person. */
+/** The console's confirmation dialogs and the commands that it shows. */
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -7,7 +7,7 @@ interface Confirmation {
   readonly run: (given: object) => Promise<unknown>;
 }
 
-test("a second person gets the token that was made, or the request to follow", async (t) => {
+test("confirming as the second user returns the new token or the request to follow", async (t) => {
   // A browser has it.
   Object.defineProperty(globalThis, "sessionStorage", { value: { getItem: () => "" }, configurable: true });
   const { confirmation } = (await import(new URL("../../src/console/actions.ts", import.meta.url).href)) as {
@@ -25,7 +25,7 @@ test("a second person gets the token that was made, or the request to follow", a
   assert.deepEqual(await given(request), request);
 });
 
-test("dialogs promise no more than what is true now", async () => {
+test("dialogs describe only effects that hold in the current state", async () => {
   const acts = (await import(new URL("../../src/console/actions.ts", import.meta.url).href)) as {
     switchover: (store: object, region: string) => { readonly effect: object };
     restart: (store: object) => { readonly effect: object };
@@ -55,7 +55,7 @@ test("dialogs promise no more than what is true now", async () => {
   assert.doesNotMatch(drained, /writes .* stop/);
 });
 
-test("every command to copy is one that the command line has", () => {
+test("every command that the console shows exists in the CLI", () => {
   const reference = readFileSync("docs/reference/cli.md", "utf8");
   const commands = globSync("src/console/*.ts").flatMap(
     (path) => readFileSync(path, "utf8").match(/(?<=`)holdfast(?: [a-z][a-z-]*)+/g) ?? [],
@@ -67,7 +67,7 @@ test("every command to copy is one that the command line has", () => {
   );
 });
 
-test("the least that a loss costs is not rounded up", async () => {
+test("the minimum data loss is not rounded up", async () => {
   const { priceOf } = (await import(new URL("../../src/console/decisions.ts", import.meta.url).href)) as {
     priceOf: (view: object, store: object) => string;
   };

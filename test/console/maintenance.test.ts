@@ -1,4 +1,4 @@
-/** What the console orders to free a region of everything, and to bring it back. */
+/** The requests that the console sends to start and finish a region's maintenance. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DrainView, StatusView } from "../../src/core/model/status.ts";
@@ -18,7 +18,7 @@ const region = { name: "west", agentAlive: true, sees: {}, version: "0.3.0" };
 const view = { ...statusView, dataStores: [store], regions: [region] } as unknown as StatusView;
 const drain = { by: "lead", why: "new memory", maintenance: { led: ["orders"] } } as unknown as DrainView;
 
-test("beside older agents, requests leave before the primaries do, and a region whose copy does not stream stays out", async (t) => {
+test("with older agents, maintenance drains traffic before moving primaries, and cannot finish until the standby streams", async (t) => {
   // A browser has it.
   Object.defineProperty(globalThis, "sessionStorage", { value: { getItem: () => "" }, configurable: true });
   const { beginMaintenance, endMaintenance } = (await import(
@@ -57,7 +57,7 @@ test("beside older agents, requests leave before the primaries do, and a region 
   assert.deepEqual(sent, ["PUT /v1/drains/west 0 true"]);
 });
 
-test("writes go on without the last copy only once a person allows it, and commits have stopped waiting for it", async (t) => {
+test("running without the last standby needs an operator's consent, and finishes when commits stop waiting for it", async (t) => {
   const { allowAloneAction } = (await import(
     new URL("../../src/console/maintenance.ts", import.meta.url).href
   )) as {

@@ -1,4 +1,4 @@
-/** What the drawing of the regions says of each, and where it puts them. */
+/** The labels and layout of the region map. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { StatusView } from "../../src/core/model/status.ts";
@@ -20,7 +20,7 @@ function boxesIn(part: unknown): readonly Record<"x" | "y" | "width" | "height",
   return type === "rect" ? [props as never] : props ? boxesIn(props.children) : [];
 }
 
-test("a copy that is being made is not called a standby", () => {
+test("a member that is rejoining is labelled as not ready", () => {
   const said = (more: object) => {
     const members = [...led.members.filter((one) => one.region !== "west"), member("pg-west", "west", more)];
     return String(RegionMap({ view: { ...whole, dataStores: [{ ...led, members }] } }).props?.["aria-label"]);
@@ -29,7 +29,7 @@ test("a copy that is being made is not called a standby", () => {
   assert.match(said({ role: "none", state: "rejoining" }), /west: standby not ready/);
 });
 
-test("the boxes of up to 20 regions lie in the drawing, and none over another", () => {
+test("the boxes of up to 20 regions fit the map without overlapping", () => {
   for (let count = 1; count <= 20; count++) {
     const many = Array.from({ length: count }, (_, at) => ({ ...regions[0], name: `region-${at}` }));
     const map = RegionMap({ view: { ...whole, dataStores: [], regions: many } as StatusView });

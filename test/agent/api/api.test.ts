@@ -1,4 +1,4 @@
-/** The API over real sockets: who may, what is taken, what is said. */
+/** The agent API over real sockets: authentication, request validation and responses. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { get, type IncomingMessage } from "node:http";
@@ -46,7 +46,7 @@ async function scene(t: TestContext, more: Partial<ApiHandlers> = {}) {
 
 const switchover = { kind: "switchover", dataStore: "orders-db", toRegion: "eu-central", by: "lead" };
 
-test("a balancer that names no host, or asks by HEAD, finds a ready agent ready", async (t) => {
+test("/readyz returns 200 to a HEAD request and to a request without a Host header", async (t) => {
   const { port } = await scene(t);
   for (const asked of ["GET /readyz HTTP/1.0", "HEAD /readyz HTTP/1.0", "HEAD /readyz HTTP/1.1\r\nHost: a"]) {
     const socket = connect(port, "127.0.0.1");
@@ -55,7 +55,7 @@ test("a balancer that names no host, or asks by HEAD, finds a ready agent ready"
   }
 });
 
-test("every guarded route refuses who has no token or a wrong one, and the others ask for none", async (t) => {
+test("protected routes reject a missing or wrong token, and public routes need none", async (t) => {
   const { call } = await scene(t);
   for (const [name, route] of Object.entries(routes)) {
     // Those for people: `people.test.ts`.
@@ -72,7 +72,7 @@ test("every guarded route refuses who has no token or a wrong one, and the other
   }
 });
 
-test("health, figures, status and incidents say what the handlers say", async (t) => {
+test("the health, metrics, status and incident routes return their handlers' results", async (t) => {
   const { call } = await scene(t, { ready: () => ({ ready: false, because: "no store was seen yet" }) });
   assert.equal((await call("GET", "/livez", { bare: true })).status, 200);
   const ready = await call("GET", "/readyz", { bare: true });
@@ -85,7 +85,7 @@ test("health, figures, status and incidents say what the handlers say", async (t
   assert.equal((await call("GET", "/v1/nothing")).json.code, "HOLDFAST_REQUEST_UNKNOWN");
 });
 
-test("the same Idempotency-Key is done once, and for another request it is refused", async (t) => {
+test("a repeated Idempotency-Key creates one request, and is rejected with a different body", async (t) => {
   const { call, handlers } = await scene(t);
   const headers = { "idempotency-key": "lead-1" };
   const first = await call("POST", "/v1/requests", { body: switchover, headers });
@@ -105,7 +105,7 @@ test("the same Idempotency-Key is done once, and for another request it is refus
   assert.equal(handlers.records.size, 3);
 });
 
-test("a restart that went on after a failover is still the one that was asked for", async (t) => {
+test("a retried restart request is deduplicated after a failover has changed its epoch", async (t) => {
   const { call, handlers } = await scene(t);
   const headers = { "idempotency-key": "operator-2" };
   const restart = { kind: "restart", dataStore: "orders-db", ifEpoch: 7, by: "operator" };
@@ -117,7 +117,7 @@ test("a restart that went on after a failover is still the one that was asked fo
   assert.equal(later.status, 422);
 });
 
-test("the last hour travels packed, to those who can unpack it", async (t) => {
+test("/v1/recent is compressed for clients that accept gzip", async (t) => {
   const samples = Array.from({ length: 500 }, (_, at) => ({ at, regions: { "eu-west": 12 } }));
   const recent = { since: 1, changes: [], samples } as unknown as ReturnType<ApiHandlers["recent"]>;
   const { call } = await scene(t, { recent: () => recent });
@@ -129,7 +129,7 @@ test("the last hour travels packed, to those who can unpack it", async (t) => {
   assert.deepEqual(plain.json, recent);
 });
 
-test("what is not a request is told by name, and what is refused says why", async (t) => {
+test("an invalid request is rejected with the field's name or the reason", async (t) => {
   const { call } = await scene(t);
   const check = async (body: unknown, status: number, detail: RegExp) => {
     const { status: got, headers, json } = await call("POST", "/v1/requests", { body });
@@ -149,7 +149,7 @@ test("what is not a request is told by name, and what is refused says why", asyn
   await check({ ...switchover, why: "x".repeat(20_000) }, 413, /at most 16384 bytes/);
 });
 
-test("what an agent of a newer version asks and tells is taken, without what this one does not know", async (t) => {
+test("peer messages from a newer agent are accepted, and their unknown fields are dropped", async (t) => {
   const { call, handlers } = await scene(t);
   const question = { from: "eu-north", dataStore: "orders-db", epoch: 3, revision: 9 };
   const later = { later: { since: 7 } };
@@ -171,7 +171,7 @@ test("what an agent of a newer version asks and tells is taken, without what thi
   assert.deepEqual(handlers.notices, [taken]);
 });
 
-test("a handler that fails is a problem and a line in the log", async (t) => {
+test("a handler that throws causes a 500 problem response and one log line", async (t) => {
   const fail = (): never => {
     throw new Error("no view yet");
   };
@@ -199,7 +199,7 @@ async function until(holds: () => boolean, what: string): Promise<void> {
   }
 }
 
-test("a listener hears events, its leaving is noticed, and it does not keep the API from closing", {
+test("the event stream delivers events, detects disconnects, and does not block shutdown", {
   timeout: 30_000,
 }, async (t) => {
   const { port, handlers, api } = await scene(t);
@@ -222,7 +222,7 @@ test("a listener hears events, its leaving is noticed, and it does not keep the 
   assert.equal(handlers.listening, 0);
 });
 
-test("a listener whose token is retired hears nothing more", { timeout: 30_000 }, async (t) => {
+test("an event stream closes when its token is retired", { timeout: 30_000 }, async (t) => {
   let tokens = [token];
   const handlers = fakeHandlers();
   let timersSet = 0;
@@ -246,7 +246,7 @@ test("a listener whose token is retired hears nothing more", { timeout: 30_000 }
   assert.equal(handlers.listening, 0);
 });
 
-test("when another API takes over, listeners are sent away, and hear that one when they ask again", async (t) => {
+test("delegating to another API closes event streams, and reconnecting clients reach the new API", async (t) => {
   const { port, handlers, api } = await scene(t);
   const one = await listen(port);
   const ended = new Promise((resolve) => one.once("close", resolve));
@@ -263,7 +263,7 @@ test("when another API takes over, listeners are sent away, and hear that one wh
   again.destroy();
 });
 
-test("an address that is taken is said to be", async (t) => {
+test("listening on an address in use fails with HOLDFAST_ADDRESS_UNUSABLE", async (t) => {
   const { port } = await scene(t);
   const second = createApi({ clock: systemClock, handlers: fakeHandlers(), token, logger: () => {} });
   await assert.rejects(second.listen({ host: "127.0.0.1", port }), {
@@ -273,7 +273,7 @@ test("an address that is taken is said to be", async (t) => {
   await second.close();
 });
 
-test("OpenAPI describes each route that is served, and each route that it describes is served", async (t) => {
+test("the OpenAPI document lists exactly the routes that are served", async (t) => {
   const { call } = await scene(t);
   const described = openApi() as { paths: Record<string, Record<string, { responses: object }>> };
   const source = ["api.ts", "auth-handlers.ts"]
@@ -325,7 +325,7 @@ function leastOf(schema: Schema): unknown {
   return schema.type === "boolean" ? false : Math.max(1, schema.minimum ?? 1);
 }
 
-test("a client that knows the OpenAPI document alone is understood, and gets no answer that the document lacks", async (t) => {
+test("requests built from the OpenAPI document are accepted, and get only documented responses", async (t) => {
   const { call } = await scene(t);
   const { paths } = openApi() as {
     paths: Record<

@@ -1,4 +1,4 @@
-/** Handlers that remember what they were asked, for tests of the API and of its clients. */
+/** Handlers that record their calls, for tests of the API and of its clients. */
 
 import type { ApiEvent, ApiHandlers } from "../../../src/agent/api/handlers.ts";
 import type { RequestRecord } from "../../../src/core/model/record.ts";

@@ -1,4 +1,4 @@
-/** Which steps of a plan guardrails judge: those that it would have now. */
+/** Guardrails apply to the steps that a plan would run in the current state. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { createGuard } from "../../../src/agent/api/guard.ts";
@@ -6,7 +6,7 @@ import type { Guardrail } from "../../../src/core/model/access/guardrail.ts";
 import { expandPlan } from "../../../src/features/plans/decisions/expand.ts";
 import { seen, topology } from "../../features/plans/decisions/seen.ts";
 
-test("a guardrail against handing over does not keep people from leaving a region that is lost", () => {
+test("a switchover guardrail does not block the evacuation of a lost region", () => {
   const guardrail: Guardrail = {
     name: "calm",
     about: "the shops are full",

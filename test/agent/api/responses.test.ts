@@ -1,4 +1,4 @@
-/** What agents answer against what the OpenAPI document says of it: it fits, and every field is described. */
+/** Agent responses match the OpenAPI document, and every field is documented. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { openApi, routes } from "../../../src/agent/api/routes.ts";
@@ -50,7 +50,7 @@ function check(name: keyof typeof routes, given: unknown): void {
   assert.deepEqual(undescribed(schemaOf(name), answer, name), []);
 }
 
-test("status and incidents of agents that went through failures are as described", () => {
+test("status and incidents match the OpenAPI document after simulated failures", () => {
   let incidents = 0;
   for (const seed of [3, 8, 15]) {
     const plan = planFor(seed);
@@ -75,7 +75,7 @@ test("status and incidents of agents that went through failures are as described
   assert.ok(incidents > 0, "nothing happened: this proves nothing");
 });
 
-test("what the other routes answer is as described", async () => {
+test("the responses of the other routes match the OpenAPI document", async () => {
   const handlers = fakeHandlers();
   const signal = AbortSignal.timeout(1000);
   const body = { level: 1, forMs: 0, by: "lead", why: "" };
@@ -111,7 +111,7 @@ test("what the other routes answer is as described", async () => {
   check("ready", { ready: true });
 });
 
-test("a client that is generated from the document knows what every request needs, and each refusal", () => {
+test("the OpenAPI document describes each request's required inputs and error responses", () => {
   const { paths } = openApi() as {
     readonly paths: Record<string, Record<string, Operation>>;
   };

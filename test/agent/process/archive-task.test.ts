@@ -1,4 +1,4 @@
-/** The order that an agent gives to the process of an archive. */
+/** The input that an agent passes to the archive process. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

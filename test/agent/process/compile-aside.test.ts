@@ -1,4 +1,4 @@
-/** A large topology is compiled beside an agent's loop, and means the same. */
+/** A large topology is compiled in a worker thread, with the same result. */
 import assert from "node:assert/strict";
 import { performance } from "node:perf_hooks";
 import { test } from "node:test";

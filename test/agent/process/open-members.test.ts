@@ -1,4 +1,4 @@
-/** A data folder that somebody has replaced costs its region the member, and not the vote. */
+/** An agent whose data directory was replaced runs without that member, and still votes. */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +9,7 @@ import { openMembers } from "../../../src/agent/process/open-members.ts";
 import { HoldfastError } from "../../../src/core/model/error-code.ts";
 import type { Member } from "../../../src/core/model/topology.ts";
 
-test("an agent runs without a member whose data was replaced, and opens it when the folder is right again", async (context) => {
+test("an agent runs without a member whose data was replaced, and opens it once the directory is restored", async (context) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-open-members-"));
   context.after(() => rmSync(folder, { recursive: true, force: true }));
   const dataDir = join(folder, "pg-west");
@@ -35,7 +35,7 @@ test("an agent runs without a member whose data was replaced, and opens it when 
   assert.deepEqual([late, members.get("pg-west")], [["pg-west"], parts]);
 });
 
-test("an agent that starts after its cluster was given back runs without that member", async (context) => {
+test("an agent that starts after its cluster was released runs without that member", async (context) => {
   const dataDir = mkdtempSync(join(tmpdir(), "holdfast-open-members-"));
   context.after(() => rmSync(dataDir, { recursive: true, force: true }));
   const member = { name: "pg-west", region: "west", dataDir: join(dataDir, "main") } as Member;

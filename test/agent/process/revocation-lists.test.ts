@@ -1,4 +1,4 @@
-/** A list of revoked certificates that is about to end: status, doctor, metrics and messages say so days before. */
+/** Status, doctor, metrics and notifications warn days before a certificate revocation list expires. */
 
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -30,7 +30,7 @@ const lifeMs = 3650 * dayMs;
 const root = mkdtempSync(join(tmpdir(), "hf-list-ends-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
-test("an agent hears of a list that is late on the host of another region, and counts on without its answer", async (t) => {
+test("an agent reports another region's overdue revocation list, and tracks its expiry while that region is unreachable", async (t) => {
   const now = Date.now();
   const late = { authority: "ours", endsAt: now + dayMs, lateMs: dayMs };
   const well = { authority: "fresh", endsAt: now + 30 * dayMs };
@@ -68,7 +68,7 @@ test("an agent hears of a list that is late on the host of another region, and c
   );
 });
 
-test("a list that ends is told of days before, with what to do, and wakes people once it has ended", {
+test("an expiring revocation list raises a warning with advice days ahead, and pages once it has expired", {
   timeout: 60_000,
 }, async (t) => {
   const now = Date.now();
