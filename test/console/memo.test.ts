@@ -1,4 +1,4 @@
-/** What the console keeps of the answers before. */
+/** The console reuses unchanged objects from the previous response. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
@@ -7,7 +7,7 @@ const { reuseUnchanged } = (await import(new URL("../../src/console/memo.ts", im
   reuseUnchanged: <T>(before: unknown, now: T) => T;
 };
 
-test("what an answer says again is the object of before, and all else is new", () => {
+test("unchanged parts of a response keep their object identity, and changed parts are new", () => {
   const text = '{"at":1,"rows":[{"name":"a","in":["x"]},{"name":"b","in":["x","y"]}],"none":null}';
   const before = JSON.parse(text);
   assert.equal(reuseUnchanged(before, JSON.parse(text)), before);
@@ -21,7 +21,7 @@ test("what an answer says again is the object of before, and all else is new", (
   assert.notEqual(now.rows[1].in, before.rows[1].in);
 });
 
-test("a list and an object, a missing field and an empty one, differ", () => {
+test("an array differs from an object, and a missing field from a null one", () => {
   const pairs = [
     ["[]", "{}"],
     ["{}", "[]"],

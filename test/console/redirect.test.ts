@@ -1,4 +1,4 @@
-/** A browser that asks in plain text for the console of an agent that speaks TLS. */
+/** Plain HTTP requests for the console of an agent that uses TLS. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { createCa, issueLeaf } from "../../src/adapters/system/certificate-authority.ts";
@@ -36,7 +36,7 @@ before(async () => {
 
 after(() => api.close());
 
-test("it is led to the same address over HTTPS, to the letter", async () => {
+test("a plain HTTP request is redirected to exactly the same URL over HTTPS", async () => {
   for (const address of [
     "/console/?code=a%2Fb&state=c+d",
     "/console/?error=access_denied&error_description=%C3%A4",

@@ -1,4 +1,4 @@
-/** What a person can do with a plan that is under way, while no step asks. */
+/** The operator's controls for a running plan while no step is waiting for input. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { RunView } from "../../src/core/model/run.ts";
@@ -31,7 +31,7 @@ function textIn(part: unknown): string {
   return props ? textIn(props.children) : "";
 }
 
-test("a plan that is under way can be stopped and taken back at any moment, and one that is over cannot", () => {
+test("a running plan can be stopped or rolled back, and a finished plan cannot", () => {
   const ends = (more: Partial<RunView>) =>
     textIn(Run({ run: { ...run, ...more } })).match(/Roll back all steps|Stop here/g) ?? [];
   assert.deepEqual(ends({}), ["Roll back all steps", "Stop here"]);

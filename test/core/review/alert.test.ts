@@ -1,4 +1,4 @@
-/** When people get a message: once for one trouble, and again only when it is worse, acknowledged, or over. */
+/** Alert notifications: one per problem, and another only when it worsens, is acknowledged or resolves. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -78,7 +78,7 @@ class World {
   }
 }
 
-test("twenty flaps in a minute are one message, and one more when all has been calm for two minutes", () => {
+test("twenty flaps in a minute send one notification, and one more after two quiet minutes", () => {
   const world = new World();
   for (let flap = 0; flap < 20; flap++) {
     world.tick({ "region-silent/west": "page" }, 2);
@@ -93,7 +93,7 @@ test("twenty flaps in a minute are one message, and one more when all has been c
   assert.equal(new Set(world.sent.map(({ id }) => id)).size, world.sent.length);
 });
 
-test("a second fault in an open alarm is told, but not within a minute, and not to whom it does not concern", () => {
+test("a second fault in an open alert notifies only the receivers of its urgency, at most once a minute", () => {
   const world = new World();
   world.tick({ "region-silent/west": "page" }, 5);
   world.tick({ "region-silent/west": "page", "disk/pg-east": "look" }, 70);
@@ -103,7 +103,7 @@ test("a second fault in an open alarm is told, but not within a minute, and not 
   assert.deepEqual(world.to("pager"), ["opened", "worse"]);
 });
 
-test("a message that nobody marked as sent is sent again with the same id", () => {
+test("a notification that is not marked as sent is retried with the same ID", () => {
   const world = new World();
   world.isLost = true;
   world.tick({ "writes-stopped/orders": "page" }, sendWithinMs / 1000 + 2);
@@ -112,7 +112,7 @@ test("a message that nobody marked as sent is sent again with the same id", () =
   assert.equal(new Set(ids).size, 1);
 });
 
-test("who got the message hears who acknowledged it", () => {
+test("notified receivers are told who acknowledged the alert", () => {
   const world = new World();
   world.tick({ "writes-stopped/orders": "page" }, 3);
   assert.ok(world.record);
@@ -122,7 +122,7 @@ test("who got the message hears who acknowledged it", () => {
   assert.match(world.sent.at(-1)?.title ?? "", /acknowledged by lead/);
 });
 
-test("a message says what customers notice, and does not count a silent region as serving", () => {
+test("a notification states the customer impact, and does not count an unresponsive region as serving", () => {
   const noticeWith = (isGone: boolean, ...others: readonly Diagnostic[]) => {
     const region = {
       name: "east",
@@ -172,7 +172,7 @@ test("a message says what customers notice, and does not count a silent region a
   assert.ok(noticeWith(true, stopped).includes(text));
 });
 
-test("an acknowledgement covers what had begun by then, and nothing that comes later", () => {
+test("an acknowledgement covers existing conditions, but not later ones", () => {
   const world = new World();
   const disk = { "disk/pg-west": "page" } as const;
   const acknowledge = () => {
@@ -199,7 +199,7 @@ test("an acknowledgement covers what had begun by then, and nothing that comes l
   assert.deepEqual([world.sent.at(-1)?.about, world.sent.at(-1)?.alert], ["over", 3]);
 });
 
-test("what becomes urgent while it stands wakes people", () => {
+test("an active condition pages when its urgency rises", () => {
   const world = new World();
   world.tick({ "region-silent/west": "note", "disk/pg-east": "page" }, 100);
   world.tick({ "region-silent/west": "page", "disk/pg-east": "page" }, 100);
@@ -208,7 +208,7 @@ test("what becomes urgent while it stands wakes people", () => {
   assert.equal(world.sent.at(-1)?.alert, 2);
 });
 
-test("who acknowledges a trouble still hears what had joined it, and was not told yet", () => {
+test("a condition added before an acknowledgement is still notified afterwards", () => {
   const world = new World();
   world.tick({ "writes-stopped/carts": "page" }, 5);
   world.tick({ "writes-stopped/carts": "page", "writes-stopped/orders": "page" }, 10);
@@ -219,7 +219,7 @@ test("who acknowledges a trouble still hears what had joined it, and was not tol
   assert.equal(world.sent.at(-1)?.alert, 2);
 });
 
-test("what a lost region brings with it is no second message", () => {
+test("a consequence of a lost region sends no second notification", () => {
   const world = new World();
   world.within["unprotected/orders"] = "west";
   world.tick({ "region-silent/west": "page" }, 61);
@@ -232,7 +232,7 @@ test("what a lost region brings with it is no second message", () => {
   assert.deepEqual(world.to("pager"), ["opened", "worse"]);
 });
 
-test("a message names the writes that a failover has lost, whatever its receiver wants to hear of", () => {
+test("a notification lists the writes lost in a failover, whatever the receiver's urgency", () => {
   const loss = { id: "4-pg-west", epoch: 4, member: "pg-west", region: "west", text: "writes may be lost" };
   const store = { name: "orders", members: [], losses: [loss], phase: "committed", holding: "" };
   const primary = { member: "pg-east", region: "east" };
@@ -248,7 +248,7 @@ test("a message names the writes that a failover has lost, whatever its receiver
   assert.match(due[0]?.notice.lines.join("\n") ?? "", /^writes may be lost: bring back pg-west/m);
 });
 
-test("what a lost region brings with it is no new alert, once somebody has taken it on", () => {
+test("a consequence of a lost region does not reopen an acknowledged alert", () => {
   const world = new World();
   world.tick({ "region-silent/west": "page" }, 5);
   assert.ok(world.record);
@@ -261,7 +261,7 @@ test("what a lost region brings with it is no new alert, once somebody has taken
   assert.match(world.sent.at(-1)?.title ?? "", /^shop: customers are served: unprotected\/orders is wrong/);
 });
 
-test("an alarm that nobody acknowledges is told again, and one that somebody has is not", () => {
+test("an alert is repeated until it is acknowledged", () => {
   const world = new World();
   const hours = (count: number, activeConditions: Parameters<World["tick"]>[0]) =>
     world.tick(activeConditions, 3600 * count);
@@ -278,7 +278,7 @@ test("an alarm that nobody acknowledges is told again, and one that somebody has
   assert.deepEqual(hurt.to("pager"), ["opened", "opened"]);
 });
 
-test("a lost region with forty services is one line", () => {
+test("a lost region with forty services is reported in one line", () => {
   const down = Array.from({ length: 40 }, (_, at) =>
     alerting(`service-down/s${at}/east`, "look", `s${at} is down in east`, "east"),
   );
@@ -302,13 +302,13 @@ test("a lost region with forty services is one line", () => {
   assert.equal(linesFor(apart)?.length, 10);
 });
 
-test("what is not urgent enough for anybody opens no alarm", () => {
+test("a condition below every receiver's urgency opens no alert", () => {
   const world = new World();
   world.tick({ "pending/pg-west": "note" }, 5);
   assert.deepEqual([world.record, world.sent], [null, []]);
 });
 
-test("what hurts customers is an alarm without notifiers too, and ends", () => {
+test("a customer-facing problem opens and closes an alert even without notifiers", () => {
   const world = new World();
   world.notifiers = [];
   const stateAfter = (standing: Parameters<World["tick"]>[0], seconds: number) => {
@@ -321,7 +321,7 @@ test("what hurts customers is an alarm without notifiers too, and ends", () => {
   assert.deepEqual(world.sent, []);
 });
 
-test("what began before the first message, and was worth one only afterwards, is told too", () => {
+test("a condition that predates the first notification is notified once it has lasted long enough", () => {
   const world = new World();
   world.tick({ "region-silent/west": "page" });
   world.unchangedMs = 3000;
@@ -330,7 +330,7 @@ test("what began before the first message, and was worth one only afterwards, is
   assert.match(world.sent.at(-1)?.title ?? "", /writes-stopped\/orders is wrong/);
 });
 
-test("the end of an alarm is sent again until it arrives", () => {
+test("a resolution notification is retried until it is delivered", () => {
   const world = new World();
   world.tick({ "region-silent/west": "page" }, 5);
   world.isLost = true;
@@ -341,7 +341,7 @@ test("the end of an alarm is sent again until it arrives", () => {
   assert.equal(new Set(world.sent.map(({ id }) => id)).size, 4);
 });
 
-test("a fault that comes again wakes people, although something less urgent has stood all the time", () => {
+test("a recurring fault pages again, although a less urgent condition kept the alert open", () => {
   const world = new World();
   const link = { "link/west/east": "look" } as const;
   world.tick({ ...link, "region-silent/west": "page" }, 5);
@@ -352,7 +352,7 @@ test("a fault that comes again wakes people, although something less urgent has 
   assert.deepEqual(world.to("chat"), ["opened", "worse"]);
 });
 
-test("a clock that is set back by an hour keeps no message back", () => {
+test("setting the clock back by an hour delays no notification", () => {
   const world = new World();
   world.now += 3_600_000;
   world.tick({ "region-silent/west": "page" });
@@ -363,7 +363,7 @@ test("a clock that is set back by an hour keeps no message back", () => {
   assert.deepEqual(world.to("pager"), ["opened", "worse", "over"]);
 });
 
-test("an acknowledgement by an agent with a wrong clock covers what stands, and nothing that comes later", () => {
+test("an acknowledgement with a skewed clock covers active conditions, but not later ones", () => {
   const standing = { "writes-stopped/orders": "page" } as const;
   for (const aheadMs of [-600_000, 0, 600_000]) {
     const world = new World();
@@ -377,7 +377,7 @@ test("an acknowledgement by an agent with a wrong clock covers what stands, and 
   }
 });
 
-test("an alarm is named after what stands, and after the worst of all once it is over", () => {
+test("an alert is named after its active condition, and after its worst one once resolved", () => {
   const world = new World();
   const headline = () => headlineOf(world.record as AlertRecord);
   world.tick({ "link/a/b": "look" });
@@ -390,7 +390,7 @@ test("an alarm is named after what stands, and after the worst of all once it is
   assert.equal(headline(), "writes-stopped/orders is wrong");
 });
 
-test("writes that stop again after an acknowledgement wake people at once", () => {
+test("writes that stop again after an acknowledgement page immediately", () => {
   const world = new World();
   world.tick({ "region-silent/west": "page", "writes-stopped/orders": "page" }, 5);
   world.record = withAcknowledgement(world.record as AlertRecord, "on-call", world.now);
@@ -403,7 +403,7 @@ test("writes that stop again after an acknowledgement wake people at once", () =
   assert.equal(world.sent.findLast(({ id }) => id.includes("-pager-"))?.alert, 2);
 });
 
-test("the first message names the approval that writes will wait for", () => {
+test("the first notification names the approval that writes will wait for", () => {
   const world = new World();
   world.view = {
     ...whole,
@@ -419,7 +419,7 @@ test("the first message names the approval that writes will wait for", () => {
   ]);
 });
 
-test("the title of an end says so if customers are still not served", () => {
+test("a resolution's title says if customers are still not served", () => {
   const world = new World();
   world.view = { ...whole, dataStores: [{ ...led, primary: null }] };
   world.tick({ "control-store-silent/west": "page" });
@@ -427,7 +427,7 @@ test("the title of an end says so if customers are still not served", () => {
   assert.match(world.sent.at(-1)?.title ?? "", /: over: .*; writes to orders are not served$/);
 });
 
-test("a disk that has become full is no longer called nearly full, and that wakes nobody again", () => {
+test("the summary updates when a nearly full disk becomes full, without paging again", () => {
   const world = new World();
   world.tick({ "disk/pg-west": "page" });
   world.says = "is full";
@@ -438,7 +438,7 @@ test("a disk that has become full is no longer called nearly full, and that wake
   assert.deepEqual(world.to("pager"), ["opened"]);
 });
 
-test("a title that waited for its minute says what the disk has become, and keeps the words that PagerDuty knows", () => {
+test("a delayed notification's title has the current text and the original text that PagerDuty knows", () => {
   const world = new World();
   world.tick({ "region-silent/east": "page" });
   world.tick({ "disk/pg-west": "page" }, 20);
@@ -447,7 +447,7 @@ test("a title that waited for its minute says what the disk has become, and keep
   assert.match(world.sent.at(-1)?.title ?? "", /: disk\/pg-west is full \(before: disk\/pg-west is wrong\)/);
 });
 
-test("no message calls over what has become worse", () => {
+test("a condition that has worsened is not reported as resolved", () => {
   const world = new World();
   world.tick({ "service-down/shop/west": "look", "writes-lost/4-pg-west": "look" }, 70);
   const loss = { id: "3-2026", epoch: 3, member: "pg-west", region: "west", text: "2 transactions lost" };
@@ -460,7 +460,7 @@ test("no message calls over what has become worse", () => {
   );
 });
 
-test("an agent that has lost the control store calls nothing over: it may stand again, or still", () => {
+test("an agent without the control store reports no condition as resolved", () => {
   const world = new World();
   world.tick({ "region-silent/east": "page" }, 70);
   world.view = { ...whole, isStoreLost: true };
@@ -469,7 +469,7 @@ test("an agent that has lost the control store calls nothing over: it may stand 
   assert.doesNotMatch(world.sent.flatMap(({ lines }) => lines).join("\n"), /^over: /m);
 });
 
-test("ALARM-3: that customers begin to feel it is told at once, however lately the last message came", () => {
+test("ALARM-3: the start of customer impact is notified immediately, despite the rate limit", () => {
   const world = new World();
   const silent = { "region-silent/north": "page" } as const;
   world.tick(silent, 20);
@@ -479,7 +479,7 @@ test("ALARM-3: that customers begin to feel it is told at once, however lately t
   assert.deepEqual(world.to("pager"), ["opened", "worse"]);
 });
 
-test("ALARM-5: who has acknowledged a small trouble has not acknowledged a great one that follows at once", () => {
+test("ALARM-5: acknowledging a minor problem does not acknowledge a major one that follows", () => {
   const world = new World();
   world.tick({ "replay-held/pg-east": "look" }, 5);
   world.record = withAcknowledgement(world.record as AlertRecord, "ana", world.now);
@@ -488,7 +488,7 @@ test("ALARM-5: who has acknowledged a small trouble has not acknowledged a great
   assert.equal(world.record?.acknowledged, null);
 });
 
-test("what is over is told without the command that it called for", () => {
+test("a resolution omits the command that the problem called for", () => {
   const world = new World();
   world.says = "stands; to accept the loss of writes, run: holdfast failover orders --allow-data-loss";
   world.tick({ "writes-stopped/orders": "page" }, 2);
@@ -497,7 +497,7 @@ test("what is over is told without the command that it called for", () => {
   assert.doesNotMatch(JSON.stringify(world.sent.at(-1)), /allow-data-loss/);
 });
 
-test("a message offers to accept a loss only after the way that loses nothing", () => {
+test("a notification offers --allow-data-loss only after the lossless option", () => {
   const world = new World();
   const order = "to accept the loss of writes, run: holdfast failover orders --allow-data-loss";
   const asks = { kind: "loss", awaits: ["west"] } as const;
@@ -510,7 +510,7 @@ test("a message offers to accept a loss only after the way that loses nothing", 
   assert.match(offers[0] ?? "", /, and nothing is lost; if that is impossible: holdfast failover/);
 });
 
-test("ALARM-7: who heard that customers feel it hears once that they are served again, and what is left", () => {
+test("ALARM-7: receivers told of customer impact are told once of the recovery and the remaining problems", () => {
   const world = new World();
   const silent = { "region-silent/west": "page" } as const;
   const unled = { ...whole, dataStores: [{ ...led, primary: null }] };
@@ -526,7 +526,7 @@ test("ALARM-7: who heard that customers feel it hears once that they are served 
   assert.equal(alert, undefined);
 });
 
-test("nothing is told as over that stands again, and has only not lasted yet", () => {
+test("a condition that has just recurred is not reported as resolved", () => {
   const world = new World();
   const unprotected = { [`unprotected/${led.name}`]: "page" } as const;
   world.view = whole;
@@ -538,7 +538,7 @@ test("nothing is told as over that stands again, and has only not lasted yet", (
   assert.doesNotMatch(JSON.stringify(world.sent.at(-1)), /over: unprotected/);
 });
 
-test("the headline of an alarm names each region that was silent in it, in their order", () => {
+test("an alert's headline lists each unresponsive region in order", () => {
   const world = new World();
   world.tick({ "region-silent/west": "page" }, 5);
   world.tick({}, 10);
@@ -549,7 +549,7 @@ test("the headline of an alarm names each region that was silent in it, in their
   assert.equal(headlineOf(world.record as AlertRecord), both);
 });
 
-test("the headline of an alarm does not claim its beginning for a later trouble", () => {
+test("an alert's headline does not present a later problem as the first", () => {
   const world = new World();
   world.says = "nearly full";
   world.tick({ "disk/pg-east": "page" }, 5);
@@ -561,7 +561,7 @@ test("the headline of an alarm does not claim its beginning for a later trouble"
   assert.match(headlineOf(world.record as AlertRecord), /^after other problems: region-silent/);
 });
 
-test("ALARM-5: an acknowledgement covers writes that had stopped before it, and join the alarm later", () => {
+test("ALARM-5: an acknowledgement covers an earlier write outage that joins the alert later", () => {
   const world = new World();
   const silent = { "region-silent/west": "page" } as const;
   world.tick(silent, 5);
@@ -571,7 +571,7 @@ test("ALARM-5: an acknowledgement covers writes that had stopped before it, and 
   assert.equal(world.record?.acknowledged?.by, "ana");
 });
 
-test("the time in which customers were served between two outages of one alarm is no outage, and none is forgotten", () => {
+test("an alert's impact adds up both outages, and excludes the healthy time between them", () => {
   for (const calmS of [60, 300]) {
     const world = new World();
     const silent = { "region-silent/west": "page" } as const;
@@ -587,7 +587,7 @@ test("the time in which customers were served between two outages of one alarm i
   }
 });
 
-test("the page of the last region names the command that continues there", () => {
+test("the last surviving region's page includes the store recovery command", () => {
   const world = new World();
   world.notifiers = [pager];
   world.view = { ...lost, region: "east", isStoreLost: true };

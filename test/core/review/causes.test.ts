@@ -1,4 +1,4 @@
-/** What a lost region takes with it is one line, and nothing that is wrong gets lost. */
+/** Conditions are grouped by cause: a lost region is one line, and no condition is dropped. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -46,13 +46,13 @@ test("200 services of a lost region are one line with 200 effects", () => {
   assert.equal(causes[0]?.effects.length, 200);
 });
 
-test("a silent agent whose services answer is no lost region", () => {
+test("an unresponsive agent whose services respond is not reported as a lost region", () => {
   const regions = [region("east"), region("west", false)];
   const [cause] = causesOf(conditionsOf(view({ regions, services: [service("shop", [])] })));
   assert.equal(cause?.text, "the agent of west is silent");
 });
 
-test("several services that fail in a living region are one line, and a single one stands for itself", () => {
+test("several failing services in a live region are grouped, and a single one is listed alone", () => {
   const services = [service("a", ["west"]), service("b", ["west"]), service("c", ["east"])];
   const causes = causesOf(conditionsOf(view({ services })));
   assert.deepEqual(
@@ -64,7 +64,7 @@ test("several services that fail in a living region are one line, and a single o
   );
 });
 
-test("each condition is in one line, whichever regions are silent", () => {
+test("each condition appears in exactly one group, whichever regions are unresponsive", () => {
   const services = [service("a", ["west", "east"]), service("b", ["west"]), service("c", [], { level: 1 })];
   for (const silent of [[], ["west"], ["north", "west"]]) {
     const regions = ["east", "west", "north"].map((name) => region(name, !silent.includes(name)));
@@ -75,7 +75,7 @@ test("each condition is in one line, whichever regions are silent", () => {
   }
 });
 
-test("a service that the routing table sends nowhere is down, once there is a table", () => {
+test("a service without targets is down once a routing table exists", () => {
   const services = [service("shop", [], { targets: [], mode: "off" })];
   const found = conditionsOf(view({ services }));
   assert.deepEqual(
@@ -85,7 +85,7 @@ test("a service that the routing table sends nowhere is down, once there is a ta
   assert.deepEqual(conditionsOf(view({ services, routing: null })), []);
 });
 
-test("services that went down together are one change, and others stay as they are", () => {
+test("services that went down together are grouped into one change, and other changes are kept", () => {
   const change = (at: number, key: string, kind: "began" | "ended" = "began") =>
     ({ at, kind, key, urgency: "look", text: key }) as const;
   const found = groupChanges([

@@ -1,4 +1,7 @@
-/** Conditions and the lines of the last hour: what lasts is told once, and what passes is not told at all. */
+/**
+ * Conditions and the last hour's changes: a lasting condition is recorded once, and a transient one is
+ * omitted.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -35,7 +38,7 @@ function follow(views: readonly StatusView[]): readonly Change[] {
   });
 }
 
-test("a service without faults has no conditions, and one whose writes stop has one that wakes people", () => {
+test("a healthy service has no conditions, and stopped writes raise one that pages", () => {
   assert.deepEqual(conditionsOf(calm), []);
   assert.deepEqual(
     conditionsOf(leaderless)
@@ -45,7 +48,7 @@ test("a service without faults has no conditions, and one whose writes stop has 
   );
 });
 
-test("an emergency access is told, and whoever must decide on lost data is woken", () => {
+test("break-glass access and a pending data-loss confirmation both page", () => {
   const asked = { id: "3f9a1c", on: {}, by: "lead", why: "west is gone", at: 0, until: 1 };
   const view: StatusView = {
     ...calm,
@@ -67,11 +70,11 @@ test("an emergency access is told, and whoever must decide on lost data is woken
   );
 });
 
-test("a primary that was out of sight is no new one", () => {
+test("a primary that was briefly unobserved is not recorded as new", () => {
   assert.deepEqual(follow([calm, leaderless, leaderless, calm]), []);
 });
 
-test("what lasts is told once with its beginning, and again when it is over", () => {
+test("a lasting condition is recorded once with its start time, and again when it resolves", () => {
   const next = { ...calm, dataStores: [{ ...store, epoch: 4 }] };
   const changes = follow([calm, leaderless, leaderless, leaderless, leaderless, leaderless, next]);
   assert.deepEqual(
@@ -84,7 +87,7 @@ test("what lasts is told once with its beginning, and again when it is over", ()
   );
 });
 
-test("of a quick change of primary only the new one is told", () => {
+test("a quick change of primary records only the new primary", () => {
   const next = { ...store, epoch: 4, primary: { member: "pg-east", region: "east" } };
   const changes = follow([calm, leaderless, { ...calm, dataStores: [next] }]);
   assert.deepEqual(
@@ -93,7 +96,7 @@ test("of a quick change of primary only the new one is told", () => {
   );
 });
 
-test("a clock that is set back does not hide what lasts", () => {
+test("setting the clock back does not hide a lasting condition", () => {
   let watched: Watched | null = null;
   const changes: Change[] = [];
   for (const at of [3_600_000, 3_601_000, 1000, 2000, 3000, 4000, 5000]) {
@@ -107,7 +110,7 @@ test("a clock that is set back does not hide what lasts", () => {
   );
 });
 
-test("what people have planned wakes nobody", () => {
+test("planned maintenance and a released cluster do not page", () => {
   const off = { name: "east", state: "drained", agentAlive: false, beatMsAgo: 60_000, sees: {} } as const;
   const order = { number: 1, percent: 100, forMs: 0, by: "lead", why: "new memory", at: 0 };
   const maintenance = { ...order, service: null, staying: [], maintenance: { led: [] } };
@@ -130,7 +133,7 @@ test("what people have planned wakes nobody", () => {
   assert.deepEqual(conditionsOf({ ...calm, dataStores: [released] }), []);
 });
 
-test("a maintenance that leaves nobody to take over wakes nobody, unless something else is missing too", () => {
+test("maintenance that leaves no successor does not page, unless something else has failed too", () => {
   const drain = { number: 1, percent: 100, forMs: 0, by: "lead", why: "", at: 0, service: null, staying: [] };
   const worked = region("west", {
     agentAlive: false,
@@ -153,7 +156,7 @@ test("a maintenance that leaves nobody to take over wakes nobody, unless somethi
   ]);
 });
 
-test("a standby that does not stream is not called well because its primary is gone", () => {
+test("a standby's streaming problem does not resolve while there is no primary", () => {
   const copy = (streaming: boolean) => [member("pg-east", "east", { streaming })];
   const broken = { ...calm, dataStores: [{ ...store, members: copy(false) }] };
   const unled = { ...calm, dataStores: [{ ...store, members: copy(false), primary: null }] };
@@ -167,7 +170,7 @@ test("a standby that does not stream is not called well because its primary is g
   assert.deepEqual(told, ["1 began", "6 ended"]);
 });
 
-test("a data store is not called protected again because the agent has lost the control store", () => {
+test("an unprotected data store does not resolve while the agent lacks the control store", () => {
   const takeover = { region: null, needs: "repair", text: "no member can take over" } as const;
   const bare = { ...calm, dataStores: [{ ...store, takeover }] };
   const blind = { ...bare, isStoreLost: true };
@@ -183,7 +186,7 @@ test("a data store is not called protected again because the agent has lost the 
   );
 });
 
-test("a standby that hangs is named, with the reason", () => {
+test("a hung standby is reported with the reason", () => {
   const because = "PostgreSQL is frozen";
   const members = [member("pg-east", "east", { state: "hung", role: "none", streaming: false, because })];
   assert.deepEqual(
@@ -196,7 +199,7 @@ const during = (view: StatusView, seconds: number) => Array.from({ length: secon
 const toldOf = (kind: string, views: readonly StatusView[]) =>
   follow(views).flatMap((change) => (change.key.startsWith(kind) ? [change.kind] : []));
 
-test("a region that may be cut off calls no service of another region down, and none well again", () => {
+test("a possibly isolated region neither opens nor resolves conditions for other regions' services", () => {
   const down = { ...calm, region: "east", regions, services: [shop] };
   const blind = { ...down, isStoreLost: true };
   const key = "service-down/shop/west";
@@ -205,13 +208,13 @@ test("a region that may be cut off calls no service of another region down, and 
   assert.deepEqual(toldOf(key, [...during(down, 5), blind, { ...down, services: [] }]), ["began", "ended"]);
 });
 
-test("a service that goes down everywhere is not well again where it was down", () => {
+test("a regional service outage does not resolve when the service goes down everywhere", () => {
   const down = { ...calm, regions, services: [shop] };
   const everywhere = { ...down, services: [{ ...shop, isDown: true }] };
   assert.deepEqual(toldOf("service-down/shop/west", [...during(down, 5), everywhere]), ["began"]);
 });
 
-test("the seconds in which a region that is back is not yet found well are no broken link", () => {
+test("brief disagreement about a recovered region is not reported as a broken link", () => {
   const seeing = [
     region("west", { sees: { "shop/west": "up" } }),
     region("east", { sees: { "shop/west": "down" } }),
@@ -221,7 +224,7 @@ test("the seconds in which a region that is back is not yet found well are no br
   assert.deepEqual(toldOf("link/", during(apart, 20)), ["began"]);
 });
 
-test("a disk that was nearly full has been full only since it is", () => {
+test("a full disk is dated from when it became full, not from when it was nearly full", () => {
   const withDisk = (disk: string): StatusView => ({
     ...calm,
     dataStores: [{ ...store, members: [member("pg-west", "west", { disk })] }],
@@ -239,7 +242,7 @@ test("a disk that was nearly full has been full only since it is", () => {
   );
 });
 
-test("that a copy does not stream is not over while it is stopped, or rejoins", () => {
+test("a standby's streaming problem does not resolve while it is stopped", () => {
   const seen = (more: Partial<MemberView>) => {
     const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, ...more } : one));
     return isUnmeasured({ ...whole, dataStores: [{ ...led, members }] }, "not-streaming/pg-north");

@@ -1,4 +1,4 @@
-/** Requests that edges have counted: the busiest moment of each hour, of four weeks. */
+/** Demand measured at the edges: the peak of each hour, kept for four weeks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DemandHour, DemandRecord } from "../../../src/core/model/traffic/demand.ts";
@@ -34,7 +34,7 @@ const counts = (
     ],
   ]);
 
-test("rates are differences, an edge that starts again counts from zero, and who fails carries nothing", () => {
+test("rates come from counter differences, handle edge restarts, and exclude failed requests from served load", () => {
   const before = counts([
     ["west", 1000],
     ["none", 5],
@@ -52,15 +52,15 @@ test("rates are differences, an edge that starts again counts from zero, and who
   });
 });
 
-test("an edge that did not answer the last time is counted from the next time on", () => {
+test("an edge without a previous sample is counted from the next sample on", () => {
   assert.deepEqual(ratesBetween(new Map(), counts([["west", 1_000_000]]), 10_000), { asked: 0, carried: {} });
 });
 
-test("WAL is counted from the second look on, and never backwards", () => {
+test("WAL growth is counted from the second sample on, and is never negative", () => {
   assert.deepEqual(growthOf({ a: 1000, b: 9 }, { a: 21_000, b: 1, c: 5 }, 10_000), { a: 2000, b: 0, c: 0 });
 });
 
-test("of each hour its busiest moment is kept, for four weeks, and nothing of the future", () => {
+test("each hour's peak is kept for four weeks, and future hours are dropped", () => {
   const sample = (at: number, asked: number): DemandHour => ({
     at,
     asked,
@@ -76,7 +76,7 @@ test("of each hour its busiest moment is kept, for four weeks, and nothing of th
   assert.equal(withDemand(hours, sample(500 * hourMs, 1)).at(-1)?.at, 500 * hourMs);
 });
 
-test("the peak and the size of each day are kept for 13 months, and each change of topology", () => {
+test("daily peaks and data sizes are kept for 13 months, along with topology changes", () => {
   let record: DemandRecord | null = null;
   for (let day = 0; day < 500; day++)
     for (const [hour, asked] of [
@@ -99,7 +99,7 @@ test("the peak and the size of each day are kept for 13 months, and each change 
   assert.deepEqual(extents.at(-1), { at: 499 * 24 * hourMs, rps: 998, bytes: 498 });
 });
 
-test("a burst is no demand, and nothing is counted while regions go or come", () => {
+test("demand excludes bursts, and samples taken while regions leave or return", () => {
   const count = (asked: number, away?: string): DemandHour => ({
     at: 0,
     asked,
@@ -114,7 +114,7 @@ test("a burst is no demand, and nothing is counted while regions go or come", ()
   assert.deepEqual(of(count(66, "east"), count(66, "east"), count(66, "east")), count(66, "east"));
 });
 
-test("clients of a lost region who come to another edge count once", () => {
+test("clients that move from a lost region to another edge are counted once", () => {
   const region = (...counts: readonly (readonly [asked: number, away?: string])[]) =>
     counts.reduce<DemandRecord | null>(
       (known, [asked, away]) =>
@@ -130,7 +130,7 @@ test("clients of a lost region who come to another edge count once", () => {
   assert.deepEqual([peakDemand(records, 2), dailyUsageOf(records)[0]?.rps], [90, 90]);
 });
 
-test("only a busier moment or a new hour is worth a write", () => {
+test("demand is recorded only for a higher peak or a new hour", () => {
   const known = { at: 0, asked: 100, carried: { west: 100 }, wrote: { orders: 1000 } };
   assert.equal(isWorthRecording({ ...known, asked: 104 }, known), false);
   assert.equal(isWorthRecording({ ...known, asked: 106 }, known), true);
@@ -139,7 +139,7 @@ test("only a busier moment or a new hour is worth a write", () => {
   assert.equal(isWorthRecording({ ...known, at: hourMs }, known), true);
 });
 
-test("edges of several regions add up, and demand of more than a week ago is past", () => {
+test("peak demand sums the regions, and ignores samples older than a week", () => {
   const now = 30 * 24 * hourMs;
   const record = (at: number, asked: number) => ({
     schema: 1 as const,

@@ -1,4 +1,4 @@
-/** Finished records of the control store become one list for auditors, with what people added to them last. */
+/** Finished control store records become an evidence list for auditors, with their latest annotations. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AuditEntry } from "../../../src/core/model/access/audit.ts";
@@ -53,7 +53,7 @@ function audit(...records: readonly (readonly [key: string, record: object])[]):
 
 const year = { from: Date.parse("2026-01-01"), until: Date.parse("2027-01-01") };
 
-test("only what is finished is kept, and each trial restore of an archive by itself", () => {
+test("evidence includes only finished records, and each trial restore separately", () => {
   const value = (record: object) => JSON.stringify(record);
   assert.equal(evidenceIn("incident/x", value({ status: "running" })), null);
   assert.equal(evidenceIn("run/x", value({ ended: null })), null);
@@ -69,7 +69,7 @@ test("only what is finished is kept, and each trial restore of an archive by its
   );
 });
 
-test("an incident has its objective, its findings as they are now, and the entries that prove it", () => {
+test("an incident's evidence has its objectives, its current findings and its audit entries", () => {
   const open = { number: 1, text: "a third copy", owner: "ada", due: "", by: "ben", at: march, done: null };
   const closed = { ...open, done: { at: march, by: "ada", how: "it streams" } };
   const review = (action: ReviewRecord["actions"][number]) => ({ schema: 1, notes: [], actions: [action] });
@@ -102,7 +102,7 @@ test("an incident has its objective, its findings as they are now, and the entri
   );
 });
 
-test("without a service there is no time to keep, and none is called missed", () => {
+test("without a service, the evidence has no RTO objective", () => {
   const entries = audit(["incident/orders-db-2", incident("failover", 2, march)]);
   // As JSON has it: the strictest of none is infinite.
   const kept = entries.map((one) => ({ ...one, evidence: { ...one.evidence, rtoMs: null as never } }));
@@ -113,7 +113,7 @@ test("without a service there is no time to keep, and none is called missed", ()
   );
 });
 
-test("a restore in place is kept when it has ended, with who wanted it and why", () => {
+test("a finished in-place restore is recorded with its requester and reason", () => {
   const wish = {
     id: "r",
     kind: "restore",
@@ -157,7 +157,7 @@ test("a drill is labelled as simulated unless its record says that it ran here",
   );
 });
 
-test("each kind of record answers an article", () => {
+test("each kind of record maps to a regulation article", () => {
   const answered = new Set(articles.flatMap(({ kinds }) => kinds));
   assert.deepEqual([...answered].toSorted(), ["drill", "incident", "plan", "restore", "switchover"]);
 });

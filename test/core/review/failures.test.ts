@@ -1,4 +1,4 @@
-/** The kinds of failure cover every drill that comes with Holdfast, and say what is due. */
+/** The failure categories cover every built-in drill, and determine which drills are due. */
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { test } from "node:test";
@@ -20,7 +20,7 @@ test("each fault of the demo and each scenario of the lab belongs to one kind of
   );
 });
 
-test("what was never rehearsed comes first, and a run that proves nothing does not count", () => {
+test("untested failures are listed first, and an unproven drill does not count", () => {
   const day = 86_400_000;
   const now = 1000 * day;
   const found = drillCoverageOf([
@@ -42,7 +42,7 @@ test("what was never rehearsed comes first, and a run that proves nothing does n
   assert.deepEqual(found.indexOf(last[0] as never), found.length - 3);
 });
 
-test("a command runs the drill where it can be played, and files its verdict also when it is bad", () => {
+test("the drill command uses the demo or the lab, and records the verdict even after a failure", () => {
   assert.match(
     drillCommand("region-kill"),
     /^holdfast demo --once --fault region-kill .*; holdfast test drill record/,

@@ -1,4 +1,4 @@
-/** The marks of an incident in, the spans that responders ask for out. */
+/** Incident durations and titles, derived from the incident timeline. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { leaseProfiles } from "../../../src/core/model/profile.ts";
@@ -11,7 +11,7 @@ import {
   titleOf,
 } from "../../../src/core/review/incident.ts";
 
-test("a span between marks is null until both are reached", () => {
+test("a duration is null until both of its marks are reached", () => {
   assert.deepEqual(incidentDurations(emptyTimeline), {
     ttdMs: null,
     ttaMs: null,
@@ -43,14 +43,14 @@ test("recovery counts from the impact, not from its detection", () => {
   });
 });
 
-test("who leads again after everybody was down has not failed over", () => {
+test("a failover to the same member is titled a restart", () => {
   const change = { kind: "failover", dataStore: "orders-db", from: "pg-west", to: "pg-west" } as const;
   assert.equal(titleOf(change), "restart of orders-db: pg-west is primary again");
   assert.equal(titleOf({ ...change, to: "pg-north" }), "failover of orders-db from pg-west to pg-north");
   assert.equal(titleOf({ ...change, kind: "bootstrap", from: null }), "bootstrap of orders-db to pg-west");
 });
 
-test("the loss of a region is told from a crash by the lease that had to end, however short a fitted one was", () => {
+test("a region loss is distinguished from a crash by the profile's lease, even a short fitted one", () => {
   const after = (t1Detected: number) => ({ chronicle: { ...emptyTimeline, t1Detected } });
   const { balanced, fitted } = leaseProfiles;
   assert.deepEqual(
@@ -60,7 +60,7 @@ test("the loss of a region is told from a crash by the lease that had to end, ho
   assert.equal(isSilence(after(1520), { profile: balanced }), false);
 });
 
-test("the time that a person took to approve is no part of how long a failover takes", () => {
+test("the failover duration excludes the time spent waiting for approval", () => {
   const chronicle = { ...emptyTimeline, t1Detected: 5000, t2Acknowledged: 24_000, t5Writable: 24_500 };
   assert.equal(recoveryWithoutApprovalMs({ chronicle } as IncidentRecord), 24_500);
   assert.equal(recoveryWithoutApprovalMs({ chronicle, isApproved: true } as IncidentRecord), 5500);

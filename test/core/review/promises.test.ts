@@ -1,4 +1,7 @@
-/** Every sentence that promises or reassures, with a world that makes it false: there it is not said. */
+/**
+ * Each reassuring statement in the status is tested against a situation in which it is false, and must be
+ * absent there.
+ */
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -125,22 +128,22 @@ const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusV
   ],
 };
 
-/** The same for what else is said: part of the sentence -> the test with the world that makes it false. */
+/** Statements tested in other files: part of the statement -> the title of the test that falsifies it. */
 const elsewhere: Readonly<Record<string, string>> = {
-  "are served by": "a primary whose copies hear nothing from it is not said to serve, and they can take over",
-  "takes over": "who takes over is told as the mode and the replication have it",
+  "are served by": "a primary without streaming standbys is not shown as serving",
+  "takes over": "the takeover forecast reflects the failover mode and the replication mode",
   "every acknowledged write":
-    "while somebody's commits wait for no standby, no sentence promises that every acknowledged write is kept",
-  "loses at most": "who takes over is told as the mode and the replication have it",
-  "go to other regions": "a service that answers in one region only ends with it",
-  "continues in": "beside etcd the loss of the second region of three stops writes",
+    "the status promises no zero data loss while a role commits without waiting for a standby",
+  "loses at most": "the takeover forecast reflects the failover mode and the replication mode",
+  "go to other regions": "a service available in only one region goes down with that region",
+  "continues in": "with etcd, losing a second region of three stops writes",
   "nothing is lost":
-    "what only an operator can decide is the first thing to do, with the way that loses nothing before the other",
+    "a decision that needs an operator comes first, with the lossless option before the lossy one",
   "loses nothing": "a person who may accept a loss hears whose return would save the writes",
-  "No write is lost": "dialogs promise no more than what is true now",
+  "No write is lost": "dialogs describe only effects that hold in the current state",
   "live from": "a status that has waited on a slow line is not called live, and a new one is fetched",
-  "customers would not notice": "beside etcd the loss of the second region of three stops writes",
-  "agent alive": "what an agent said is told as past once its next word is overdue",
+  "customers would not notice": "with etcd, losing a second region of three stops writes",
+  "agent alive": "an agent's report is shown as stale once its next heartbeat is overdue",
   "Resolved: the alert":
     "it loads in three files, offers a loss of writes only where the agent advises it, and nothing at a silent agent",
   "Existing rows are not changed": "a returned member names the transactions and tables that were set aside",
@@ -152,12 +155,12 @@ const saidOf = (view: StatusView) => {
 };
 
 for (const [sentence, [holds, ...fails]] of Object.entries(worlds))
-  test(`"${sentence}" is said only where it is true`, () => {
+  test(`"${sentence}" appears only when it is true`, () => {
     assert.ok(saidOf(holds).includes(sentence), saidOf(holds));
     for (const world of fails) assert.ok(!saidOf(world).includes(sentence), saidOf(world));
   });
 
-test("no sentence that promises or reassures is without such a world", () => {
+test("every reassuring statement in the source has a test case that falsifies it", () => {
   const promising =
     /\b(takes? [^"`]*over|once its host|becomes a standby|(?:are|is) served\b(?! again)|before morning|needed yet|loses (?:nothing|at most)|[Nn]o write is lost|[Nn]othing is lost|to other regions|every acknowledged write|answered by|will have more information|its role back|is past|Resolved:|Existing rows are not changed|continues in|live from|customers would not notice|agent alive)/;
   const denying =
@@ -191,13 +194,13 @@ test("no sentence that promises or reassures is without such a world", () => {
     );
 });
 
-test("a region that has just fallen silent is not the one that may fail too", () => {
+test("an unresponsive region is not named as the next possible loss", () => {
   const gone = regions.map((one) => (one.name === "east" ? { ...one, isGone: true } : one));
   assert.match(about(lost).until, /^if east failed too/);
   assert.doesNotMatch(about({ ...whole, regions: gone }).until, /east/);
 });
 
-test("a base backup that has failed is not said to be under way, and somebody hears of it", () => {
+test("a failed base backup raises a warning, and is not shown as in progress", () => {
   const undone = "no base backup of orders in /srv/archive: no space left";
   const archive = {
     dataStore: "orders",

@@ -1,4 +1,4 @@
-/** What a failure would bring: measured where it was measured, and never better than its weakest part. */
+/** Readiness forecasts: based on measurements where they exist, and graded by their weakest part. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { readinessResponse } from "../../../src/agent/api/review-routes.ts";
@@ -160,7 +160,7 @@ function readiness(change: Partial<ReadinessFacts> = {}) {
   return { ...found, textOf, keys: found.findings.map(({ key }) => key) };
 }
 
-test("what was measured in the last weeks is said in one line a failure, and is proven", () => {
+test("recently measured failures each get a one-line forecast, and are graded proven", () => {
   const { grade, textOf, findings, forecasts } = readiness();
   assert.deepEqual(findings, []);
   assert.equal(grade, "proven");
@@ -173,7 +173,7 @@ test("what was measured in the last weeks is said in one line a failure, and is 
   assert.equal(forecasts.find(({ key }) => key === "region/west")?.measured, 2);
 });
 
-test("nothing is called proven that never was, and each gap names its drill, the cheapest first", () => {
+test("an untested failure is graded unproven, and its drills are listed cheapest first", () => {
   const { grade, textOf, findings } = readiness({ incidents: [], drills: [] });
   assert.equal(grade, "unproven");
   assert.match(
@@ -219,7 +219,7 @@ test("a simulated drill is labelled, and proves only what cannot be drilled on t
   assert.deepEqual([controlStore?.grade, controlStore?.drill?.isSimulated], ["proven", true]);
 });
 
-test("the failover of a drill does not hide that the drill missed its objective", () => {
+test("a drill's own failover does not hide that the drill missed its objective", () => {
   const missed = { ...drill("primary-crash", 1, "missed"), isSimulated: false };
   const own = { ...failover(1, 90, 40_000), impactAt: missed.at + 500 };
   const { findings } = readiness({
@@ -237,7 +237,7 @@ test("a failover that only needs an approval lowers the grade less than one that
   assert.deepEqual([gradeWith("approval"), gradeWith("repair")], ["weak", "down"]);
 });
 
-test("after moves to the region that leads, it is a move away from there that was never proven", () => {
+test("a failback to the current primary does not prove a switchover away from it", () => {
   const move = { ...failover(1, 0, 1000), kind: "failback", from: "pg-central", to: "pg-west" } as const;
   const { textOf, findings } = readiness({ incidents: [move] });
   assert.match(textOf(`switchover/${storeName}`) ?? "", /moved away from west on purpose: .*never proven$/);
@@ -247,7 +247,7 @@ test("after moves to the region that leads, it is a move away from there that wa
   );
 });
 
-test("a proof grows old with time, and sooner after a change of version or topology", () => {
+test("a drill result expires with time, and sooner after a change of version or topology", () => {
   const later = (days: number) => readiness({ now: now + days * dayMs }).keys;
   assert.deepEqual(later(20), []);
   assert.ok(later(24).includes("rehearse/region"));
@@ -278,7 +278,7 @@ function withDays(
   }));
 }
 
-test("a proof grows old a week after the data or the peak of demand has grown by half", () => {
+test("a drill result expires a week after data size or peak demand has grown by half", () => {
   const grown = (daysAgo: number, rps: number, bytes: number, before = 2 ** 30) =>
     readiness({ demand: withDays((ago) => (daysAgo < ago ? [40, before] : [rps, bytes])) });
   assert.deepEqual(grown(8, 55, 1.4 * 2 ** 30).keys, []);
@@ -289,7 +289,7 @@ test("a proof grows old a week after the data or the peak of demand has grown by
   assert.match(grown(8, 70, 2 ** 30).findings[0]?.text ?? "", /before the peak of demand grew by half$/);
 });
 
-test("only a drill that takes names away proves the loss of name servers", () => {
+test("only a DNS drill proves readiness for the loss of DNS servers", () => {
   const regions = topology.regions.map((one) => ({ ...one, agent: { host: `${one.name}.test`, port: 1 } }));
   const after = (failure: string) =>
     readiness({ topology: { ...topology, regions }, drills: [drill("store-loss", 5), drill(failure, 5)] });
@@ -297,7 +297,7 @@ test("only a drill that takes names away proves the loss of name servers", () =>
   assert.deepEqual(after("clock-ahead-at-primary").keys, ["rehearse/surroundings"]);
 });
 
-test("a region that has all name servers of a domain takes the domain with it", () => {
+test("losing the region with all of a domain's DNS servers is forecast as an outage", () => {
   const [edge] = topology.edges;
   assert.ok(edge);
   const servers = [{ name: "ns1", edge: edge.name, addresses: [] }];
@@ -308,7 +308,7 @@ test("a region that has all name servers of a domain takes the domain with it", 
   assert.match(textOf("names") ?? "", /customers find shop.test only until its TTL expires/);
 });
 
-test("the growth of three months is carried on, and held against capacity and the time for a restore", () => {
+test("three months of growth are extrapolated, and compared with capacity and restore time", () => {
   const regions = topology.regions.map((region) => ({ ...region, capacityRps: 130 }));
   const archives = [{ ...archive, restoreWithinMs: 3_000_000 }];
   const { assumptions, keys } = readiness({
@@ -329,7 +329,7 @@ test("the growth of three months is carried on, and held against capacity and th
   assert.equal(keys.length, 2);
 });
 
-test("a review names what has changed since an earlier one, and not the noise of measurements", () => {
+test("a readiness review lists changes since an earlier one, and ignores measurement noise", () => {
   const before = readinessResponse.parse(JSON.parse(JSON.stringify(readiness()))) as ReadinessView;
   assert.deepEqual(changesSince(before, readiness({ demand: demandOf(75) })), []);
   const later = readiness({ demand: demandOf(140), topology: { ...topology, digest: "0123456789abcdef" } });
@@ -344,7 +344,7 @@ test("a review names what has changed since an earlier one, and not the noise of
   assert.match(changesSince(later, before).at(-1) ?? "", /^closed: without east/);
 });
 
-test("twice the demand is more than the others have ever carried", () => {
+test("demand above the highest load that the other regions have served is graded unproven", () => {
   const { grade, findings, forecasts } = readiness({ demand: demandOf(140) });
   assert.equal(grade, "unproven");
   assert.match(
@@ -357,7 +357,7 @@ test("twice the demand is more than the others have ever carried", () => {
   assert.doesNotMatch(forecasts[0]?.text ?? "", /proven/);
 });
 
-test("a missing member, a late certificate and a missed drill each lower the whole, and say what to do", () => {
+test("a missing member, an expiring certificate and a missed drill each lower the grade, with advice", () => {
   const members = ["west", "central", "east"].map((region) => memberIn(region, region !== "east"));
   const missing = readiness({ view: { ...view, dataStores: [{ ...store, members }] } });
   assert.deepEqual([missing.grade, missing.keys], ["weak", ["not-streaming/pg-east"]]);
@@ -371,7 +371,7 @@ test("a missing member, a late certificate and a missed drill each lower the who
   assert.deepEqual([missed.grade, missed.keys], ["weak", ["rehearse/region"]]);
 });
 
-test("regions that share a failure domain are lost together, and with them the votes", () => {
+test("regions that share a failure domain are lost together, along with their votes", () => {
   const regions = topology.regions.map((region, at) => ({
     ...region,
     failureDomains: { power: at < 2 ? "grid-1" : "grid-2" },
@@ -392,7 +392,7 @@ test("regions that share a failure domain are lost together, and with them the v
   );
 });
 
-test("an identity provider may fail while somebody has a token of their own", () => {
+test("an identity provider outage is tolerated only if a user has a personal token", () => {
   const provider = { issuer: "https://login.example", clientId: "h", claim: "email", groups: {} };
   const without: UsersRecord = { ...noUsers, provider };
   const found = readiness({ people: without });
@@ -413,7 +413,7 @@ test("an identity provider may fail while somebody has a token of their own", ()
   assert.match(able.textOf("identity-provider") ?? "", /ada can act with a token of their own$/);
 });
 
-test("what the topology takes for granted is compared with what was measured", () => {
+test("the topology's assumptions are compared with measurements", () => {
   const [service] = topology.services;
   assert.ok(service);
   const pay = { name: "pay", url: "https://pay.example/v1", everyMs: 60_000, timeoutMs: 2000 };
@@ -454,7 +454,7 @@ test("what the topology takes for granted is compared with what was measured", (
   assert.equal(found.findings.filter(({ key }) => key.startsWith("assumption/")).length, 3);
 });
 
-test("each standby mode has its own arithmetic, proof and price", () => {
+test("each standby mode has its own recovery time, proof and cost", () => {
   const [west, central, east] = topology.regions;
   assert.ok(west && central && east);
   const regions = [
@@ -510,7 +510,7 @@ test("each standby mode has its own arithmetic, proof and price", () => {
   assert.deepEqual(keys, ["standby-late/east", "standby/east/takeover"]);
 });
 
-test("a region with data and no services is a pilot light, and nothing is promised of it", () => {
+test("a region with data and no services is a pilot light, without a recovery time", () => {
   const services = topology.services.map((one) => ({ ...one, endpoints: one.endpoints.slice(0, 2) }));
   const { standbys, keys } = readiness({ topology: { ...topology, services } });
   assert.deepEqual([standbys[2]?.mode, standbys[2]?.servesAfterMs, keys], ["pilot-light", null, []]);

@@ -1,4 +1,4 @@
-/** A review from the evidence of several regions: one line of time, and text of people that stays text. */
+/** An incident review merges the evidence of several regions into one timeline, and escapes user text. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AlertRecord } from "../../../src/core/model/notification.ts";
@@ -36,7 +36,7 @@ const facts = {
   now: 200_000,
 };
 
-test("what two regions saw is one line, their requests are added, and the dead region is named", () => {
+test("a review merges two regions' observations, sums their requests, and names the lost region", () => {
   const review = reviewOf(facts);
   assert.deepEqual(review?.timeline, [
     { at: 9100, text: "west is silent", kind: "began", seenBy: ["central", "east"] },
@@ -52,7 +52,7 @@ test("what two regions saw is one line, their requests are added, and the dead r
   assert.equal(reviewOf({ ...facts, evidence: [] }), null);
 });
 
-test("what no agent remembers of an alarm is taken from the alarm itself", () => {
+test("a review falls back on the alert record if no agent recorded the changes", () => {
   const review = reviewOf({ ...facts, evidence: [{ ...seenBy("east", 0), changes: [] }] });
   assert.deepEqual(
     review?.timeline.slice(0, 2).map(({ kind, text }) => `${kind}: ${text}`),
@@ -60,20 +60,20 @@ test("what no agent remembers of an alarm is taken from the alarm itself", () =>
   );
 });
 
-test("what opened an alarm is in its story, although agents wrote down only its return", () => {
+test("the timeline includes an alert's first condition, even if agents recorded only its recurrence", () => {
   const review = reviewOf({ ...facts, evidence: [seenBy("east", 40_000)] });
   const began = review?.timeline.filter(({ kind }) => kind === "began").map(({ at }) => at);
   assert.deepEqual(began, [9000, 40_000]);
 });
 
-test("a condition ends in the words that it began with", () => {
+test("a condition resolves with the text that it started with", () => {
   const evidence = seenBy("east", 9000);
   const ended = { ...change, at: 50_000, kind: "ended", text: "west was last heard long ago" } as const;
   const review = reviewOf({ ...facts, evidence: [{ ...evidence, changes: [...evidence.changes, ended] }] });
   assert.equal(review?.timeline.find(({ kind }) => kind === "ended")?.text, "west is silent");
 });
 
-test("an edge that followed later than the primary took writes is told, because its clients waited on", () => {
+test("a review reports an edge that switched noticeably later than the new primary accepted writes", () => {
   const summaryWith = (t6Routed: number) => {
     const chronicle = { ...emptyTimeline, t5Writable: 2000, t6Routed };
     const incident = { kind: "switchover", dataStore: "orders", impactAt: 9000, chronicle, steps: [] };
@@ -83,7 +83,7 @@ test("an edge that followed later than the primary took writes is told, because 
   assert.doesNotMatch(summaryWith(2003)?.join() ?? "edge", /edge/);
 });
 
-test("a restore in place is told as one, with who ordered it before it began", () => {
+test("a review identifies an in-place restore and who requested it", () => {
   const restore: IncidentRecord = {
     schema: 1,
     id: "orders-2",
@@ -136,7 +136,7 @@ test("a restore in place is told as one, with who ordered it before it began", (
   );
 });
 
-test("a failover that waited for a person says for whom, and how long", () => {
+test("a review shows who approved a failover, and how long it waited", () => {
   const chronicle = { ...emptyTimeline, t1Detected: 900, t3Decided: 24_000, t5Writable: 24_700 };
   const failover: IncidentRecord = {
     schema: 1,
@@ -188,7 +188,7 @@ test("a failover that waited for a person says for whom, and how long", () => {
   );
 });
 
-test("a plan that was carried out during it is in its story, also if it began before or ended after it", () => {
+test("a review includes a plan that overlaps the incident", () => {
   const run: Run = {
     schema: 1,
     id: "west.1",
@@ -249,7 +249,7 @@ test("a plan that was carried out during it is in its story, also if it began be
   );
 });
 
-test("changes that repeat are counted, and steps that say nothing to a reader are left out", () => {
+test("a review counts repeated changes, and omits internal steps", () => {
   const step = (name: string) => ({ at: 1, name, outcome: "succeeded", because: "" }) as const;
   const restart = (id: string): IncidentRecord => ({
     schema: 1,
@@ -276,7 +276,7 @@ test("changes that repeat are counted, and steps that say nothing to a reader ar
   assert.equal(review?.timeline.length, 2);
 });
 
-test("test requests that fail again and again are one line", () => {
+test("repeated failures of test requests are one timeline entry", () => {
   const step = (at: number, outcome: "failed" | "succeeded") => ({
     at,
     name: "validate",
@@ -307,7 +307,7 @@ test("test requests that fail again and again are one line", () => {
   );
 });
 
-test("notes and actions of people cannot become markup, and an action is done once", () => {
+test("notes and actions are escaped in Markdown, and an action can be completed only once", () => {
   const noted = changedReview(null, { add: "note", text: "<img src=x> [a](http://b)\n# no" }, "lead", 1);
   const planned = changedReview(noted, { add: "action", text: "a | b", owner: "deputy", due: "" }, "lead", 2);
   const done = changedReview(planned, { add: "done", number: 1, how: "a drill" }, "deputy", 3);
@@ -319,7 +319,7 @@ test("notes and actions of people cannot become markup, and an action is done on
   assert.match(text, /- \[x\] a \\\| b \(deputy\): a drill/);
 });
 
-test("a role has the last person who got it, and the story has each change", () => {
+test("a role shows its latest assignee, and the timeline shows each assignment", () => {
   const led = changedReview(null, { add: "role", role: "Lead" }, "first", 80_000);
   const handed = changedReview(led, { add: "role", role: "lead", person: "a | b" }, "first", 90_000);
   const both = changedReview(handed, { add: "role", role: "scribe" }, "third", 95_000);
@@ -338,7 +338,7 @@ test("a role has the last person who got it, and the story has each change", () 
   assert.match(reviewMarkdown(review, String), /^\| Role: lead \| a \\\| b \|$/m);
 });
 
-test("writes that stopped or were held without a change of primary are counted, also while they stop", () => {
+test("a review counts stopped or held writes without a change of primary, even while they are ongoing", () => {
   const stopped = {
     urgency: "page",
     text: "writes to orders are not served",
@@ -352,7 +352,7 @@ test("writes that stopped or were held without a change of primary are counted, 
   assert.equal(reviewOf(facts)?.withoutWritesMs, null);
 });
 
-test("it is over when its last trouble is, although the alarm waits for a time of calm", () => {
+test("an incident finishes with its last problem, not after the alert's quiet period", () => {
   const endOf = (until: number | null, incidents: readonly IncidentRecord[] = []) => {
     const conditions = { a: { urgency: "page", text: "west is silent", since: 9000, until } } as const;
     const evidence = [{ ...seenBy("east", 9500), alarm: { ...alarm, conditions, closedAt: null } }];

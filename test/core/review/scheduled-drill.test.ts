@@ -1,4 +1,4 @@
-/** Holdfast moves a primary by itself only while one more loss would stop nothing, and says what came of it. */
+/** Scheduled drills move a primary only while one more failure is tolerable, and record the result. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { RequestRecord } from "../../../src/core/model/record.ts";
@@ -20,7 +20,7 @@ const day = 86_400_000;
 const policy = { hour: 3, everyMs: 30 * day };
 const now = Date.parse("2026-12-23T03:10:00Z");
 
-test("it is due in its hour, a month after any change of primary", () => {
+test("a scheduled drill is due in its hour, a month after the last change of primary", () => {
   const moved = (...days: readonly number[]) =>
     isScheduledDrillDue(
       policy,
@@ -49,7 +49,7 @@ const fine: OutlookView = {
   ],
 };
 
-test("it begins while all is well, and not while one more loss would matter", () => {
+test("a scheduled drill starts only while the installation is healthy and can tolerate one more failure", () => {
   const why = (
     sight: Seen = {},
     account: Partial<SituationView> = {},
@@ -80,7 +80,7 @@ test("it begins while all is well, and not while one more loss would matter", ()
   assert.equal(why({}, {}, "fine", { dataStores: parts }), "all data stores are active-active");
 });
 
-test("each primary goes away and comes back to where it was, and the drill has the longest pause", () => {
+test("a scheduled drill moves each primary away and back, and records the longest pause", () => {
   const facts = {
     topology: { ...topology, rehearse: policy },
     view: seen({ leader: "central" }),

@@ -1,11 +1,14 @@
-/** What a person who was woken has to do: nothing that waits until morning is told as urgent, and nobody is sent to bed for nothing. */
+/**
+ * The summary for the on-call operator: what needs action now, what recovers automatically, and what can wait
+ * until morning.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DataStoreView, MemberView, RegionView, StatusView } from "../../../src/core/model/status.ts";
 import { operatorActionText, summarizeSituation } from "../../../src/core/review/situation.ts";
 import { about, led, lost, member, region, regions, store, unprotected, whole } from "./worlds.ts";
 
-test("while all is well there is nothing to say, and nobody asks what a loss would mean", () => {
+test("a healthy installation needs no action, and computes no loss forecast", () => {
   const account = summarizeSituation(whole, () => assert.fail("asked"));
   assert.deepEqual(account, {
     customers: { tone: "good", text: "Customers are served", served: "yes", basis: "health-checks" },
@@ -19,7 +22,7 @@ test("while all is well there is nothing to say, and nobody asks what a loss wou
   });
 });
 
-test("a region is lost and another one serves: the host can wait until morning, and the next loss is named", () => {
+test("after a successful failover, the lost host can wait until morning, and the next risk is named", () => {
   const { you, now, byItself, byMorning, until } = about(lost);
   // That nobody could take over follows from the host.
   assert.deepEqual([you, now, byMorning.length], ["rest", [], 1]);
@@ -28,7 +31,7 @@ test("a region is lost and another one serves: the host can wait until morning, 
   assert.equal(until, "if east failed too, writes to orders stop");
 });
 
-test("what comes back with a lost region is no matter of its own, unless something else is missing too", () => {
+test("lost protection is attributed to the lost region, unless another standby has failed too", () => {
   const keysOf = (view: StatusView) => about(view).byMorning.map(({ key }) => key);
   assert.deepEqual(keysOf(lost), ["region-silent/west"]);
   const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, streaming: false } : one));
@@ -40,14 +43,14 @@ test("what comes back with a lost region is no matter of its own, unless somethi
   ]);
 });
 
-test("a disk that fills up does not wait until morning, although customers are served", () => {
+test("a nearly full disk on the primary needs action now, although customers are served", () => {
   const remarks = [{ key: "disk", urgency: "page", text: "its disk has 3 % left" }] as const;
   const members = [member("pg-east", "east", { role: "primary", state: "primary", remarks })];
   const { you, now } = about({ ...whole, dataStores: [{ ...store, members }] });
   assert.deepEqual([you, now.map(({ key }) => key)], ["act", ["disk/pg-east"]]);
 });
 
-test("a primary that hands over because its disk is full wakes nobody to do what happens by itself", () => {
+test("a primary's full disk needs no action while another member can take over", () => {
   const remarks = [{ key: "disk", urgency: "page", text: "disk full" }] as const;
   const members = led.members.map((one) => (one.name === "pg-east" ? { ...one, remarks } : one));
   const full = { ...led, members, stalled: "the disk of pg-east is full" };
@@ -56,14 +59,14 @@ test("a primary that hands over because its disk is full wakes nobody to do what
   assert.equal(about({ ...whole, dataStores: [{ ...full, takeover: unprotected }] }).you, "act");
 });
 
-test("a copy whose disk is full waits until morning, because writes go on without it", () => {
+test("a standby's full disk can wait until morning", () => {
   const remarks = [{ key: "disk", urgency: "page", text: "disk full" }] as const;
   const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, remarks } : one));
   const { you, now, byMorning } = about({ ...whole, dataStores: [{ ...led, members }] });
   assert.deepEqual([you, now, byMorning.map(({ key }) => key)], ["rest", [], ["disk/pg-north"]]);
 });
 
-test("while another region takes over nobody has to act, and nobody may go", () => {
+test("during a takeover, the operator is told to wait", () => {
   const holding = "waiting for pg-north to report which writes it has";
   const dataStores = [{ ...store, primary: null, holding }];
   const { you, now, byItself } = about({ ...lost, dataStores });
@@ -71,7 +74,7 @@ test("while another region takes over nobody has to act, and nobody may go", () 
   assert.equal(byItself[0], `another region takes over writes to orders if it can: ${holding}`);
 });
 
-test("what only a person can decide is the first thing to do, with the way that loses nothing before the other", () => {
+test("a decision that needs an operator comes first, with the lossless option before the lossy one", () => {
   const withAsk = (asks: DataStoreView["asks"]) => {
     const { you, now } = about({ ...lost, dataStores: [{ ...store, primary: null, ...(asks && { asks }) }] });
     assert.equal(you, "act");
@@ -86,7 +89,7 @@ test("what only a person can decide is the first thing to do, with the way that 
   ]);
 });
 
-test("a person who has to approve a takeover hears so with the first message, before the lease has ended", () => {
+test("a required approval is requested before the lease has expired", () => {
   const takeover = { region: "north", needs: "approval", text: "" } as const;
   const silent = {
     ...whole,
@@ -97,7 +100,7 @@ test("a person who has to approve a takeover hears so with the first message, be
   assert.deepEqual([you, now.map(({ advice }) => advice)], ["act", ["holdfast approve orders"]]);
 });
 
-test("an agent that cannot know sends nobody to bed", () => {
+test("an agent without the control store never says that action can wait until morning", () => {
   const isolated = { ...whole, isStoreLost: true, dataStores: [{ ...store, primary: null }] };
   assert.equal(about({ ...isolated, storeSeenMsAgo: 30_000 }).you, "act");
   // The store may have lost its leader a moment ago.
@@ -114,7 +117,7 @@ const primaryWith = (more: Partial<MemberView>) => ({
 });
 const hour = 3_600_000;
 
-test("nobody is sent to bed before what would hurt customers in the night", () => {
+test("a problem that would affect customers overnight is not deferred until morning", () => {
   const needs = { service: "shop", name: "bank", region: "east", at: 1, tookMs: 9, failed: 0, problem: "" };
   const archive = {
     dataStore: "orders",
@@ -148,7 +151,7 @@ test("nobody is sent to bed before what would hurt customers in the night", () =
   assert.equal(about({ ...whole, unsent: ["messages to chat are not delivered: 404"] }).you, "rest");
 });
 
-test("a strict data store goes on only with its copies, so their host is brought back now", () => {
+test("a strict data store with stalled writes needs its standby's host restored now", () => {
   const stalled = "each commit waits for 1 of pg-north, and none of them is known to stream";
   const silent = regions.map((one) => (one.name === "north" ? { ...one, agentAlive: false } : one));
   const youWith = (isStrict: boolean) => {
@@ -159,7 +162,7 @@ test("a strict data store goes on only with its copies, so their host is brought
   assert.deepEqual(youWith(false), ["wait"]);
 });
 
-test("where nobody can take over, or has for a minute, a person has to act: the hosts to bring back are named", () => {
+test("if no member can take over, or none has for a minute, the operator is told which hosts to restore", () => {
   const unled = { ...led, primary: null, holding: "1 of 3 regions voted" };
   const gone = (...names: string[]) =>
     regions.map((one) => (names.includes(one.name) ? { ...one, agentAlive: false, beatMsAgo: 9000 } : one));
@@ -179,7 +182,7 @@ test("where nobody can take over, or has for a minute, a person has to act: the 
   assert.deepEqual([soon.you, soon.now], ["wait", []]);
 });
 
-test("what has failed, or waits for a person, does not happen by itself", () => {
+test("a failed or operator-gated recovery is not listed as automatic", () => {
   const because = "rejoin of pg-north failed: the disk of pg-north has failed";
   const members = [
     led.members[0] as MemberView,
@@ -205,7 +208,7 @@ test("what has failed, or waits for a person, does not happen by itself", () => 
   assert.deepEqual(withHolding(returns).byItself, [returns]);
 });
 
-test("a region that hears too few others may be the one that is cut off, and says no more than it knows", () => {
+test("a region without a majority reports the customer impact as unknown", () => {
   const alone = regions.map((one) => (one.name === "east" ? one : { ...one, agentAlive: false }));
   const unled = { ...led, primary: null };
   const { customers } = about({ ...whole, region: "east", regions: alone, dataStores: [unled] });
@@ -213,7 +216,7 @@ test("a region that hears too few others may be the one that is cut off, and say
   assert.equal(customers.served, "unknown");
 });
 
-test("nobody is asked to do what nobody can, and each advice fits what is wrong", () => {
+test("advice is actionable, and matches the problem", () => {
   // The lease is renewed, or another region takes over.
   const held = about({ ...whole, dataStores: [{ ...led, frozen: true }] });
   assert.deepEqual([held.you, held.now], ["wait", []]);
@@ -231,12 +234,12 @@ test("nobody is asked to do what nobody can, and each advice fits what is wrong"
   assert.match(byMorning[0]?.advice ?? "", /^bring back pg-west; .* for good: holdfast incident settle/);
 });
 
-test("a process that is refused because its certificate has ended does not wait until morning", () => {
+test("an expired process certificate needs action now", () => {
   const ended = { process: "edge edge-west", endsAt: 1, hasEnded: true } as const;
   assert.equal(about({ ...whole, certificates: [ended] }).you, "act");
 });
 
-test("a region without the control store does not call people in the name of all, and names whom it misses", () => {
+test("a region without the control store qualifies its advice, and names the unreachable regions", () => {
   const hidden = regions.map((one) =>
     one.name === "east" ? one : { ...one, agentAlive: false, isHidden: true },
   );
@@ -249,7 +252,7 @@ test("a region without the control store does not call people in the name of all
   );
 });
 
-test("nobody is sent for a host that runs: what it lacks is its copy", () => {
+test("advice names the standby instead of its host if the host is running", () => {
   const asks = { kind: "loss", awaits: ["west", "east"] } as const;
   const { now } = about({ ...lost, dataStores: [{ ...store, primary: null, asks }] });
   assert.match(
@@ -258,7 +261,7 @@ test("nobody is sent for a host that runs: what it lacks is its copy", () => {
   );
 });
 
-test("nobody is sent to bed while a pause lets reads get older and older", () => {
+test("manually paused replay needs action now, because reads become increasingly stale", () => {
   const heldBy = (why: string) => {
     const replayHeldBy = `replay is blocked by ${why}`;
     const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, replayHeldBy } : one));
@@ -272,7 +275,7 @@ test("nobody is sent to bed while a pause lets reads get older and older", () =>
   assert.deepEqual(heldBy("a reader: pid 7"), ["Customers are served", "rest"]);
 });
 
-test("what is wrong with a member is told apart from what to do, and old reads are named", () => {
+test("a member's problem is separated from its advice, and stale reads are mentioned", () => {
   const todo = (more: Partial<MemberView>) => {
     const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, ...more } : one));
     const { now, byMorning } = about({ ...whole, dataStores: [{ ...led, members }] });
@@ -289,7 +292,7 @@ test("what is wrong with a member is told apart from what to do, and old reads a
   ]);
 });
 
-test("nobody is sent to bed while clients get a certificate that has ended, or ends before morning", () => {
+test("a client-facing certificate that has expired, or expires overnight, needs action now", () => {
   const endingIn = (hours: number) => {
     const clientCertificates = [{ edge: "edge-west", file: "/etc/shop.pem", endsAt: hours * 3_600_000 }];
     const { customers, you, byMorning } = about({
@@ -308,7 +311,7 @@ test("nobody is sent to bed while clients get a certificate that has ended, or e
   ]);
 });
 
-test("when the majority has just come back, the takeover gets its time before somebody is asked to act", () => {
+test("when the majority has just returned, the takeover gets time before an operator is asked to act", () => {
   const rejoining = led.members.map((one) => ({ ...one, state: "rejoining" as const }));
   const dataStores = [{ ...led, primary: null, unledMs: 100_000, members: rejoining }];
   const [west, east, north] = lost.regions as [RegionView, RegionView, RegionView];
@@ -322,7 +325,7 @@ test("when the majority has just come back, the takeover gets its time before so
   assert.doesNotMatch(byItself.join(), /becomes a standby/);
 });
 
-test("a primary that wrote alone falls silent: nobody is told to wait for a takeover that cannot come", () => {
+test("losing a primary without standbys needs action now", () => {
   const silent = regions.map((one) => (one.name === "east" ? { ...one, isGone: true } : one));
   const alone = { ...led, durable: { acknowledgements: 0, standbys: [] }, takeover: unprotected };
   assert.equal(about({ ...whole, regions: silent }).you, "wait");
@@ -330,7 +333,7 @@ test("a primary that wrote alone falls silent: nobody is told to wait for a take
   assert.deepEqual([you, now.map(({ key }) => key)], ["act", ["region-silent/east"]]);
 });
 
-test("a primary that hands over because its gate is gone wakes nobody to do what happens by itself", () => {
+test("a primary's failed gate needs no action while another member can take over", () => {
   const remarks = [{ key: "gate", urgency: "page", text: "its gate does not answer" }] as const;
   const members = led.members.map((one) => (one.name === "pg-east" ? { ...one, remarks } : one));
   const shut = { ...led, members, stalled: "the gate of pg-east does not answer" };
@@ -338,7 +341,7 @@ test("a primary that hands over because its gate is gone wakes nobody to do what
   assert.equal(about({ ...whole, dataStores: [{ ...shut, takeover: unprotected }] }).you, "act");
 });
 
-test("of two data stores, each sentence on writes says of which it is true", () => {
+test("with two data stores, each statement about writes names its data store", () => {
   const other = { ...led, name: "billing" };
   const writes = (...dataStores: (typeof led)[]) => about({ ...whole, dataStores }).writes ?? [];
   assert.equal(writes({ ...led, primary: null }, other)[0], "No member accepts writes to orders");
@@ -350,7 +353,7 @@ test("of two data stores, each sentence on writes says of which it is true", () 
   assert.match(writes(led, { ...other, takeover: losing })[1] ?? "", /billing .* loses at most/);
 });
 
-test("the seconds without protection after a switchover are nobody's work, unless another copy is missing too", () => {
+test("lost protection just after a switchover needs no action, unless another standby is missing too", () => {
   const former = member("pg-west", "west", { state: "stopped", role: "none", streaming: false, epoch: 2 });
   const after = (others: typeof led.members) =>
     about({ ...whole, dataStores: [{ ...led, takeover: unprotected, members: [former, ...others] }] });
@@ -361,7 +364,7 @@ test("the seconds without protection after a switchover are nobody's work, unles
   assert.ok(worse.byMorning.some(({ key }) => key === "unprotected/orders"));
 });
 
-test("where a takeover needs a person, none is said to come without one", () => {
+test("in mode approve, the takeover forecast mentions the approval", () => {
   const dataStores = [{ ...led, primary: null, unledMs: 2000 }];
   assert.match(about({ ...whole, mode: "approve", dataStores }).byItself.join(), /and an operator approves/);
 });

@@ -1,4 +1,4 @@
-/** What the verdict says when the requests of users are measured. */
+/** The verdict when user requests are measured. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TrafficView } from "../../../src/core/model/traffic/traffic-failover.ts";

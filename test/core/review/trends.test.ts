@@ -1,4 +1,4 @@
-/** Figures of months: one trouble counts once, and few values are said to be few. */
+/** Monthly trends: each incident counts once, and small samples are shown as such. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AlertRecord } from "../../../src/core/model/notification.ts";
@@ -38,7 +38,7 @@ function alarm(openedAt: number): AlertRecord {
 const drill = (at: number, outcome: DrillRecord["outcome"], recoveredMs: number) =>
   ({ id: `drill-${at}`, at, outcome, recoveredMs, detectedMs: null }) as DrillRecord;
 
-test("an alarm, what two regions saw of it, and its failover are one incident", () => {
+test("an alert, its evidence from two regions, and its failover count as one incident", () => {
   const at = now - 3_600_000;
   const seen = (region: string, failed: number) =>
     ({ region, alarm: alarm(at), requests: { answered: 100, failed, held: 0 } }) as never;
@@ -56,7 +56,7 @@ test("an alarm, what two regions saw of it, and its failover are one incident", 
   assert.equal(incidents?.budget?.toFixed(6), (2 / 2592).toFixed(6));
 });
 
-test("a failover that people have taken back before an alarm is an incident of its own", () => {
+test("a failover that was failed back before an alert is a separate incident", () => {
   const at = now - 3_600_000;
   const incidents = [
     failover(at - 40_000, 5000),
@@ -67,7 +67,7 @@ test("a failover that people have taken back before an alarm is an incident of i
   assert.deepEqual(changesDuring(alarm(at), incidents.toSpliced(1, 1), now), incidents.toSpliced(1, 1));
 });
 
-test("months go back to the first that had something, and drills that prove nothing do not count", () => {
+test("trends start at the first month with data, and exclude unproven drills", () => {
   const day = 86_400_000;
   const { months, availability } = trendsOf({
     ...nothing,
@@ -85,7 +85,7 @@ test("months go back to the first that had something, and drills that prove noth
   assert.deepEqual(trendsOf(nothing).months, []);
 });
 
-test("no month is left out, whatever the day", () => {
+test("trends skip no month, on any day of the year", () => {
   for (let day = 0; day < 366; day++) {
     const at = Date.UTC(2027, 0, 1) + day * 86_400_000;
     const { months } = trendsOf({ ...nothing, now: at, drills: [drill(at - 300 * 86_400_000, "met", 1)] });
@@ -108,7 +108,7 @@ test("one value is shown as itself, two as both, and more as a median with the w
   assert.deepEqual([0, 0.0001, 0.0123, 1.5].map(describeBudget), ["0 %", "< 0.1 %", "1.2 %", "150 %"]);
 });
 
-test("each outage of one alarm uses the budget, and what overlaps counts once", () => {
+test("each outage of an alert uses error budget, and overlaps count once", () => {
   const at = now - 3_600_000;
   const stopped = { urgency: "page", text: "", since: at + 3000, until: at + 11_000 } as const;
   const { conditions, ...rest } = alarm(at);
@@ -121,7 +121,7 @@ test("each outage of one alarm uses the budget, and what overlaps counts once", 
   assert.equal(months.at(-1)?.incidents.hurtMs, 16_000);
 });
 
-test("an outage whose alarm opened late is one incident, noticed at its first sign by whichever agent", () => {
+test("an outage whose alert opened late is one incident, detected at the first sign that any agent saw", () => {
   const at = now - 3_600_000;
   const since = at + 3000;
   const stopped = { urgency: "page", text: "", since, until: at + 105_000 } as const;

@@ -1,4 +1,4 @@
-/** "Customers are served" is said only by an agent that can know it. */
+/** An agent reports "Customers are served" only if it can know that. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DataStoreView, MemberView, StatusView } from "../../../src/core/model/status.ts";
@@ -27,7 +27,7 @@ test("customers are served if writes have a primary and the agent is up to date"
   assert.equal(headOf(calm), "Customers are served");
 });
 
-test("an agent that cannot know says so", () => {
+test("an agent without the control store reports that it does not know", () => {
   assert.equal(
     headOf({ ...calm, storeSeenMsAgo: null }),
     "The agent of eu-west does not know yet whether customers are served",
@@ -36,13 +36,13 @@ test("an agent that cannot know says so", () => {
   assert.match(headOf(lost), /^The agent of eu-west does not know whether writes to orders are served/);
 });
 
-test("while the region of a primary is silent, nobody knows whether its writes are served", () => {
+test("writes may wait while the primary's region is unresponsive", () => {
   const west = { name: "west", state: "active", agentAlive: true, beatMsAgo: 2000, sees: {} } as const;
   assert.equal(headOf({ ...calm, regions: [west] }), "Customers are served");
   assert.equal(headOf({ ...calm, regions: [{ ...west, isGone: true }] }), "Writes to orders may wait");
 });
 
-test("customers are not served while a data store has no primary, or a journey fails", () => {
+test("customers are not served while a data store has no primary, or a synthetic check fails", () => {
   const empty = { ...store, primary: null, phase: "none" } as const;
   assert.equal(
     headOf({ ...calm, dataStores: [empty] }),
@@ -69,7 +69,7 @@ test("customers are not served while a data store has no primary, or a journey f
   );
 });
 
-test("what a service needs of others is told when it fails twice, or its certificate is about to end", () => {
+test("a dependency is reported after two failures, or when its certificate is about to expire", () => {
   const day = 86_400_000;
   const one = {
     service: "shop",
@@ -87,13 +87,13 @@ test("what a service needs of others is told when it fails twice, or its certifi
   );
 });
 
-test("a primary whose commits wait, and edges without the newest table, are no proof that customers are served", () => {
+test("stalled commits or an outdated routing table prevent the verdict that customers are served", () => {
   const stalled = "each commit waits for 1 of pg-east, and none of them is known to stream";
   assert.equal(headOf({ ...calm, dataStores: [{ ...store, stalled }] }), "Writes to orders may wait");
   assert.match(headOf({ ...calm, unpublished: "no space" }), /^Requests may follow outdated routes/);
 });
 
-test("a copy of the WAL that streams is named too while its disk has no room for what a member misses", () => {
+test("a WAL copy's low disk space is reported while it streams", () => {
   const told = (more: Partial<MemberView>) => {
     const walCopy = member("orders-wal", "north", { role: "none", ...more });
     return conditionsOf({ ...calm, dataStores: [{ ...store, walCopy }] }).map(({ key }) => key);

@@ -1,4 +1,4 @@
-/** The WAL that a witness keeps counts wherever commits may wait for a copy. */
+/** A witness's WAL copy is treated like a standby wherever commits may wait for it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { lowestWalEnd } from "../../../src/agent/process/open-wal-copies.ts";
@@ -18,7 +18,7 @@ const keptIn = (folder: string) => ({
   })),
 });
 
-test("strict writes that wait for a silent witness cannot wait until morning", () => {
+test("strict writes that wait for an unresponsive witness need action now", () => {
   const store = {
     ...led,
     isStrict: true,
@@ -31,12 +31,12 @@ test("strict writes that wait for a silent witness cannot wait until morning", (
   assert.ok(now.some(({ key }) => key === "writes-stalled/orders"));
 });
 
-test("that it gets no WAL is not over because the primary is gone", () => {
+test("a WAL copy's streaming problem does not resolve while there is no primary", () => {
   const store = { ...led, walCopy: member("orders-wal", "west", { role: "none", streaming: false }) };
   assert.ok(isUnmeasured({ ...lost, dataStores: [{ ...store, primary: null }] }, "not-streaming/orders-wal"));
 });
 
-test("a new topology is judged by it too, and does not move it", () => {
+test("topology changes are checked against the WAL copy, and cannot move its directory", () => {
   const facts = { leading: new Set<string>(), alive: new Set<string>() };
   assert.ok(watchedIn(keptIn("/wal")).has("orders-db-wal"));
   assert.match(whyNotApplicable(keptIn("/wal"), keptIn("/other"), facts).join(), /would start empty/);
@@ -44,7 +44,7 @@ test("a new topology is judged by it too, and does not move it", () => {
   assert.match(irreversibleChanges(diffTopologies(plain, keptIn("/wal"))).join(), /WAL contains row data/);
 });
 
-test("it keeps what the members of today lack, not those that it was opened with", () => {
+test("a WAL copy retains WAL for the members of the current topology", () => {
   const agents = Object.fromEntries(
     ["west", "central"].map((region, at) => [
       region,

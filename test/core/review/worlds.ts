@@ -1,4 +1,4 @@
-/** Situations of three regions, as an agent sees them, and what is said of them. */
+/** Three-region situations as an agent sees them, and the text that describes them. */
 import type { OutlookView } from "../../../src/core/model/review/recent.ts";
 import type {
   DataStoreView,

@@ -1,4 +1,4 @@
-/** Which plans begin by themselves, as an agent sees it that has led nothing. */
+/** Plans that start automatically after a failover, on an agent that was never primary. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Topology } from "../../../src/core/model/topology.ts";
@@ -34,7 +34,7 @@ class World {
   }
 }
 
-test("an agent that has led nothing knows which region was lost, and since when", () => {
+test("an agent that was never primary knows which region was lost, and when", () => {
   const world = new World();
   assert.deepEqual(world.look({ member: "pg-west", epoch: 3 }), []);
   world.now += 7000;
@@ -48,7 +48,7 @@ test("an agent that has led nothing knows which region was lost, and since when"
   assert.equal(world.look({ member: "pg-east", epoch: 8 }).length, 2);
 });
 
-test("who has heard nothing for a minute leaves what happened meanwhile to the others", () => {
+test("an agent without the store for a minute starts no plan for missed failovers", () => {
   const world = new World();
   world.look({ member: "pg-west", epoch: 3 });
   world.now += 70_000;
@@ -59,7 +59,7 @@ test("who has heard nothing for a minute leaves what happened meanwhile to the o
   assert.deepEqual(world.look({ member: "pg-west", epoch: 6 }), [], "it was stopped");
 });
 
-test("checks of the data follow every failover, once", () => {
+test("data checks run once after every failover", () => {
   const checks = { totals: { database: null, query: "select 0", expect: "0" } };
   const dataStores = topology.dataStores.map((store) => ({ ...store, checks }));
   const begun = (of: Topology) => {

@@ -1,4 +1,4 @@
-/** What an agent makes of a step, with orders and receivers of the test. */
+/** How an agent performs plan steps, against fake orders and receivers. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -22,7 +22,7 @@ const run = {
   answers: [],
 } as unknown as Run;
 
-test("a region that is not drained has nothing to end, also while edges elsewhere are late", async () => {
+test("undraining a region that is not drained sends no order", async () => {
   const undrain: PlanStep = { id: "requests", after: [], act: { kind: "undrain", region: "west" } };
   const ordered: string[] = [];
   const drain = async (region: string) => {
@@ -46,7 +46,7 @@ test("a region that is not drained has nothing to end, also while edges elsewher
   assert.deepEqual(ordered, ["west"]);
 });
 
-test("an answer without an end is cut off, and a password in an address is shown to nobody", async () => {
+test("an endless response is truncated, and a password in a URL is never shown", async () => {
   const endless = new ReadableStream<Uint8Array<ArrayBuffer>>({
     pull: (controller) => controller.enqueue(new Uint8Array(100_000).fill(97)),
   });
@@ -67,7 +67,7 @@ test("an answer without an end is cut off, and a password in an address is shown
   assert.doesNotMatch(command, /pa%40ss/);
 });
 
-test("a step may take a month", async () => {
+test("a step with a 30-day timeout is not aborted early", async () => {
   const act: StepAction = { kind: "command", run: "copy", region: null, repeatable: false };
   const slowly = async (_name: string, _told: object, signal: AbortSignal) => {
     await new Promise((resolve) => setTimeout(resolve, 20));
@@ -78,7 +78,7 @@ test("a step may take a month", async () => {
   assert.equal((await perform(parts, run, step, "k")).kind, "done");
 });
 
-test("a failover is approved in the name of the person who did it", async () => {
+test("a plan's failover approval is attributed to the operator who gave it", async () => {
   const step: PlanStep = {
     id: "go",
     after: [],

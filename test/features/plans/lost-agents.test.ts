@@ -1,4 +1,6 @@
-/** What agents do with runs of others, on a clock of the test: who is taken for gone, and what begins by itself. */
+/**
+ * Runs that other agents started, on a manual clock: detecting lost agents, and starting plans automatically.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -116,7 +118,7 @@ const begun: Run = {
   progress: { stop: { state: "begun", by: "east/1", tries: 1, at: 1, because: "" } },
 };
 
-test("nobody is taken for gone between two heartbeats, or while this agent could hear nobody", async () => {
+test("no agent is presumed dead between two heartbeats, or while the control store is unreachable", async () => {
   const world = new World();
   world.swap("run/west.1", 0, runText(begun, seal));
   world.beat("east");
@@ -136,7 +138,7 @@ test("nobody is taken for gone between two heartbeats, or while this agent could
   assert.equal(await questionAfter(30_000), "unknown");
 });
 
-test("an agent begins nothing before the others know it", async () => {
+test("an agent starts no step before its heartbeat is published, or while it is paused", async () => {
   const world = new World();
   const central = world.agent("central");
   assert.equal(
@@ -154,7 +156,7 @@ test("an agent begins nothing before the others know it", async () => {
   assert.deepEqual(world.happened, ["stop"]);
 });
 
-test("agents that each know of the loss of another data store begin one run, and never again for the same loss", async () => {
+test("agents that see the loss of different data stores start one run, and never another for the same loss", async () => {
   const world = new World();
   const lost = (incident: string): DuePlan => ({
     plan: "lose west",
@@ -184,7 +186,7 @@ test("agents that each know of the loss of another data store begin one run, and
   assert.equal(central.all().filter(({ by }) => by === "holdfast").length, 0);
 });
 
-test("an agent that never starts a run forgets those of others, but none that is open", async () => {
+test("an agent prunes other agents' old runs, but keeps open ones", async () => {
   const world = new World();
   const central = world.agent("central");
   const open: Run = { ...begun, id: "west.open", at: 0 };
@@ -197,7 +199,7 @@ test("an agent that never starts a run forgets those of others, but none that is
   assert.deepEqual([central.all().length, central.all().at(-1)?.id], [101, "west.open"]);
 });
 
-test("of two people who start one plan at once, through two agents, one is told that it is under way", async () => {
+test("of two simultaneous starts of one plan on two agents, one is rejected as already running", async () => {
   const world = new World();
   const agents = [world.agent("central"), world.agent("east")];
   const start = (agent: Agent, request: string) =>
@@ -223,7 +225,7 @@ test("of two people who start one plan at once, through two agents, one is told 
   assert.equal(world.records.size, 2);
 });
 
-test("an agent that has not yet heard of the run that another one has just begun begins no second one", async () => {
+test("an agent that has not yet seen another agent's new run starts no duplicate", async () => {
   const world = new World();
   const start = (region: string, request: string) =>
     world.agent(region).start(request, { plan: "leave west", by: "holdfast", why: "" }, soon());
@@ -233,7 +235,7 @@ test("an agent that has not yet heard of the run that another one has just begun
   assert.equal(world.records.size, 1);
 });
 
-test("a signed record that somebody puts back begins no step again, also after a restart of the agent", async () => {
+test("replaying an old signed record repeats no step, even after an agent restart", async () => {
   const world = new World();
   const central = world.agent("central");
   world.beat("central");
@@ -262,7 +264,7 @@ test("a signed record that somebody puts back begins no step again, also after a
   assert.equal(restarted.all()[0]?.ended?.how, "done", "who knows better has written it again");
 });
 
-test("a plan begins whenever it is wanted, also if the control store has forgotten its runs and the hosts have not", async () => {
+test("a plan can start again after the control store has lost runs that the hosts still remember", async () => {
   const world = new World();
   const central = world.agent("central");
   const carryOut = async (agent: Agent, plan: string) => {
@@ -283,7 +285,7 @@ test("a plan begins whenever it is wanted, also if the control store has forgott
   await carryOut(world.agent("central"), "leave west");
 });
 
-test("a plan that is started at a host without its disk is carried on by hosts that know earlier runs of it", async () => {
+test("a plan started on a host that lost its disk is continued by hosts that remember earlier runs", async () => {
   const world = new World();
   const known = world.agent("central");
   const carryOut = async (plan: string) => {
@@ -319,7 +321,7 @@ test("a plan that is started at a host without its disk is carried on by hosts t
   assert.equal(world.happened.length, before + 1);
 });
 
-test("a step whose agent has a disk that hangs is known to the others", async () => {
+test("a step's outcome is published even if its agent's disk hangs", async () => {
   const world = new World();
   world.isDiskHung = true;
   world.beat("central");

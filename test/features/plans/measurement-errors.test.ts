@@ -17,7 +17,7 @@ const responses: Readonly<Record<string, readonly [status: number, body: string,
   range: [200, '{"data":{"resultType":"matrix","result":[{"values":[]}]}}', /matrix/],
 };
 
-test("a response that is no result is reported with its status, and never as a syntax error", async (t) => {
+test("a response without a result is reported with its status, never as a syntax error", async (t) => {
   const server = createServer(({ url = "" }, response) => {
     const [status, body] = responses[url.split("=")[1] ?? ""] ?? [404, ""];
     response.writeHead(status).end(body);

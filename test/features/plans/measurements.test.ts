@@ -1,4 +1,7 @@
-/** What agents measure besides the status: customers who are served, and a version that answers worse than the old one. */
+/**
+ * Measurements for plan conditions: whether customers are served, and whether a new version is worse than the
+ * old one.
+ */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -97,7 +100,7 @@ class World {
   }
 }
 
-test("a journey that writes runs again until it has passed, and not for each look of the same step", async () => {
+test("a synthetic check that writes is retried until it passes, and then not again in the same step", async () => {
   const condition: Condition = { kind: "journey", service, name: "buy" };
   const world = new World(writing);
   world.journey = "status 503";
@@ -119,7 +122,7 @@ test("a journey that writes runs again until it has passed, and not for each loo
   assert.equal(world.journeys, 5, "the next step wants to know it anew");
 });
 
-test("customers are served only when journeys pass, and requests at the edges neither fail nor are late", async () => {
+test("customers are served only if synthetic checks pass, and edge requests are neither failing nor slow", async () => {
   const served: Condition = { kind: "served" };
   const world = new World();
   assert.equal(world.measurements.whyNot(served), null);
@@ -147,7 +150,7 @@ test("customers are served only when journeys pass, and requests at the edges ne
   );
 });
 
-test("a new version passes with enough good answers, and is hopeless when it fails more often than the old one", async () => {
+test("a new version passes with enough good responses, and fails early if its error rate is higher", async () => {
   const sound = (region: string): Condition => ({
     kind: "sound",
     service,
@@ -185,7 +188,7 @@ test("a new version passes with enough good answers, and is hopeless when it fai
   assert.equal(await good.after(2, sound("central")), null, "the agent of central compares it");
 });
 
-test("a count that was left in the middle says nothing of customers later", async () => {
+test("counts from an abandoned measurement do not affect a later one", async () => {
   const served: Condition = { kind: "served" };
   const world = new World();
   await world.after(2, served);
@@ -201,7 +204,7 @@ test("a count that was left in the middle says nothing of customers later", asyn
   for (let second = 0; second < 8; second++) assert.notEqual(await world.after(1, served, fail), "");
 });
 
-test("of two versions in one region, the new one is compared with the old one, also in how long it takes", async () => {
+test("a new version is compared with the old one in its region, by errors and by latency", async () => {
   const sound: Condition = {
     kind: "sound",
     service,
@@ -248,7 +251,7 @@ test("of two versions in one region, the new one is compared with the old one, a
   assert.equal(slow.isUnattainable, true);
 });
 
-test("rows are asked of the primary, and customers are counted where they enter", () => {
+test("row conditions are measured at the primary, and served conditions in the regions that receive traffic", () => {
   const [{ name: dataStore } = assert.fail()] = topology.dataStores;
   const rows: Condition = { kind: "rows", dataStore, database: null, query: "select 1", expect: "1" };
   const measuring = (condition: Condition, sights: Seen) =>

@@ -1,4 +1,4 @@
-/** Three agents carry a run on through a real control store, and die in the middle of its steps. */
+/** Three agents execute a run through a real control store, and are killed in the middle of its steps. */
 
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -203,7 +203,7 @@ async function carryOut(
   }
 }
 
-test("whichever step its agent dies in, the run ends, and what may not happen twice has happened once", async () => {
+test("a run finishes whichever step its agent is killed in, and non-idempotent steps run once", async () => {
   for (const [index, dieAt] of ["", "stop", "drain", "switchover", "scale"].entries()) {
     const { run, happened } = await carryOut(`west.${index}`, dieAt);
     assert.equal(run.ended?.how, "done", `${dieAt}: ${JSON.stringify(run)}`);
@@ -214,7 +214,7 @@ test("whichever step its agent dies in, the run ends, and what may not happen tw
   }
 });
 
-test("a plan that follows a failover begins once for each loss, whichever agents know of it", async () => {
+test("a plan that follows a failover starts once per loss, however many agents see it", async () => {
   const world = new World();
   world.due = ["a", "b"].map((incident) => ({
     plan: plan.name,
@@ -235,7 +235,7 @@ test("a plan that follows a failover begins once for each loss, whichever agents
   }
 });
 
-test("a run that somebody has changed in the store is ignored, and one with a new word is left alone", () => {
+test("a run record that was tampered with is unreadable, and one with an unknown step kind is left alone", () => {
   const done = { state: "done", by: "east/1", tries: 1, at: 1, because: "" };
   const run: Run = {
     schema: 1,

@@ -1,4 +1,4 @@
-/** The rules of live drills (DRILL-1 to DRILL-6), and that the cases notice when one of them is broken. */
+/** The rules of live drills (DRILL-1 to DRILL-6), with mutants that the cases must detect. */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -72,7 +72,7 @@ const mutants: readonly (readonly [string, string])[] = [
 ];
 
 for (const [text, replacement] of mutants)
-  test(`a case notices "${replacement}" in place of "${text}"`, async () => {
+  test(`a case detects "${replacement}" in place of "${text}"`, async () => {
     const folder = mkdtempSync(join(tmpdir(), "holdfast-mutant-"));
     try {
       mkdirSync(join(folder, "review"));

@@ -1,4 +1,4 @@
-/** A new version against the old one: when it is as good, when it is worse, and when nobody can say. */
+/** Comparing a new version with the old one: as good, worse or undecided. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Random } from "../../../../src/core/model/primitives/random.ts";
@@ -8,7 +8,7 @@ const others = { answered: 900, failed: 0 };
 const kindOf = (answered: number, failed: number, elsewhere = others) =>
   compareResponses({ answered, failed }, elsewhere, 50, 0.01).kind;
 
-test("one that fails 5 % of its requests is worse after some ten failures, and 50 healthy answers are enough", () => {
+test("a 5 % error rate is judged worse after about ten failures, and 50 successful responses pass", () => {
   const first = Array.from({ length: 400 }, (_, n) => n + 1).find(
     (n) => kindOf(n, Math.floor(n / 20)) === "worse",
   );
@@ -18,7 +18,7 @@ test("one that fails 5 % of its requests is worse after some ten failures, and 5
   assert.equal(kindOf(0, 0), "undecided");
 });
 
-test("who fails as often as the others is as good, and one failure is bad luck", () => {
+test("an unchanged error rate passes, and a single failure is not judged worse", () => {
   assert.equal(kindOf(1000, 50, { answered: 9000, failed: 450 }), "as-good");
   assert.equal(kindOf(60, 1), "undecided");
   assert.equal(kindOf(200, 1), "as-good");
@@ -65,7 +65,7 @@ function tryVersion(random: Random, failing: { readonly old: number; readonly ne
   return null;
 }
 
-test("fifty sound versions in a row pass, however often the service fails as a rule, and each bad one is found before its 50th failure", () => {
+test("fifty good versions pass at any baseline error rate, and each bad one is detected before its 50th failure", () => {
   const random = new Random(7, "versions");
   for (const usual of [0, 0.001, 0.01, 0.05])
     for (let count = 1; count <= 50; count++) {

@@ -1,4 +1,4 @@
-/** Plans that people write: what they compile to, what is refused, and the order of their steps. */
+/** User-defined plans: compilation, validation and step order. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compileTopology } from "../../../../src/core/config/spec.ts";
@@ -41,7 +41,7 @@ const factsOf = (topology: Topology, dead: readonly string[] = []) => ({
   whyNoDrain: () => "",
 });
 
-test("a plan that leaves its region out is there for each, with the steps of what it contains", () => {
+test("a plan without a region is expanded for each region, with the steps of its included plans", () => {
   const topology = topologyWith(loseRegion);
   assert.deepEqual(planNames(topology).slice(-2), ["lose-region west", "lose-region central"]);
   const plan = expandPlan(factsOf(topology), "lose-region west") ?? assert.fail();
@@ -75,7 +75,7 @@ test("a plan that leaves its region out is there for each, with the steps of wha
   assert.match(text, /Send POST .* \(together with the step before\)/);
 });
 
-test("a step waits for none that the case leaves out, also at the end of a plan within the plan", () => {
+test("a step does not depend on steps that the case excludes, including those of a nested plan", () => {
   const person = (name: string, more = "") => `    - { name: ${name}, do: { person: { text: x } }${more} }\n`;
   const topology = topologyWith(
     `${head("outer")}  steps:\n    - { name: inner, only: unplanned, do: { plan: { name: inner } } }\n${person("last")}` +
@@ -87,7 +87,7 @@ test("a step waits for none that the case leaves out, also at the end of a plan 
   assert.deepEqual(links("unplanned"), [["inner/first"], ["last", "inner/first"], ["served", "last"]]);
 });
 
-test("a second endpoint of a region waits for its version to be tried, and a plan leads a part of the requests there", () => {
+test("a versioned endpoint gets no traffic until a plan routes a share of requests to it", () => {
   const deploy = `${head("deploy")}  steps:\n    - { name: canary, do: { drain: { service: orders, percent: 10, toVersion: 2.10 } } }\n`;
   const withVersion = composed().replace(
     /^( +)endpoints:\n( +)- region: west\n/m,
@@ -117,7 +117,7 @@ test("a second endpoint of a region waits for its version to be tried, and a pla
   );
 });
 
-test("one plan goes through the regions one by one, and its commands learn each region", () => {
+test("a plan can visit regions in sequence, and passes each region to its commands", () => {
   const each = (region: string) =>
     `    - { name: ${region}, do: { plan: { name: deploy, region: ${region} } } }\n`;
   const topology = topologyWith(
@@ -141,7 +141,7 @@ test("one plan goes through the regions one by one, and its commands learn each 
   );
 });
 
-test("the checks of a data store judge every plan at its end, in both cases, and are a plan of their own", () => {
+test("data checks run at the end of every plan in both cases, and form the verify plan", () => {
   const checks = "  checks: { totals: { query: select count(*) from orders where total < 0, expect: 0 } }\n";
   const only = `${head("half")}  steps:\n    - { name: move, only: planned, do: { leave: {} } }\n`;
   const text = composed().replace(/^ {2}members:\n/m, (found) => checks + found) + loseRegion + only;
@@ -157,7 +157,7 @@ test("the checks of a data store judge every plan at its end, in both cases, and
     }
 });
 
-test("a wait for the copies ends when none is further behind than it allows", () => {
+test("a wait for standbys finishes when none exceeds the lag limit", () => {
   const view = seen({});
   const [store = assert.fail()] = view.dataStores;
   const members = store.members.map((one) => ({ ...one, lagBytes: one.region === "east" ? 5000 : 0 }));
@@ -170,7 +170,7 @@ test("a wait for the copies ends when none is further behind than it allows", ()
   );
 });
 
-test("a topology without plans has the digest that it had", () => {
+test("a topology without plans has no plans field, and plans change the digest", () => {
   const [before, after] = [topologyWith(""), topologyWith(loseRegion)];
   assert.equal("plans" in before, false);
   assert.notEqual(before.digest, after.digest);
@@ -182,7 +182,7 @@ metadata: { name: haproxy-west }
 spec: { region: west, plane: { haproxy: { http: "127.0.0.1:9999", stateDir: ./haproxy } } }
 `;
 
-test("what can never work is refused at its place", () => {
+test("a plan that can never run is rejected with the reason", () => {
   const step = (act: string, more = "") => `  steps:\n    - { name: one, do: { ${act} }${more} }\n`;
   const refusals: readonly (readonly [string, RegExp])[] = [
     [head("leave") + step("person: { text: x }"), /"leave" is the name of a built-in plan/],

@@ -1,4 +1,6 @@
-/** How to leave a region and to return to it: the steps of both cases, what is done already, and what would fail. */
+/**
+ * The built-in leave and return plans: planned and unplanned steps, completed steps, and predicted failures.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { PlansView, PlanView } from "../../../../src/core/model/plan.ts";
@@ -16,7 +18,7 @@ const planOf = (name: string) => (given: PlanFacts, region: string) =>
 const [leavePlan, returnPlan] = [planOf("leave"), planOf("return")];
 const commands = (plan: PlanView, now = plan.now) => stepsIn(plan, now).map(({ command }) => command);
 
-test("who leaves the region of a primary drains it first, then hands over; a dead one is waited for", () => {
+test("the leave plan drains a primary's region before the switchover, and waits for the failover if the region is lost", () => {
   const plan = leavePlan(facts({}), "west");
   assert.equal(plan.now, "planned");
   assert.deepEqual(commands(plan), [
@@ -35,7 +37,7 @@ test("who leaves the region of a primary drains it first, then hands over; a dea
   );
 });
 
-test("a step that is done says so, and one that would fail says why", () => {
+test("a plan marks completed steps, and explains why a step would fail", () => {
   const begun = leavePlan(facts({ drained: { west: 4 } }), "west");
   assert.deepEqual(
     begun.steps.map(({ isDone }) => isDone),
@@ -52,7 +54,7 @@ test("a step that is done says so, and one that would fail says why", () => {
   assert.equal(left.steps.at(-1)?.isDone, true, "customers count once the other steps are done");
 });
 
-test("who returns waits until the region is whole, and gives back what belongs there", () => {
+test("the return plan waits until the region is healthy, then undrains it and fails back", () => {
   const plan = returnPlan(facts({ leader: "central", drained: { west: 4 } }), "west");
   assert.deepEqual(commands(plan), [
     "holdfast status",
@@ -67,7 +69,7 @@ test("who returns waits until the region is whole, and gives back what belongs t
   assert.equal(commands(returnPlan(facts({}), "east")).length, 3, "no primary belongs to east");
 });
 
-test("a page to print has both cases, every command, and where things are", () => {
+test("a printable plan has both cases, every command, and the addresses of components", () => {
   const plan = leavePlan(facts({}), "west");
   const places = [{ region: "west", hasVote: true, parts: ["agent 10.1.0.5:7400"] }];
   const view: PlansView = { region: "central", at: 0, topology: "shop", plans: [plan], places, majority: 2 };
@@ -81,7 +83,7 @@ test("a page to print has both cases, every command, and where things are", () =
   assert.match(text, /^leave west, if the region answers[\s\S]*took {7}310 ms, median of 4/);
 });
 
-test("a plan whose steps lead nowhere says so before them, with what helps", () => {
+test("a plan that cannot proceed shows the reason and a remedy before its steps", () => {
   assert.equal(whyStuck(seen({ dead: ["west"] }), 2), "");
   assert.match(whyStuck(seen({ dead: ["west", "east"] }), 2), /^only 1 of the agents/);
   const stuck = whyStuck({ ...seen({}), isStoreLost: true }, 2);

@@ -1,4 +1,6 @@
-/** A run that tries a new version: it waits while another region is lost, and the agent that compares has the last word. */
+/**
+ * A rollout pauses while another region is lost, and the agent that compares the versions decides the result.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Run } from "../../../../src/core/model/run.ts";
@@ -64,7 +66,7 @@ function after(run: Run, sights: Seen, measured: string | null, seenForMs = 0): 
 
 const statesOf = ({ progress }: Run) => steps.map(({ id }) => progress[id]?.state);
 
-test("while another region is lost a bake neither passes nor runs out, and it begins again afterwards", () => {
+test("a bake neither passes nor times out while another region is lost, and restarts afterwards", () => {
   for (const measured of ["", "undecided: 3 of 50 requests were answered"]) {
     const paused = after(runWith("ordered"), { trial: "paused" }, measured, 10 * withinMs);
     assert.deepEqual(statesOf(paused), ["ready", undefined], measured);
@@ -79,7 +81,7 @@ test("a version that has passed gets all requests only when the other regions se
   assert.deepEqual(statesOf(after(paused, { trial: "on" }, "")), ["done", "begun"]);
 });
 
-test("the agent that compares says why a bake has run out, and others wait for it", () => {
+test("the comparing agent explains a bake's timeout, and other agents wait for it", () => {
   const run = runWith("ordered");
   assert.equal(after(run, { trial: "on" }, null, withinMs), run);
   const undecided = after(run, { trial: "on" }, "undecided: 3 of 50 requests were answered", withinMs);
@@ -88,7 +90,7 @@ test("the agent that compares says why a bake has run out, and others wait for i
   assert.match(silent.progress.bake?.because ?? "", /no agent could check the condition/);
 });
 
-test("a step that waits says what for, in few writes, and a person may skip it before its time is over", () => {
+test("a waiting step records its reason with few writes, and an operator may skip it before its timeout", () => {
   const run = runWith("ordered");
   const few = (count: number) => `undecided: ${count} of 50 requests were answered`;
   assert.equal(after(run, { trial: "on" }, few(1), 2000), run);
@@ -106,7 +108,7 @@ test("a step that waits says what for, in few writes, and a person may skip it b
   assert.deepEqual(statesOf(after(skipped, { trial: "on" }, few(4))), ["skipped", "begun"]);
 });
 
-test("a version whose step was skipped after its order is taken back with the rest", () => {
+test("a rollback includes a version whose step was skipped after it was ordered", () => {
   const ordered = { state: "ordered", by: "east/1", tries: 1, at: 1, because: "" } as const;
   const run = { ...runWith("done"), progress: { ...runWith("done").progress, all: ordered } };
   const given = { step: "all", by: "lead", why: "an edge is late", at: 1 };

@@ -1,4 +1,7 @@
-/** Runs of plans while agents die at every step: each ends or asks, and nothing runs twice that may not. */
+/**
+ * Plan runs with agents killed at every step: each run finishes or asks an operator, and no non-idempotent
+ * step runs twice.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -168,7 +171,7 @@ const good = (may: readonly RunResponse[]) =>
 const countOf = ({ run }: World, step: string) =>
   run.answers.filter((one) => one.step === step && one.answer === "again").length;
 
-test("without a fault each step is done once, and a person is asked only what is for people", () => {
+test("without faults each step runs once, and only manual steps ask an operator", () => {
   const world = new World();
   world.settle(["west", "central", "east"]);
   assert.deepEqual(
@@ -188,7 +191,7 @@ test("without a fault each step is done once, and a person is asked only what is
   assert.deepEqual([...world.happened.values()], [1, 1, 1, 1]);
 });
 
-test("the agent is killed at each step, before its effect, after it, and after it was told: the run goes on or asks", () => {
+test("a run continues or asks an operator if its agent is killed before or after any step's effect", () => {
   for (const at of steps.keys())
     for (const when of ["before", "after"] as const) {
       const world = new World();
@@ -225,7 +228,7 @@ const event = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("fail" as const), at: fc.nat(6) }) },
 );
 
-test("whatever dies whenever, what may not run twice runs twice only if a person wants it, and every run can end", () => {
+test("under random crashes every run can finish, and a non-idempotent step is retried only on an operator's request", () => {
   const regions = ["west", "central", "east"];
   fc.assert(
     fc.property(fc.array(event, { maxLength: 80 }), (events) => {
@@ -258,7 +261,7 @@ test("whatever dies whenever, what may not run twice runs twice only if a person
   );
 });
 
-test("what is taken back is taken back last first, and a run that is stopped stays as it is", () => {
+test("a rollback undoes steps in reverse order, and a stopped run is left unchanged", () => {
   const world = new World();
   world.settle(["central"]);
   world.answer((may) => may.find((one) => one === "undo"));
@@ -280,7 +283,7 @@ test("what is taken back is taken back last first, and a run that is stopped sta
   assert.match(typeof unasked === "string" ? unasked : "", /is not waiting for an operator/);
 });
 
-test("who was taken for gone still settles what nobody else knows", () => {
+test("an agent presumed dead can still report the outcome of its step", () => {
   const world = new World();
   world.look("west");
   const [key = ""] = world.inHand.keys();
@@ -293,7 +296,7 @@ test("who was taken for gone still settles what nobody else knows", () => {
   assert.equal(withEffect(told ?? world.run, hand.step, hand.by, { kind: "failed", because: "" }, 1), null);
 });
 
-test("a new version is compared, and taken back by itself when it is worse: the region gets nothing until the old one is there", () => {
+test("a worse version is rolled back automatically, and the region stays drained until the old version runs", () => {
   const orders = { region: "west", service: "orders" };
   const rollout = inSequence([
     { id: "empty", act: { kind: "drain", ...orders } },
@@ -336,7 +339,7 @@ test("a new version is compared, and taken back by itself when it is worse: the 
   assert.equal(world.run.progress.open?.state, "skipped");
 });
 
-test("a step that fails takes everything back if its author wants that", () => {
+test("a failed step with otherwise: undo rolls back the run", () => {
   const deploy: PlanStep = {
     id: "deploy",
     after: [],

@@ -1,4 +1,7 @@
-/** What an agent sees of three regions with one data store, for tests of plans: west leads, central and east follow. */
+/**
+ * A status of three regions with one data store, for tests of plans: west is primary, central and east are
+ * standbys.
+ */
 import type { DataStoreView, MemberView, RegionView, StatusView } from "../../../../src/core/model/status.ts";
 import { plainShape, storeName, topologyOf } from "../../../../src/sim/shapes.ts";
 
