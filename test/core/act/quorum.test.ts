@@ -1,4 +1,4 @@
-/** What commits wait for is widened before it is published, and published before it is narrowed. */
+/** The commit quorum is strengthened before it is published, and published before it is weakened. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -43,7 +43,7 @@ function walk(
   }
 }
 
-test("QUORUM-1: at every moment PostgreSQL waits for at least what is published", () => {
+test("QUORUM-1: the configured quorum is always at least as strong as the published one", () => {
   fc.assert(
     fc.property(quorumSet, quorumSet, (start, wanted) => {
       walk(start, wanted, (published, configured) => {
@@ -54,7 +54,7 @@ test("QUORUM-1: at every moment PostgreSQL waits for at least what is published"
   );
 });
 
-test("QUORUM-1 holds when what is wanted changes in the middle of a change", () => {
+test("QUORUM-1 holds when the target quorum changes in the middle of a transition", () => {
   fc.assert(
     fc.property(quorumSet, fc.array(fc.tuple(quorumSet, fc.nat(3)), { maxLength: 6 }), (start, plan) => {
       let published = start;
@@ -71,7 +71,7 @@ test("QUORUM-1 holds when what is wanted changes in the middle of a change", () 
   );
 });
 
-test("a change ends, in three steps at most, with both as they are wanted", () => {
+test("a quorum change reaches its target in at most three steps", () => {
   fc.assert(
     fc.property(quorumSet, quorumSet, (start, wanted) => {
       let last: [QuorumSet, QuorumSet] = [start, start];
@@ -84,7 +84,7 @@ test("a change ends, in three steps at most, with both as they are wanted", () =
   );
 });
 
-test("strength means loss: what one promises of a write, the stronger one keeps, whoever acknowledged it", () => {
+test("a write acknowledged by a stronger quorum also satisfies the weaker one", () => {
   fc.assert(
     fc.property(quorumSet, quorumSet, fc.subarray([...copies]), (configured, published, flushed) => {
       const count = (set: QuorumSet) => set.standbys.filter((copy) => flushed.includes(copy)).length;

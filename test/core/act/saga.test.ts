@@ -1,4 +1,4 @@
-/** The steps of a plan: which comes next, and what an outcome that is not known does to it. */
+/** Sagas: which step runs next, and how failed and unknown outcomes are handled. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -23,13 +23,13 @@ function check(entries: readonly SagaEntry[], expected: SagaNext): void {
   assert.deepEqual(nextSagaStep(steps, entries), expected);
 }
 
-test("an empty log begins with the first step, and a started step is waited for", () => {
+test("an empty log runs the first step, and a started step is awaited", () => {
   check([], { kind: "run", step: "prepare" });
   check(log("prepare started"), { kind: "wait", step: "prepare", undoing: false });
   check(log("prepare started", "prepare succeeded"), { kind: "run", step: "announce" });
 });
 
-test("SAGA-2: a step that failed undoes those before it, last first, and what cannot be undone is passed over", () => {
+test("SAGA-2: a failed step undoes earlier steps in reverse order, skipping those without an undo", () => {
   const failed = log(
     "prepare started",
     "prepare succeeded",
@@ -54,7 +54,7 @@ test("SAGA-2: a step whose outcome is unknown is run again, and nothing is undon
   check(unknown, { kind: "run", step: "announce" });
 });
 
-test("an undo that fails is said, and not repeated for ever", () => {
+test("a failed undo is reported as stuck, and is not retried forever", () => {
   const entries = log("announce started", "announce failed", "announce undo-started", "announce undo-failed");
   check(entries, {
     kind: "finished",
@@ -105,7 +105,7 @@ function drive(outcomes: readonly ("succeeded" | "failed" | "unknown")[]): {
   return { entries, end: null };
 }
 
-test("every plan ends; nothing that succeeded is left standing when it was undone; nothing is undone past the point", () => {
+test("every saga finishes, a rollback undoes every completed step, and nothing is undone after the point of no return", () => {
   const outcome = fc.constantFrom("succeeded", "failed", "unknown") as fc.Arbitrary<
     "succeeded" | "failed" | "unknown"
   >;

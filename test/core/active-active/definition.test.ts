@@ -1,4 +1,4 @@
-/** What a region reports, and what it takes over, when its definition of a table differs from that of another region. */
+/** What a region reports and repairs when its definition of a table differs from another region's. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -16,7 +16,7 @@ const part = (kind: string, name = "", make = "sql"): Part => ({
 const table = (...parts: Part[]): Definition => ({ table: "public.notes", owner: "app", parts });
 const names = (parts: readonly Part[]) => parts.map(({ name }) => name);
 
-test("differences in access are told apart from others, and schemas may differ", () => {
+test("access differences are marked as such, and schemas may differ", () => {
   const here = table(part("index", "a"), part("policy", "own", "old"), part("schema", "crm"));
   assert.deepEqual(differences(here, table(part("policy", "own", "new"), part("constraint", "c"))), [
     { part: "index a", found: "only here", isAccess: false },
@@ -25,7 +25,7 @@ test("differences in access are told apart from others, and schemas may differ",
   ]);
 });
 
-test("a region takes over missing row security and owed constraints, and nothing that grants access", () => {
+test("a region copies missing row security and pending constraints, but nothing that grants access", () => {
   const there = table(
     part("function", "f"),
     part("constraint", "c"),

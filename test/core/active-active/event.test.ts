@@ -1,4 +1,4 @@
-/** Events of rows: what receivers tell doubles and late ones by (EVENT-1). */
+/** Row events: the fields that let receivers detect duplicate and late events (EVENT-1). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { eventText } from "../../../src/core/active-active/event.ts";
@@ -25,7 +25,7 @@ test("an event has the attributes of CloudEvents 1.0, and the row as PostgreSQL 
   assert.notEqual(sequence, "");
 });
 
-test("a later state of a row has a greater sequence, also if an older write was joined into it", () => {
+test("a later row state has a greater sequence, even after an older write is merged into it", () => {
   const states = [[33], [65, 33], [6433, 65], [6433, 6402, 65], [1_000_000_000_001, 6433]];
   const sequences = states.map((seen) => of(seen).sequence as string);
   assert.deepEqual(sequences.toSorted(), sequences);

@@ -1,9 +1,9 @@
-/** Rows that several regions write end as their writes say, whatever happens on the way. */
+/** Active-active rows converge to the result of their writes, despite faults in delivery. */
 import { test } from "node:test";
 import { rules } from "./history.ts";
 import { playMany } from "./many.ts";
 
 for (const name of Object.keys(rules))
-  test(`2,000 histories by the rule "${name}" end right in every region, and no version vanishes`, () => {
+  test(`2,000 histories under the rule "${name}" converge correctly in every region, and lose no version`, () => {
     playMany(name, 2000, 1);
   });

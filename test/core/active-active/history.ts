@@ -1,6 +1,6 @@
 /**
- * Random histories of one row in several regions, as data: writes by clocks that are wrong, states on their way that are lost, doubled,
- * late and in another order, crashes. They end with every region hearing every other.
+ * Random histories of one row in several regions: skewed clocks, crashes, and lost, duplicated, late or
+ * reordered states. Each finishes with a full exchange between all regions.
  */
 
 import { partOf } from "../../../src/core/active-active/rule.ts";

@@ -1,4 +1,7 @@
-/** Plays many random histories for each rule: `node test/core/active-active/many.ts 100000`. Prints the seed of the first that ends wrong. */
+/**
+ * Runs many random histories for each rule: `node test/core/active-active/many.ts 100000`. Prints the seed of
+ * the first that fails.
+ */
 import { makeHistory, rules } from "./history.ts";
 import { Model } from "./model.ts";
 

@@ -1,4 +1,7 @@
-/** One row in several regions, as the core says that it goes, with the oracle that knows from the writes alone how it must end. */
+/**
+ * A model of one row in several regions, with an oracle that computes the expected result from the writes
+ * alone.
+ */
 import assert from "node:assert/strict";
 import { type LosingVersion, mergeRows, type Row, type Values } from "../../../src/core/active-active/row.ts";
 import { isWholeRow, partOf } from "../../../src/core/active-active/rule.ts";

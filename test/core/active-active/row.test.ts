@@ -1,4 +1,4 @@
-/** Rows whose versions are the same although their values are not: they end the same everywhere, and nothing is emptied. */
+/** Rows with equal versions but different values converge, and lose no value. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { mergeRows, type Row } from "../../../src/core/active-active/row.ts";
@@ -14,7 +14,7 @@ const row = (values: Row["values"]): Row => ({
 });
 
 for (const rule of ["last-writer", "last-writer-per-column"] as const)
-  test(`a column that has values in one region alone keeps them, by the rule ${rule}`, () => {
+  test(`a column with a value in only one region keeps it under the rule ${rule}`, () => {
     const [here, there] = [row({ id: "a", label: "tea" }), row({ label: null, id: "a" })];
     for (const [one, other] of [
       [here, there],
@@ -27,7 +27,7 @@ for (const rule of ["last-writer", "last-writer-per-column"] as const)
   });
 
 for (const rule of ["last-writer", "last-writer-per-column"] as const)
-  test(`of two values with the same version, the one that is replaced is kept, by the rule ${rule}`, () => {
+  test(`of two values with the same version, the overwritten one is recorded under the rule ${rule}`, () => {
     const { row: joined, lost } = mergeRows(
       { row: rule, columns: {} },
       row({ city: "Bern" }),

@@ -1,4 +1,4 @@
-/** Tables that cannot end the same everywhere are refused, and what users write there meanwhile is not forgotten where it can be taken. */
+/** Tables that cannot converge are rejected, but their changes are still captured where possible. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { checkEligibility, type TableFacts } from "../../../src/core/active-active/table-eligibility.ts";
@@ -21,7 +21,7 @@ const carts: TableFacts = {
 const refusalsOf = (facts: Partial<TableFacts>) =>
   checkEligibility("carts", { row: "last-writer", columns: {} }, { ...carts, ...facts });
 
-test("a table that got a unique index or a foreign key goes on saying what changes, one without its key cannot", () => {
+test("changes are still captured after a unique index or foreign key is added, but not without a primary key", () => {
   assert.deepEqual(refusalsOf({}), []);
   const unique = refusalsOf({ uniques: ["carts_note_idx"], references: [{ name: "own", on: "carts" }] });
   assert.deepEqual(

@@ -1,4 +1,4 @@
-/** What an archive decides without looking at anything: names, turns, and when something is due. */
+/** The archive's pure decisions: file names, which agent writes, and when tasks are due. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -36,7 +36,7 @@ import {
 
 const mib = 2 ** 20;
 
-test("a name of WAL says which bytes it has, whole or in part", () => {
+test("a WAL file name encodes its byte range, for whole and partial segments", () => {
   fc.assert(
     fc.property(
       fc.nat(2 ** 20),
@@ -61,7 +61,7 @@ test("a name of WAL says which bytes it has, whole or in part", () => {
   assert.equal(readWalName("00000002.history", 4 * mib), null);
 });
 
-test("parts that overlap are joined without a gap, and nothing after a gap counts", () => {
+test("overlapping parts are joined, and parts after a gap are ignored", () => {
   const part = (from: number, to: number) => ({ name: "", timeline: 1, from, to });
   const ends = (found: readonly { readonly to: number }[]) => found.map(({ to }) => to);
   assert.deepEqual(ends(withoutGap([part(0, 5), part(3, 9), part(0, 2), part(9, 12)], 0)), [5, 9, 12]);
@@ -98,7 +98,7 @@ const record = (change: Partial<ArchiveRecord> = {}): ArchiveRecord => ({
 });
 const policy = { places: [], backupHour: 2, keepMs: 14 * day, proveEveryMs: 7 * day };
 
-test("the agent that writes goes on, and others take over once it is silent, standbys first", () => {
+test("the archiving agent continues until it is unresponsive, and then standbys take over first", () => {
   const turn = {
     self: "north",
     record: record(),
@@ -130,7 +130,7 @@ test("a base backup is due at its hour, after a gap, and when a restore would ta
   assert.equal(backupDueAfter(record(), noon, { ...policy, restoreWithinMs: 1000 }), lastHour(noon, 2));
 });
 
-test("after a gap, the archive promises and proves only what comes after the next base backup", () => {
+test("after a gap, the restorable range and trial restores start at the next base backup", () => {
   const [first, last] = [noon - 9 * day + 1000, noon - day / 2 + 1000];
   const gapAt = (at: number) => record({ gap: { at, from: 0, to: 1 } });
   assert.equal(restorableFrom(record()), first);
@@ -142,7 +142,7 @@ test("after a gap, the archive promises and proves only what comes after the nex
   assert.equal(nextRestoreTest({ ...gapAt(noon - day), marks }, noon, policy, 0), null);
 });
 
-test("a standby that is behind makes the archive complete only up to where its primary was", () => {
+test("an archive written by a lagging standby is complete only up to a known position of the primary", () => {
   const primary = { member: "a", incarnation: "i", epoch: 2 };
   const lease = { phase: "committed", epoch: 2, primary } as unknown as LeaseRecord;
   const seen = { epoch: 2, timeline: 2, position: 100, state: "standby", streaming: true };
@@ -157,7 +157,7 @@ test("a standby that is behind makes the archive complete only up to where its p
   assert.equal(completeUntil(900, known, { end: 100, at: 7 }), known.at);
 });
 
-test("a trial restore goes to a moment between two known transactions", () => {
+test("a trial restore targets a time between two known transactions", () => {
   const marks = [1, 2, 3].map((n) => ({
     xid: String(n),
     begunAt: noon - 5000 + n * 1000,
@@ -179,7 +179,7 @@ test("a trial restore goes to a moment between two known transactions", () => {
   assert.equal(withMark(Array(60).fill(marks[0]), marks[1] as never).length, 48);
 });
 
-test("a small restore sets no rate, and one that runs tells its time by its own pace", () => {
+test("a small restore records no rate, and a running restore estimates its time from its own rate", () => {
   const took = { bytes: 1e9, copyMs: 2000, walBytes: 4e6, recoveryMs: 1000 };
   assert.deepEqual(ratesOf(took), { copy: 5e8, replay: defaultRates.replay });
   const [sizes, rates] = [

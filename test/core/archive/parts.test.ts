@@ -40,7 +40,7 @@ test("a segment that is complete is stored whole", () => {
   });
 });
 
-test("a part is left out only if a longer one that stays has all of it", () => {
+test("a part is dropped only if a longer retained part covers it", () => {
   const parts = fc.array(fc.tuple(fc.nat(12), fc.integer({ min: 1, max: 6 })));
   fc.assert(
     fc.property(parts, (ranges) => {

@@ -1,4 +1,4 @@
-/** Changes of the record of people that are refused. */
+/** Changes to the user directory that are rejected. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { changeUsers } from "../../../src/core/auth/directory.ts";
@@ -24,7 +24,7 @@ function withAdmins(...names: readonly string[]): UsersRecord {
   return record;
 }
 
-test("the only admin cannot lock everybody out, but can be removed by somebody else", () => {
+test("the only admin cannot lock all users out, but can be removed by another actor", () => {
   for (const what of [{ act: "remove", name: "ada" } as const, add("ada", "operator")]) {
     assert.equal(change(withAdmins("ada"), what, "ada").kind, "refused");
     assert.equal(change(withAdmins("ada"), what, "root").kind, "changed");

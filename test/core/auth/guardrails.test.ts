@@ -1,4 +1,4 @@
-/** Each guardrail with each act: what it refuses, with which words, and what it leaves alone. */
+/** Each guardrail against each action: what it rejects, with which message, and what it allows. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { checkGuardrails, isOverridden } from "../../../src/core/auth/guardrails.ts";
@@ -33,7 +33,7 @@ const told = (...given: Parameters<typeof judge>) => judge(...given)?.because.re
 const west = { region: "west", dataStore: storeName };
 const frozen: Refusal = { kind: "between", from: "2026-12-20", until: "2027-01-02T06:00Z" };
 
-test("a frozen time refuses every planned change, and nothing that ends an outage", () => {
+test("a change freeze rejects every planned change, and no action that resolves an outage", () => {
   for (const act of Object.keys(rules) as Action[]) {
     const isPlanned = guardedActions.some((one) => one === act);
     assert.equal(
@@ -50,7 +50,7 @@ test("a frozen time refuses every planned change, and nothing that ends an outag
     assert.equal(told({ kind: "between", from, until }, "apply", {}), "", `${from} to ${until}`);
 });
 
-test("each guardrail refuses each act that it forbids by its name, and says why", () => {
+test("each guardrail rejects the actions that it forbids, with its name and reason", () => {
   const moves: readonly Action[] = ["switchover", "failback"];
   const table: readonly (readonly [Refusal, readonly Action[], RegExp])[] = [
     [{ kind: "always" }, guardedActions, /a second user must confirm it$/],
@@ -75,7 +75,7 @@ test("each guardrail refuses each act that it forbids by its name, and says why"
     }
 });
 
-test("limits of acts, regions, services and data stores leave the others alone, but not what is about everything", () => {
+test("a scoped guardrail ignores actions outside its scope, but applies to installation-wide ones", () => {
   const always: Refusal = { kind: "always" };
   const [service = ""] = topology.services.map(({ name }) => name);
   const table: readonly (readonly [Partial<Guardrail>, Action, Subject, boolean])[] = [
@@ -94,7 +94,7 @@ test("limits of acts, regions, services and data stores leave the others alone, 
     assert.equal(told(always, act, on, more) !== "", isRefused, `${JSON.stringify(more)} ${act}`);
 });
 
-test("a change that would leave too few regions to take over is refused, and says which are left", () => {
+test("a change that would leave too few takeover regions is rejected, and the remaining ones are listed", () => {
   const two: Refusal = { kind: "fewerRegions", than: 2 };
   assert.equal(told(two, "switchover", west), "", "the old primary stays as a standby");
   assert.equal(told(two, "drain", { region: "west" }), "", "its primary stays, and two others may take over");
@@ -107,7 +107,7 @@ test("a change that would leave too few regions to take over is refused, and say
   assert.match(told(two, "switchover", west, {}, { drained: { central: 1 } }), /^east could take/);
 });
 
-test("a primary stays in its jurisdiction, also if the agents would choose", () => {
+test("a primary stays in its jurisdiction, even if the agents would choose the target", () => {
   const only = (jurisdictions: readonly string[]): Refusal => ({ kind: "outside", jurisdictions });
   const jurisdiction = topology.regions[0]?.jurisdiction ?? "";
   assert.equal(told(only([jurisdiction]), "switchover", west), "");
@@ -119,7 +119,7 @@ test("a primary stays in its jurisdiction, also if the agents would choose", () 
   assert.equal(told(only(["elsewhere"]), "restart", west), "");
 });
 
-test("an admin lifts what an approver may not, an emergency lifts both, and what nobody lifts stays", () => {
+test("an admin can override more guardrails than an approver, break-glass overrides both, and some cannot be overridden", () => {
   const grant = { role: "operator", services: [], regions: [] } as const;
   const actors: readonly Actor[] = [
     { name: "alice", how: "token", grant },
@@ -136,7 +136,7 @@ test("an admin lifts what an approver may not, an emergency lifts both, and what
   assert.deepEqual(lifted("nobody"), [false, false, false, false]);
 });
 
-test("the approval of a plan takes another person than the one who has started it", () => {
+test("a plan must be approved by a user other than the one who started it", () => {
   const actor = (name: string, role: Actor["grant"]["role"], how: Actor["how"] = "token"): Actor => ({
     name,
     how,
@@ -153,7 +153,7 @@ test("the approval of a plan takes another person than the one who has started i
   assert.equal(why(actor("anna", "admin", "break-glass")), "");
 });
 
-test("lifting one guardrail does not lift a stricter one, in either order", () => {
+test("overriding one guardrail does not override a stricter one, in either order", () => {
   const against = (act: "drain" | "switchover", liftedBy: Guardrail["liftedBy"]): Guardrail => ({
     ...everything,
     name: liftedBy,

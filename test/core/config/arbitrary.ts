@@ -1,4 +1,4 @@
-/** Arbitrary topologies that are valid: small numbers of everything, names and ports that never meet. */
+/** Generates small valid topologies, with unique names and ports. */
 import fc from "fast-check";
 import type { PostgresConfig } from "../../../src/core/model/database/postgres.ts";
 import type { Notifier } from "../../../src/core/model/notification.ts";

@@ -1,4 +1,4 @@
-/** The archive of a data store as people write it. */
+/** The `archive` field of a data store. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compileTopology } from "../../../src/core/config/spec.ts";
@@ -47,7 +47,7 @@ test("a bucket without a credentials file compiles to one without it", () => {
   );
 });
 
-test("rows are archived only where they may be, and folders only on hosts of members", () => {
+test("archive destinations must be in allowed jurisdictions, and directories on members' hosts", () => {
   const messages = (found: ReturnType<typeof compile>) =>
     Array.isArray(found) ? found.map(({ message }) => message).join() : "";
   assert.match(

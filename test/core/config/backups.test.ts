@@ -1,4 +1,4 @@
-/** Backups in a topology: what is asked for, where they may be, and what a change of it does. */
+/** The `backups` field: its defaults, its allowed locations, and the effect of changing it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diffTopologies } from "../../../src/core/config/diff.ts";
@@ -8,7 +8,7 @@ const three = exampleText("three-regions.yaml");
 const asking = (backups: string, text = three) =>
   edit(text, "  members: # the first", `  backups: ${backups}\n  members: # the first`);
 
-test("what is not said of backups has the age of a daily one, and of a weekly test", () => {
+test("the default age limits suit a daily backup and a weekly test", () => {
   const { dataStores } = topologyOf(asking("{ region: eu-north, folder: /srv/backups }"));
   assert.deepEqual(dataStores[0]?.backups, {
     region: "eu-north",
@@ -53,7 +53,7 @@ refused(
   /.*/,
 );
 
-test("backups that are looked for elsewhere are told to be left where they were", () => {
+test("changing the backup location warns that existing backups stay behind", () => {
   const before = topologyOf(asking("{ region: eu-north, folder: /srv/backups }"));
   const after = topologyOf(asking("{ region: eu-west, folder: /srv/backups, maxAge: 2d }"));
   assert.deepEqual(

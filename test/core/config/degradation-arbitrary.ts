@@ -1,4 +1,4 @@
-/** Arbitrary classes and levels that are valid. */
+/** Generates valid request classes and degradation levels. */
 import fc from "fast-check";
 import type { Level, Levels, TrafficClass } from "../../../src/core/model/traffic/degradation.ts";
 

@@ -1,4 +1,4 @@
-/** Classes and levels as they are written: what they compile to, and what is told of a slip. */
+/** Request classes and degradation levels: their compiled form, and errors for mistakes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compile, edit, exampleNames, exampleText, topologyOf } from "./text.ts";
@@ -39,7 +39,7 @@ const text = edit(
   `${words.slice(1)}  endpoints:\n`,
 );
 
-test("classes and levels compile to what edges go by, each level written out whole", () => {
+test("classes and levels compile to the edge's format, with every level fully expanded", () => {
   const [service] = topologyOf(text).services;
   assert.deepEqual(service?.classes, [
     {
@@ -78,7 +78,7 @@ test("classes and levels compile to what edges go by, each level written out who
   });
 });
 
-test("a file without classes and levels has the digest that it had before there were such words", () => {
+test("a file without classes and levels keeps its digest from before those fields existed", () => {
   const before = [
     "1377e5d65dea50e092eb3b67bd98a1f6fc0914511cac8b72c61144d4b08a28a8",
     "682c13aec0a9509168b67449f66ed632594165b81fc5a420eb28f49ab0b35ea5",
@@ -148,7 +148,7 @@ const slips: readonly (readonly [from: string, to: string, mark: string, message
 ];
 
 for (const [from, to, mark, message, hint] of slips)
-  test(`a slip is told with its place: ${to}`, () => {
+  test(`a mistake is reported at its location: ${to}`, () => {
     const slipped = edit(text, from, to);
     const compiled = compile(slipped);
     assert.ok(compiled.kind === "invalid", "it was taken for valid");
@@ -160,7 +160,7 @@ for (const [from, to, mark, message, hint] of slips)
     assert.ok(marked === mark || marked === `"${mark}"`, `it marks ${marked}`);
   });
 
-test("a class that matches everything hides those behind it, and that is told", () => {
+test("a catch-all class before other classes is an error", () => {
   const compiled = compile(edit(text, "      match: { header: { name: X-Crawler } }\n", ""));
   assert.ok(compiled.kind === "invalid");
   assert.match(

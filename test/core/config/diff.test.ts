@@ -1,4 +1,4 @@
-/** Two topologies in, what changed between them out. */
+/** The differences between two topologies. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -67,7 +67,7 @@ check("a moved data folder is a warning", edit(three, "./data/pg-west", "./elsew
   ],
 ]);
 
-test("the order of regions is the failover plan, so that its change is told", () => {
+test("a change of region order is reported, because it determines failover preference", () => {
   const before = topologyOf(three);
   const after = { ...before, regions: before.regions.toReversed() };
   assert.deepEqual(
@@ -76,7 +76,7 @@ test("the order of regions is the failover plan, so that its change is told", ()
   );
 });
 
-test("a topology does not differ from itself, and two that differ say so in both directions", () => {
+test("a topology has no diff with itself, and a diff lists the same paths in both directions", () => {
   fc.assert(
     fc.property(topologyArb, topologyArb, (one, other) => {
       const [before, after] = [
@@ -92,7 +92,7 @@ test("a topology does not differ from itself, and two that differ say so in both
   );
 });
 
-test("what agents set only when they create a role or a database is a warning when it changes", () => {
+test("changing a create-only attribute of a role or database raises a warning", () => {
   const declared = (role: string, owner: string) =>
     topologyOf(
       edit(
@@ -109,7 +109,7 @@ test("what agents set only when they create a role or a database is a warning wh
   for (const { beware } of changes) assert.match(beware, /applies only when the object is created/);
 });
 
-test("a role or a database that leaves the file is said to stay", () => {
+test("removing a role or database warns that it is not dropped", () => {
   const declared = (more: string) =>
     topologyOf(edit(three, "  engine: postgresql\n", `  databases: [{ name: shop }${more}\n`));
   const before = declared(", { name: old }]\n  roles: [{ name: staff }]");

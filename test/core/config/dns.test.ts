@@ -1,4 +1,4 @@
-/** Domains in `holdfast.yaml`: what compiles, and what is refused with its place. */
+/** DNS zones in `holdfast.yaml`: what compiles, and what is rejected with its location. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compile, edit, exampleText, topologyOf } from "./text.ts";
@@ -26,7 +26,7 @@ spec:
   return changes.reduce((sum, [from, to]) => edit(sum, from, to), text);
 }
 
-test("a domain is there with its defaults, and none where none is written", () => {
+test("a DNS zone gets its defaults, and a topology without one has no dnsZones", () => {
   assert.ok(!("dnsZones" in topologyOf(three)));
   const [zone] = topologyOf(withZone()).dnsZones ?? [];
   assert.deepEqual(
@@ -37,7 +37,7 @@ test("a domain is there with its defaults, and none where none is written", () =
 
 /** One mistake, one problem: what is said, what is offered. */
 function check(what: string, from: string, to: string, message: RegExp, hint: RegExp) {
-  test(`refused with its place: ${what}`, () => {
+  test(`rejected with its location: ${what}`, () => {
     const compiled = compile(withZone([from, to]));
     assert.ok(compiled.kind === "invalid", "it was taken for valid");
     assert.equal(compiled.problems.length, 1, compiled.problems.map((one) => one.message).join("\n"));
@@ -91,7 +91,7 @@ check(
   /updates/,
 );
 
-test("a whole name below the domain is doubted, since it would have the domain twice", () => {
+test("a fully qualified name inside the zone raises a warning, because the domain would appear twice", () => {
   const text = withZone(['names:\n    "@"', 'names:\n    "www.shop.example.com"']);
   const compiled = compile(text);
   assert.ok(compiled.kind === "valid");
@@ -108,7 +108,7 @@ const names = 'names:\n    "@"';
 const atProvider = (url: string) =>
   `providers: [{ kind: route53, zoneId: Z1, credentialsFile: ./key, edges: [edge-west], url: "${url}" }]\n  ${names}`;
 
-test("a domain may stand at a provider alone, whose credentials lie beside the file", () => {
+test("a zone may be hosted only at a provider, whose credentials file is relative to the topology", () => {
   const servers = "servers:\n    - { name: ns1, edge: edge-west, addresses: [203.0.113.8] }";
   const text = withZone([names, atProvider("https://dns.example.net")], [servers, "servers: []"]);
   const [found] = topologyOf(text).dnsZones?.[0]?.providers ?? [];

@@ -1,4 +1,4 @@
-/** Files that are written well and cannot work, or hardly as they were meant. */
+/** Topology files that are well-formed but cannot work, or probably not as intended. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -272,7 +272,7 @@ const rows: readonly (readonly [
   ],
 ];
 
-test("what cannot work is an error, what may be wished is a warning, and each is told once", () => {
+test("an unworkable setting is an error, a questionable one is a warning, and each is reported once", () => {
   for (const [text, severity, message, hint] of rows) {
     const told = doubtsOf(text);
     assert.equal(told.length, 1, `${message}: ${JSON.stringify(told)}`);
@@ -282,7 +282,7 @@ test("what cannot work is an error, what may be wished is a warning, and each is
   }
 });
 
-test("files that can work as they are raise no doubt", () => {
+test("working files raise no warning", () => {
   for (const text of [...exampleNames.map(exampleText), spread, limit("/nl"), limit("/nl/"), limit("/")])
     assert.deepEqual(doubtsOf(text), []);
   // Listeners of an edge are for whoever comes.
@@ -297,14 +297,14 @@ test("a synthetic check that a route of its service selects raises no warning", 
   assert.equal(doubtsOf(withRoute("{ path: /api }")).length, 1);
 });
 
-test("one cause in many places is told at the first, with the lines of the others", () => {
+test("a repeated problem is reported at its first occurrence, with the lines of the others", () => {
   const [told, ...more] = doubtsOf(three.replaceAll(/\.\/(data|state)/g, "~/$1"));
   assert.deepEqual(more, []);
   assert.equal(told?.line, 12);
   assert.match(told?.hint ?? "", /; also in line 67, 72, 77, /);
 });
 
-test("edges take the first table of every topology without an error", () => {
+test("edges accept the first routing table of every valid topology", () => {
   fc.assert(
     fc.property(topologyArb, (written) => {
       const compiled = compile(writeTopology(written));
@@ -320,7 +320,7 @@ test("edges take the first table of every topology without an error", () => {
   );
 });
 
-test("data in a folder that the system empties is doubted, a secret there is not", () => {
+test("a data directory in a temporary location raises a warning, and a secret there does not", () => {
   const [told, ...more] = doubtsOf(three.replaceAll("./data/", "/tmp/data/"));
   assert.deepEqual(more, []);
   assert.match(
@@ -335,7 +335,7 @@ test("data in a folder that the system empties is doubted, a secret there is not
   );
 });
 
-test("servers of a domain elsewhere need hosts that exist", () => {
+test("an external DNS server with an incomplete IPv4 address is reported", () => {
   const zone = (address: string) => `${three}---
 apiVersion: holdfast/v1
 kind: DnsZone
@@ -353,7 +353,7 @@ spec:
   assert.deepEqual(doubtsOf(zone("127.1:53")), []);
 });
 
-test("more certificates for the same names than Let's Encrypt issues in a week are doubted once", () => {
+test("exceeding Let's Encrypt's weekly limit of duplicate certificates raises one warning", () => {
   const edges = (count: number, directory: string, more = "") =>
     Array.from(
       { length: count },
@@ -383,13 +383,13 @@ spec:
     assert.deepEqual(doubtsOf(three + fine), []);
 });
 
-test("a host that is a number is doubted, because the system reads an address in it", () => {
+test("a numeric host name is reported, because the system reads it as an IP address", () => {
   const [told, ...more] = doubtsOf(edit(three, "agent: 127.0.0.1:7401", "agent: 12:30"));
   assert.deepEqual(more, []);
   assert.equal(told?.message, "the system reads the host 12 as 0.0.0.12");
 });
 
-test("a locale and a role that PostgreSQL cannot make are refused before it tries", () => {
+test("a locale or role that PostgreSQL cannot create is rejected at compile time", () => {
   const withIt = (field: string) => doubtsOf(edit(three, "  members: #", `  ${field}\n  members: #`));
   const [locale] = withIt("locale: { name: de_DE.UTF-8 }");
   assert.equal(locale?.severity, "error");
@@ -403,7 +403,7 @@ test("a locale and a role that PostgreSQL cannot make are refused before it trie
     assert.deepEqual(withIt(fine), [], fine);
 });
 
-test("an edge that trusts every network is doubted", () => {
+test("an edge that trusts every network as a proxy is reported", () => {
   const [told, ...more] = doubtsOf(
     edit(
       three,

@@ -1,4 +1,6 @@
-/** How an edge serves, in a topology: absent unless asked for, compiled to what the edge reads, refused where it cannot hold. */
+/**
+ * An edge's serving settings: absent by default, compiled to the edge's format, and rejected when invalid.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { servingFields } from "../../../src/core/config/fields/edge.ts";
@@ -17,12 +19,12 @@ function withEdge(...lines: readonly string[]): string {
 const tls = (listen: string, more = "") =>
   `tls: { listen: "${listen}", certificates: [{ certFile: ./tls/a.crt, keyFile: /tls/a.key }]${more} }`;
 
-test("nothing is there unless it is asked for", () => {
+test("an edge has no serving settings by default", () => {
   const [edge] = topologyOf(three).edges;
   for (const word of Object.keys(servingFields)) assert.ok(!Object.hasOwn(edge ?? {}, word), word);
 });
 
-test("what is asked for is there, with its defaults and with absolute paths", () => {
+test("configured serving settings get their defaults and absolute paths", () => {
   const text = withEdge(
     "processes: auto",
     tls("127.0.0.1:8443"),
@@ -54,7 +56,7 @@ test("what is asked for is there, with its defaults and with absolute paths", ()
   assert.deepEqual(trustedProxies, ["10.0.0.0/8"]);
 });
 
-test("words of edges that are not used leave the digest of a file as it was before there were any", () => {
+test("unused edge fields do not affect a file's digest", () => {
   let digested = "";
   compileTopology({ text: three, file: "holdfast.yaml", baseDir: "/srv" }, (text) => {
     digested = text;
@@ -66,7 +68,7 @@ test("words of edges that are not used leave the digest of a file as it was befo
 
 /** One line, one problem: the marked text, what is said, what is offered. */
 function check(line: string, mark: string, message: RegExp, hint: RegExp, text = withEdge(line)) {
-  test(`refused with its place: ${line}`, () => {
+  test(`rejected with its location: ${line}`, () => {
     const compiled = compile(text);
     assert.ok(compiled.kind === "invalid", "it was taken for valid");
     assert.equal(compiled.problems.length, 1, compiled.problems.map((one) => one.message).join("\n"));
@@ -132,7 +134,7 @@ check(
   edit(withEdge(acme("a.example")), "  http: 127.0.0.1:8110\n", ""),
 );
 
-test("an order is compiled, written again as it was, and warned of where port 80 leads elsewhere", () => {
+test("ACME settings compile and round-trip, with a warning if the edge does not listen on port 80", () => {
   const compiled = compile(withEdge(acme("a.example", ", authorityFile: ./root.crt")));
   assert.ok(compiled.kind === "valid");
   const { tls: listener } = compiled.topology.edges[0] ?? {};

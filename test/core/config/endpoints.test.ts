@@ -35,7 +35,7 @@ test("the entries of a region become one endpoint, and a single entry compiles a
   ]);
 });
 
-test("an edge that knows only the url of a target finds a right instance there, or none", () => {
+test("an older edge that reads only a target's url gets a usable instance or an invalid host", () => {
   const hostFor = (...given: Parameters<typeof withService>) =>
     endpointsOf(...given).map((endpoint) =>
       new URL(targetOf(endpoint).url).hostname.replace(/^.*\.(invalid)\.$/, "$1"),
@@ -47,7 +47,7 @@ test("an edge that knows only the url of a target finds a right instance there, 
   assert.equal(hostFor(["url: http://a.test"], "protocol: grpc"), "invalid");
 });
 
-test("instances that cannot be found or reached are refused at their line", () => {
+test("instances that cannot be discovered or reached are rejected at their line", () => {
   const cases = [
     [withService(["url: http://10.0.0.1, discover: addresses"]), /has no DNS records/, /discover/],
     [withService(['url: "http://_http._tcp.a.test:80", discover: srv']), /name the port/, /discover/],

@@ -1,4 +1,4 @@
-/** When backups are as they were asked for, and what is said where they are not. */
+/** Checks backups against the topology's requirements, and the messages for violations. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { rateBackups } from "../../../src/core/config/analysis/backup-rating.ts";

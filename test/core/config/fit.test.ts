@@ -1,4 +1,7 @@
-/** Which profile a place can carry: the arithmetic, against the machine's own and by hand. */
+/**
+ * Which lease profile fits a site's measured latencies, checked against the machine's timing and fixed
+ * examples.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -21,7 +24,7 @@ const { fast, balanced, cautious } = leaseProfiles;
 const profile = fc.constantFrom(fast, balanced, cautious);
 const kind = fc.constantFrom("embedded" as const, "etcd" as const);
 
-test("a try is as long as the machine gives one, and an endpoint of etcd gets two thirds of it", () => {
+test("an attempt lasts the machine's store timeout, and an etcd endpoint gets two thirds of it", () => {
   for (const each of Object.values(leaseProfiles)) {
     assert.equal(attemptMs(each, "embedded"), timing(each).storeTimeoutMs);
     assert.equal(attemptMs(each, "etcd"), Math.floor(timing(each).storeTimeoutMs * 0.65));
@@ -32,7 +35,7 @@ test("a try is as long as the machine gives one, and an endpoint of etcd gets tw
   );
 });
 
-test("a measured commit that fits lets a renewal be tried twice before the freeze", () => {
+test("a commit latency that fits allows two renewal attempts before the freeze", () => {
   fc.assert(
     fc.property(profile, kind, fc.integer({ min: 0, max: 5000 }), (each, store, p99) => {
       const { fit } = rateCommit(each, store, p99);
@@ -72,7 +75,7 @@ test("an election and one write fit before the freeze, or the advice says what h
   assert.deepEqual(check(cautious, 3000, 500), ["ok", 6500, false]);
 });
 
-test("limits are where they are said to be", () => {
+test("each rating changes at its documented threshold", () => {
   const table: readonly (readonly [string, string])[] = [
     [rateElections(0).fit, "ok"],
     [rateElections(1).fit, "warning"],

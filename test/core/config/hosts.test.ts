@@ -1,4 +1,4 @@
-/** Hosts and zones in the topology: what is refused. */
+/** Invalid hosts and zones in the topology. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,4 +1,4 @@
-/** The JSON Schema for editors says the same as the compiler. */
+/** The JSON Schema for editors agrees with the compiler. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -20,10 +20,10 @@ function fits(text: string): boolean {
 }
 
 for (const name of exampleNames) {
-  test(`the example ${name} fits the JSON Schema`, () => assert.ok(fits(exampleText(name))));
+  test(`the example ${name} matches the JSON Schema`, () => assert.ok(fits(exampleText(name))));
 }
 
-test("what is written from any topology fits the JSON Schema", () => {
+test("every generated topology matches the JSON Schema", () => {
   // `__proto__` as a header name is lost on its way through toJS, not through ours.
   fc.assert(
     fc.property(topologyArb, (topology) => assert.ok(fits(writeTopology(topology)))),
@@ -31,7 +31,7 @@ test("what is written from any topology fits the JSON Schema", () => {
   );
 });
 
-test("what a field alone makes invalid is refused by the compiler and by the JSON Schema", () => {
+test("the compiler and the JSON Schema both reject single-field errors", () => {
   const three = exampleText("three-regions.yaml");
   for (const [from, to] of [
     ["jurisdiction: eu", "juristiction: eu"],

@@ -1,4 +1,4 @@
-/** What `holdfast check` finds by arithmetic before anything runs. */
+/** The findings that `holdfast check` computes from the topology alone. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -52,7 +52,7 @@ function without(text: string, code: FindingCode): void {
 }
 
 for (const name of exampleNames) {
-  test(`the example ${name} keeps its promises`, () => {
+  test(`the example ${name} has no lint errors`, () => {
     assert.deepEqual(
       findings(exampleText(name)).filter(({ severity }) => severity === "error"),
       [],
@@ -72,7 +72,7 @@ test("the worst case of each profile keeps promise P1 on the embedded store", ()
   assert.ok(worst("fast").recoverMs < 3000 && worst("balanced").recoverMs < 8000);
 });
 
-test("on etcd the worst case says what it cannot reckon with: an election", () => {
+test("with etcd, the worst case notes that an election adds to it", () => {
   const lease = (text: string) =>
     recoveryFrom("silence", topologyOf(text), { roundTripMs: 2 }).steps[0]?.because ?? "";
   const onEtcd = three.replace(
@@ -83,7 +83,7 @@ test("on etcd the worst case says what it cannot reckon with: an election", () =
   assert.doesNotMatch(lease(three), /elect/);
 });
 
-test("a crash waits for no lease: its worst case is the same for every profile", () => {
+test("the worst case of a crash is the same for every profile, because it waits for no lease", () => {
   for (const profile of ["fast", "cautious"]) {
     const topology = topologyOf(edit(three, "leaseProfile: fitted", `leaseProfile: ${profile}`));
     assert.equal(recoveryFrom("crash", topology, { roundTripMs: 2 }).recoverMs, 1526);
@@ -250,7 +250,7 @@ check("names that one region changes keep leading there", updates("edge-west"), 
   severity: "warning",
   sentence: /without eu-west no edge updates the DNS records/,
 });
-test("a domain with servers, a copy or writers elsewhere survives the loss of a region", () => {
+test("a DNS zone with servers, secondaries or updaters in another region survives the loss of a region", () => {
   const copy = 'secondaries: [{ name: ns.example.net, address: "192.0.2.53:53", keyFile: ./key }]';
   for (const text of [
     zoneWith(`servers: [${ns1}, ${ns2}]`),
@@ -394,7 +394,7 @@ check(
   },
 );
 test("one that they can keep up with does not", () => without(asynchronous, "rpo-too-short"));
-test("an RPO as long as that of the data store is kept", () =>
+test("a service RPO equal to its data store's RPO raises no finding", () =>
   without(edit(asynchronous, "rpo: 0s", "rpo: 5s"), "rpo-exceeded"));
 check(
   "waiting for more standbys than there are is an error",
@@ -447,7 +447,7 @@ check("a data store without backups is told that standbys are none", three, {
   severity: "info",
   sentence: /no backups.*DROP TABLE/,
 });
-test("a data store whose backups are asked for is told nothing of them", () => {
+test("a data store with backups or an archive raises no backup-none finding", () => {
   const asking = "  backups: { region: eu-north, folder: /srv/backups }\n  members: # the first";
   without(edit(three, "  members: # the first", asking), "backup-none");
   const place = "{ name: near, to: { folder: { region: eu-north, path: /srv/archive } } }";
@@ -495,11 +495,11 @@ test("check states the loss for a host, a zone and a region, and warns of a regi
   assert.equal(losses(edit(text, "east-b, zone: b", "east-b, zone: a"))[0], "zone-loss warning 5000");
 });
 
-test("every code of the register can be found, and no other", () => {
+test("the tests trigger exactly the registered finding codes", () => {
   assert.deepEqual([...provoked].sort(), Object.keys(findingCodes).sort());
 });
 
-test("lint takes any topology, and puts errors first", () => {
+test("lint accepts any topology, and lists errors first", () => {
   const rank = { error: 0, warning: 1, info: 2 };
   fc.assert(
     fc.property(topologyArb, (topology) => {
@@ -512,7 +512,7 @@ test("lint takes any topology, and puts errors first", () => {
   );
 });
 
-test("demand finds a place exactly when no set of services outgrows its regions (Hall)", () => {
+test("a capacity shortage is found exactly when some set of services exceeds its regions (Hall's theorem)", () => {
   const regions = ["a", "b", "c", "d"];
   const demandArb = fc.record({
     service: fc.constant("s"),

@@ -1,4 +1,4 @@
-/** An address is unique on a host, not in a file; and so is a folder. */
+/** Addresses and directories must be unique per host, not per file. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compile } from "./text.ts";
@@ -35,7 +35,7 @@ function messages(store: string, places: readonly Place[]): readonly string[] {
   return compiled.kind === "valid" ? [] : compiled.problems.map(({ message }) => message);
 }
 
-test("edges on three hosts listen on the same addresses and keep their tables in the same folder", () => {
+test("edges on different hosts may use the same addresses and state directory", () => {
   const hosts = ["10.0.0.1", "10.0.0.2", "db.example"];
   const places = hosts.map((host) => ({ agent: `${host}:7400`, tcp: "127.0.0.1:5433" }));
   assert.deepEqual(messages(etcd, places), []);
@@ -47,7 +47,7 @@ test("edges on three hosts listen on the same addresses and keep their tables in
   ]);
 });
 
-test("two on one host do not share an address or a folder, whatever it is called there", () => {
+test("two processes on one host cannot share an address or directory, however it is spelled", () => {
   const one = { agent: "10.0.0.1:7400" };
   const other = { agent: "10.0.0.1:7401", http: "0.0.0.0:8081", admin: "127.0.0.1:7481", stateDir: "/var/f" };
   assert.deepEqual(messages(etcd, [one, other]), []);
@@ -60,13 +60,13 @@ test("two on one host do not share an address or a folder, whatever it is called
     assert.deepEqual(messages(etcd, [one, { ...other, ...change }]), [message]);
 });
 
-test("what is called differently may be in containers, and folders beside one another are no concern of edges", () => {
+test("differently spelled addresses may be in containers, and an edge's directory may contain a member's", () => {
   const one = { agent: "10.0.0.1:7400", stateDir: "/" };
   assert.deepEqual(messages(etcd, [one]), [], "an edge at 127.0.0.1, a member at 10.0.9.9 below its folder");
   assert.deepEqual(messages(etcd, [{ ...one, http: "0.0.0.0:7400" }]), []);
 });
 
-test("with the embedded store there is one machine, whatever its regions are called", () => {
+test("with the embedded store, all regions count as one host", () => {
   const places = ["10.0.0.1:7400", "10.0.0.2:7400"].map((agent, at) => ({ agent, stateDir: `/var/${at}` }));
   assert.deepEqual(messages("{ embedded: {} }", places), [
     "the address 0.0.0.0:8080 is used twice",

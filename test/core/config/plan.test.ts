@@ -1,4 +1,4 @@
-/** What a change of the topology means for processes that run. */
+/** The effect of a topology change on running processes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diffTopologies } from "../../../src/core/config/diff.ts";
@@ -22,7 +22,7 @@ const withMembers =
     dataStores: topology.dataStores.map((store) => ({ ...store, members: change(store.members) })),
   });
 
-test("services, weights and the lease profile need no restart, and nothing is against them", () => {
+test("changes to services, weights and the lease profile are applicable without a restart", () => {
   const after: Topology = {
     ...before,
     profile: { ...before.profile, name: "balanced", leaseMs: 5000 },
@@ -71,13 +71,13 @@ for (const [change, why] of refused)
     assert.match(whyNotApplicable(before, change(before), facts).join("\n"), why);
   });
 
-test("another endpoint of the same etcd is no other control store", () => {
+test("changing endpoints of the same etcd cluster is not a change of control store", () => {
   const at = (...endpoints: string[]): Topology => ({ ...before, store: { kind: "etcd", endpoints } });
   assert.deepEqual(whyNotApplicable(at("http://a", "http://b"), at("http://b", "http://c"), facts), []);
   assert.match(whyNotApplicable(at("http://a"), at("http://c"), facts).join(), /store migrate/);
 });
 
-test("a region whose agent is silent may go, and a member that does not lead", () => {
+test("a region with an unresponsive agent, or a member that is not primary, can be removed", () => {
   const after = { ...before, regions: before.regions.filter(({ name }) => name !== "north") };
   assert.deepEqual(whyNotApplicable(before, after, { ...facts, alive: new Set(["west", "central"]) }), []);
   const one = withMembers((members) => members.filter(({ name }) => name !== "pg-central"))(before);
@@ -89,7 +89,7 @@ test("a region whose agent is silent may go, and a member that does not lead", (
   assert.deepEqual(processChanges(before, one), [{ region: "central", act: "stop", process: "fencer" }]);
 });
 
-test("an edge that changes, comes or goes is named with its region", () => {
+test("a changed, added or removed edge is listed with its region", () => {
   const edges = before.edges.flatMap((edge) => {
     if (edge.region === "north") return [];
     return edge.region === "west"

@@ -1,4 +1,4 @@
-/** What a topology says of PostgreSQL, and what is told of it without a server. */
+/** PostgreSQL settings in a topology, and their validation without a server. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diffTopologies } from "../../../src/core/config/diff.ts";
@@ -7,7 +7,7 @@ import { compile, edit, exampleText, topologyOf } from "./text.ts";
 const three = exampleText("three-regions.yaml");
 const saying = (words: string) => edit(three, "  members: # the first", `${words}\n  members: # the first`);
 
-test("settings are kept as PostgreSQL reads them, by names in small letters", () => {
+test("setting names are lower-cased, and values are kept as PostgreSQL reads them", () => {
   const text = saying(
     "  settings: { Shared_Buffers: 8GB, max_connections: 300, jit: false, work_mem: '5MB' }",
   );
@@ -20,7 +20,7 @@ test("settings are kept as PostgreSQL reads them, by names in small letters", ()
   });
 });
 
-test("a topology that says nothing of PostgreSQL has the digest that it had before there were words for it", () => {
+test("a topology without PostgreSQL fields keeps its digest from before those fields existed", () => {
   const [store] = topologyOf(three).dataStores;
   for (const word of ["settings", "preload", "hba", "databases", "roles", "locale"])
     assert.ok(!Object.hasOwn(store ?? {}, word), word);
@@ -28,7 +28,7 @@ test("a topology that says nothing of PostgreSQL has the digest that it had befo
   assert.notEqual(topologyOf(three).digest, topologyOf(saying("  settings: { jit: off }")).digest);
 });
 
-test("databases and roles have what people mostly mean by them", () => {
+test("databases and roles get their defaults", () => {
   const [store] = topologyOf(
     saying("  databases: [{ name: shop }]\n  roles: [{ name: reporting }]"),
   ).dataStores;
@@ -65,7 +65,7 @@ const refused: readonly (readonly [words: string, message: RegExp, hint: RegExp]
 ];
 
 for (const [words, message, hint] of refused)
-  test(`refused with its mend: ${words.trim()}`, () => {
+  test(`rejected with a fix: ${words.trim()}`, () => {
     const compiled = compile(saying(words));
     assert.ok(compiled.kind === "invalid");
     const [problem] = compiled.problems;
@@ -74,7 +74,7 @@ for (const [words, message, hint] of refused)
     assert.equal(compiled.problems.length, 1);
   });
 
-test("rules as people have them in their files are taken", () => {
+test("typical pg_hba.conf rules are accepted", () => {
   const rules = [
     "local   all             postgres                                peer",
     "host all all 127.0.0.1 255.255.255.255 scram-sha-256",
@@ -86,7 +86,7 @@ test("rules as people have them in their files are taken", () => {
   assert.deepEqual(topologyOf(text).dataStores[0]?.hba, rules);
 });
 
-test("a change of settings says what brings it in", () => {
+test("a change of settings names the command that applies it", () => {
   const changes = diffTopologies(
     topologyOf(three),
     topologyOf(saying("  settings: { shared_buffers: 8GB }")),

@@ -1,4 +1,4 @@
-/** The reference page is what the language says about itself. */
+/** The topology reference page is generated from the field definitions. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
@@ -8,7 +8,7 @@ import { apiVersion } from "../../../src/core/config/language.ts";
 
 const page = new URL("../../../docs/reference/topology.md", import.meta.url);
 
-test("the reference page is what the language says (UPDATE=1 writes it anew)", () => {
+test("the reference page matches the field definitions (UPDATE=1 regenerates it)", () => {
   if (process.env.UPDATE === "1") writeFileSync(page, referencePage());
   assert.equal(readFileSync(page, "utf8"), referencePage());
 });
@@ -48,7 +48,7 @@ function walk(schema: Schema, path: string, found: Set<string>): void {
   if (typeof schema.additionalProperties === "object") walk(schema.additionalProperties, `${path}.*`, found);
 }
 
-test("examples in the guide name the version of the language", () => {
+test("examples in the guides use the current apiVersion", () => {
   const guide = new URL("../../../docs/guide/", import.meta.url);
   const named = readdirSync(guide).flatMap((file) =>
     [...readFileSync(new URL(file, guide), "utf8").matchAll(/^ *apiVersion: (holdfast\S*)/gm)].map(

@@ -1,4 +1,4 @@
-/** Data that every region writes, as the file says it: what it compiles to, and what is refused with a way out. */
+/** Active-active replication in the topology: its compiled form, and errors with their fixes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { archivedStores } from "../../../src/core/archive/archived-stores.ts";
@@ -13,7 +13,7 @@ const saying = (words: string, text = three) =>
 const everywhere =
   "  writes: everywhere\n  tables: { carts: { columns: { quantity: counter } }, shop.notes: {} }";
 
-test("each region gets a part of its own, and edges lead clients to the nearest first", () => {
+test("each region gets its own part, and edges route clients to the nearest one first", () => {
   const topology = topologyOf(saying(everywhere));
   const regions = topology.dataStores.map(({ members }) => members[0]?.region);
   assert.ok(1 < regions.length);
@@ -47,7 +47,7 @@ test("each region gets a part of its own, and edges lead clients to the nearest 
   assert.deepEqual(findings, []);
 });
 
-test("who turns a data store into one that every region writes, or back, is told that its data stays behind", () => {
+test("converting a data store to or from active-active warns that its data is not carried over", () => {
   const [one, all] = [topologyOf(three), topologyOf(saying(everywhere))];
   for (const [before, after] of [
     [one, all],
@@ -61,7 +61,7 @@ test("who turns a data store into one that every region writes, or back, is told
   }
 });
 
-test("a bucket archives every part, and a folder the part beside it", () => {
+test("a bucket archives every part, and a directory only the part in its region", () => {
   const [first, second] = topologyOf(saying(everywhere)).dataStores.map(({ members }) => members[0]?.region);
   const folder = `{ name: near, to: { folder: { region: ${second}, path: archive } } }`;
   const bucket =
@@ -80,7 +80,7 @@ test("a bucket archives every part, and a folder the part beside it", () => {
   ]);
 });
 
-test("a restore takes the first part, unless a place or a part is named", () => {
+test("a restore uses the first part, unless a destination or a part is named", () => {
   const regions = topologyOf(saying(everywhere)).dataStores.map(({ members }) => members[0]?.region);
   const places = regions.map(
     (region) => `{ name: in-${region}, to: { folder: { region: ${region}, path: archive-${region} } } }`,
@@ -94,7 +94,7 @@ test("a restore takes the first part, unless a place or a part is named", () => 
   assert.deepEqual(archivedStores(dataStores, "other", undefined), []);
 });
 
-test("a topology that says nothing of it has the digest that it had before there were words for it", () => {
+test("a topology without active-active fields keeps its digest from before those fields existed", () => {
   assert.equal(topologyOf(three).digest, topologyOf(saying("  writes:")).digest);
   assert.ok(!Object.hasOwn(topologyOf(three).dataStores[0] ?? {}, "shared"));
 });
@@ -132,7 +132,7 @@ for (const [words, message, hint] of [
     /rule: keep-both/,
   ],
 ] as const)
-  test(`refused, with a way out: ${words.trim().replaceAll("\n", ";")}`, () => {
+  test(`rejected with a fix: ${words.trim().replaceAll("\n", ";")}`, () => {
     const text = words.includes("replication")
       ? saying(words, three.replace(/^ {2}replication:.*\n( {4}.*\n)*/m, ""))
       : saying(words);
@@ -146,7 +146,7 @@ for (const [words, message, hint] of [
 const withStandby = (member: string, of: string, text = saying(everywhere)) =>
   edit(text, `name: ${member}\n`, `name: ${member}\n      standbyOf: ${of}\n`);
 
-test("a standby belongs to the part of its member, and the edge beside it leads there", () => {
+test("a standby belongs to its member's part, and the edge in its region routes there", () => {
   const { dataStores, edges } = topologyOf(withStandby("pg-north", "pg-central"));
   assert.deepEqual(
     dataStores.map(({ name, members }) => [name, ...members.map((member) => member.name)]),
@@ -159,7 +159,7 @@ test("a standby belongs to the part of its member, and the edge beside it leads 
   assert.deepEqual(tcp["orders-db-eu-central"]?.or, ["orders-db-eu-west"]);
 });
 
-test("a standby that could not work is refused, with a way out", () => {
+test("an invalid active-active standby is rejected with a fix", () => {
   const north = withStandby("pg-north", "pg-west");
   for (const [text, expected] of [
     [

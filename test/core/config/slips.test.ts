@@ -1,4 +1,4 @@
-/** What a slip of the keyboard, or a program that a text was copied through, makes of a file: one slip, one message, at its line. */
+/** Typos and copy-and-paste damage in a topology file: each mistake produces one message, at its line. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compile, edit, exampleText, topologyOf } from "./text.ts";
@@ -159,7 +159,7 @@ const slips: readonly (readonly [name: string, from: string, to: string, message
   ],
 ];
 
-test("one slip is told once, in its line, with its cause and its mend", () => {
+test("a typo is reported once, with its line, cause and fix", () => {
   for (const [name, from, to, message, hint] of slips) {
     const text = edit(three, from, to);
     const told = problemsOf(text);
@@ -171,7 +171,7 @@ test("one slip is told once, in its line, with its cause and its mend", () => {
   }
 });
 
-test("the same slip in many lines is told once, with the others", () => {
+test("a typo repeated on many lines is reported once, with the other lines", () => {
   const [told, ...more] = problemsOf(three.replaceAll(/"(http:[^"]*)"/g, "“$1”"));
   assert.deepEqual(more, []);
   assert.match(told?.hint ?? "", /; also in line 94, 95$/);
@@ -182,7 +182,7 @@ test("the same slip in many lines is told once, with the others", () => {
     assert.equal(problemsOf(text).length, 1, text);
 });
 
-test("documents that run into one another are told once, and the rest of them in its line", () => {
+test("missing document separators are reported once, and later problems keep their lines", () => {
   const text = edit(three.replaceAll("---\n", ""), "rto: 15s", "rto: soon");
   const [joint, other, ...more] = problemsOf(text);
   assert.deepEqual(more, []);
@@ -192,7 +192,7 @@ test("documents that run into one another are told once, and the rest of them in
   assert.match(text.split("\n")[(other?.line ?? 0) - 1] ?? "", /rto: soon/);
 });
 
-test("a slip hides no other problem of the file", () => {
+test("a typo hides no other problem in the file", () => {
   const text = edit(edit(three, "mode: auto", "mode:auto"), "rto: 15s", "rto: soon");
   assert.deepEqual(
     problemsOf(text).map(({ message }) => message),
@@ -200,7 +200,7 @@ test("a slip hides no other problem of the file", () => {
   );
 });
 
-test("merge keys fill in what a mapping does not say itself", () => {
+test("YAML merge keys supply the fields that a mapping omits", () => {
   const members = `
     - &west
       name: pg-west
@@ -231,7 +231,7 @@ test("merge keys fill in what a mapping does not say itself", () => {
   assert.equal(topologyOf(own).digest, topologyOf(three).digest);
 });
 
-test("a number with a point before three digits is doubted, because it may mean thousands", () => {
+test("a number such as 3.000 raises a warning, because it may mean thousands", () => {
   const compiled = compile(edit(three, "requestsPerSecond: 3000", "requestsPerSecond: 3.000"));
   assert.equal(compiled.kind, "valid");
   const [doubt, ...more] = compiled.kind === "valid" ? compiled.warnings : [];
@@ -240,13 +240,13 @@ test("a number with a point before three digits is doubted, because it may mean 
   assert.match(`${doubt?.message}; ${doubt?.hint}`, /^3.000 means 3, .*; write 3000 or 3$/);
 });
 
-test("a service that may wait for a year waits as long as a timer can", () => {
+test("very long timeouts are capped at the longest timer duration", () => {
   const text = edit(edit(three, "holdMax: 10s", "holdMax: 365d"), "tryTimeout: 2s", "tryTimeout: 30d");
   const { holdMaxMs, tryTimeoutMs } = topologyOf(text).services[0]?.rules ?? {};
   assert.deepEqual([holdMaxMs, tryTimeoutMs], [24 * 86_400_000, 24 * 86_400_000]);
 });
 
-test("what nobody can see, and what can be read in one way only, is taken", () => {
+test("invisible characters and unambiguous variants are accepted", () => {
   const { digest } = topologyOf(three);
   for (const [name, text] of Object.entries({
     "spaces of a web page": three.replaceAll("  ", "\u00a0 ").replaceAll(": ", ":\u00a0"),
@@ -264,7 +264,7 @@ test("what nobody can see, and what can be read in one way only, is taken", () =
     assert.equal(topologyOf(text).digest, digest, name);
 });
 
-test("an IPv6 address is written as everywhere, with and without quotes", () => {
+test("an IPv6 address in brackets is accepted with or without quotes", () => {
   for (const written of ["[2001:db8::5]:7401", '"[2001:db8::5]:7401"'])
     assert.deepEqual(topologyOf(edit(three, "127.0.0.1:7401", written)).regions[0]?.agent, {
       host: "2001:db8::5",
@@ -278,7 +278,7 @@ test("an IPv6 address is written as everywhere, with and without quotes", () => 
   assert.deepEqual(topologyOf(etcd).store, { kind: "etcd", endpoints: ["http://[2001:db8::5]:2379"] });
 });
 
-test("a page that people are shown keeps its own quotes, dashes and spaces", () => {
+test("a static page's body keeps its typographic quotes, dashes and spaces", () => {
   const body = "“Wir sind gleich zurück” – versprochen\u00a0!";
   const text = edit(
     three,
@@ -288,7 +288,7 @@ test("a page that people are shown keeps its own quotes, dashes and spaces", () 
   assert.equal(topologyOf(text).services[0]?.levels?.page?.body, body);
 });
 
-test("a mapping of many keys, and a text of many aliases, cost no more than their size", () => {
+test("a file with 20,000 keys and aliases compiles in a few seconds of CPU", () => {
   const count = 20_000;
   const many = Array.from({ length: count }, (_, at) => `    k${at}: *a\n`).join("");
   const text = edit(three, "    power: grid-west\n", `    power: &a grid-west\n${many}`);

@@ -1,4 +1,4 @@
-/** OpenSLO in: what a topology can take, and each thing that it cannot, with its place. */
+/** Importing OpenSLO: what a topology can represent, and the location of everything that it cannot. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { openSlo } from "../../../src/core/config/slo.ts";
@@ -24,7 +24,7 @@ function read(text: string) {
   return { ...rest, problems: problems.map(({ line, message }) => `${line}: ${message}`) };
 }
 
-test("what Holdfast writes as OpenSLO it reads back, without a doubt, and the text stays as it was", () => {
+test("exported OpenSLO imports without problems, and leaves the topology unchanged", () => {
   const { taken, problems, text } = read(openSlo(threeRegions()));
   assert.deepEqual(
     taken.map(({ availability }) => availability),
@@ -35,14 +35,14 @@ test("what Holdfast writes as OpenSLO it reads back, without a doubt, and the te
   assert.equal(compiled.kind === "valid" && compiled.topology.digest, threeRegions().digest);
 });
 
-test("a target changes the availability alone, and comments stay", () => {
+test("importing a target changes only the availability, and keeps comments", () => {
   const { text, taken } = read(slo("  objectives: [{ targetPercent: 99.95 }]\n"));
   assert.deepEqual(taken, [{ service: name, before: "0.99", availability: 0.9995 }]);
   assert.equal(text, topology.text.replace("availability: 0.99", "availability: 99.95%"));
   assert.match(text, /^# kept/);
 });
 
-test("a document is read as people save and copy it", () => {
+test("OpenSLO is read despite code fences, CR line endings, non-breaking spaces and quoted numbers", () => {
   const plain = slo("  objectives: [{ target: 0.95 }]\n");
   for (const text of [
     `\`\`\`yaml\n${plain}\`\`\`\n`,
@@ -53,7 +53,7 @@ test("a document is read as people save and copy it", () => {
     assert.deepEqual(read(text).taken, [{ service: name, before: "0.99", availability: 0.95 }], text);
 });
 
-test("what a topology cannot say is named, each with its line", () => {
+test("each unsupported OpenSLO construct is reported with its line", () => {
   const { text, taken, problems } = read(
     [
       slo(`  indicator: { spec: { ratioMetric: { good: {}, total: {} } } }
@@ -90,7 +90,7 @@ test("what a topology cannot say is named, each with its line", () => {
   ]);
 });
 
-test("a file that is no YAML, or says nothing, changes nothing", () => {
+test("an invalid or empty OpenSLO file changes nothing", () => {
   for (const text of ["", "a: [", "just words", "- 1\n- 2\n", slo("  objectives: 7\n")]) {
     const done = read(text);
     assert.deepEqual([done.text, done.taken], [topology.text, []], text);

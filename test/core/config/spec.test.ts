@@ -1,4 +1,4 @@
-/** Text in, topology out; or every problem with its place and what would fit. */
+/** Compiling a topology file: the result, or every problem with its location and a hint. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -16,7 +16,7 @@ for (const name of exampleNames) {
   });
 }
 
-test("what is not written has its default", () => {
+test("omitted fields get their defaults", () => {
   const topology = topologyOf(exampleText("two-regions-and-witness.yaml"));
   assert.deepEqual(topology.failback, { mode: "manual", stableForMs: 600_000, perDayMax: 1 });
   assert.deepEqual(topology.services[0]?.rules, {
@@ -50,14 +50,14 @@ test("a service may be served where its sovereignty allows it, and never by a wi
   ]);
 });
 
-test("paths are absolute from the folder of the file", () => {
+test("relative paths are resolved against the file's directory", () => {
   const compiled = compile(edit(three, "./data/pg-west", "../pg-west"), "/srv/holdfast");
   assert.ok(compiled.kind === "valid");
   assert.equal(compiled.topology.dataStores[0]?.members[0]?.dataDir, "/srv/pg-west");
   assert.equal(compiled.topology.dataStores[0]?.members[1]?.dataDir, "/srv/holdfast/data/pg-central");
 });
 
-test("the digest ignores comments, layout, defaults and the folder, and nothing else", () => {
+test("the digest ignores comments, layout, defaults and the file's directory, and nothing else", () => {
   const { digest } = topologyOf(three);
   assert.match(digest, /^[0-9a-f]{64}$/);
   const same = edit(`# more\n${three}`, "  mode: auto\n", '  mode:   "auto"\n');
@@ -349,7 +349,7 @@ check(
   },
 );
 
-test("anchors may be used", () => {
+test("YAML anchors are accepted", () => {
   const text = edit(
     edit(three, "availability: 99.99%", "availability: &a 99.99%"),
     "rto: 15s",
@@ -358,7 +358,7 @@ test("anchors may be used", () => {
   assert.deepEqual(topologyOf(text).services, topologyOf(three).services);
 });
 
-test("the same folder on two hosts is two folders", () => {
+test("two hosts may use the same directory path", () => {
   const spread = edit(
     edit(three, "address: 127.0.0.1:5421", "address: 10.0.0.2:5421"),
     "./data/pg-central",
@@ -367,7 +367,7 @@ test("the same folder on two hosts is two folders", () => {
   assert.equal(compile(spread).kind, "valid");
 });
 
-test("all problems of a file are told at once, in the order of the text, in broken documents too", () => {
+test("all problems of a file are reported together in line order, even in broken documents", () => {
   const broken = [
     ["leaseProfile: fitted", "leaseProfile: fited"],
     ["  agent: 127.0.0.1:7401", "  agent: 7401"],
@@ -397,7 +397,7 @@ test("all problems of a file are told at once, in the order of the text, in brok
   );
 });
 
-test("a quote that is never closed is told where it begins, and hides no names from the documents before it", () => {
+test("an unclosed quote is reported where it opens, and causes no errors about unknown names", () => {
   const text = edit(
     three,
     "jurisdiction: eu\n  failureDomains:\n    power: grid-central",
@@ -411,7 +411,7 @@ test("a quote that is never closed is told where it begins, and hides no names f
   assert.ok(!compiled.problems.some(({ message }) => /unknown|the file has no/.test(message)));
 });
 
-test("an empty file is told what it lacks", () => {
+test("an empty file is reported as lacking a Topology and a Region", () => {
   for (const text of ["", "# nothing\n", "---\n---\n", "~\n"]) {
     const compiled = compile(text);
     assert.ok(compiled.kind === "invalid");
@@ -422,7 +422,7 @@ test("an empty file is told what it lacks", () => {
   }
 });
 
-test("a text that is deep, long or full of anchors is refused, not hung on", () => {
+test("deeply nested, oversized or alias-heavy input is rejected without hanging", () => {
   const bomb = `a: &a [${"x,".repeat(100)}]\n${"bcdefghij"
     .split("")
     .map((key, index) => `${key}: &${key} [${`*${"abcdefghij"[index]},`.repeat(100)}]\n`)
@@ -444,7 +444,7 @@ test("a text that is deep, long or full of anchors is refused, not hung on", () 
   assert.equal(compile(bomb).kind, "invalid");
 });
 
-test("any topology, written and compiled, is itself again", () => {
+test("every topology round-trips through writing and compiling", () => {
   fc.assert(
     fc.property(topologyArb, (topology) => {
       const { digest: _, ...compiled } = topologyOf(writeTopology(topology, "a comment\nof two lines"));
@@ -455,7 +455,7 @@ test("any topology, written and compiled, is itself again", () => {
   );
 });
 
-test("blank lines in the body of a step are kept to the space", () => {
+test("whitespace-only bodies of a step are preserved exactly", () => {
   const { digest: _, ...topology } = topologyOf(three);
   const withBody = (body: string) => ({
     ...topology,
@@ -473,7 +473,7 @@ test("blank lines in the body of a step are kept to the space", () => {
   }
 });
 
-test("any mutation of a valid file is taken or told with places in the text; nothing is thrown", () => {
+test("any mutation of a valid file compiles or yields located problems, and never throws", () => {
   const pieces = [
     "",
     " ",

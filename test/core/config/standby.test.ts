@@ -24,7 +24,7 @@ test("a warm region names the plan that scales it, and how soon it has to serve"
   assert.ok(!("standby" in (regions[0] ?? {})), "the digest of a topology without it stays the same");
 });
 
-test("a mode that the region cannot keep is refused at its place", () => {
+test("a standby mode that the region cannot support is rejected at its line", () => {
   const cases = [
     [north("standby: { mode: hot }"), /"eu-north" is declared hot, but has the role active/],
     [north("role: standby\n  standby: { mode: warm }"), /names no plan/],

@@ -1,10 +1,10 @@
-/** The first topology file of an installation is valid, whatever its regions are called and wherever their hosts are. */
+/** The starter topology is valid for any region names and host addresses. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { starterText } from "../../../src/core/config/starter.ts";
 import { topologyOf } from "./text.ts";
 
-test("regions may be called by numbers and by words that mean something to YAML", () => {
+test("region names may be numbers or YAML keywords", () => {
   for (const names of [
     ["1", "2", "3"],
     ["007", "1e3", "0x1f"],

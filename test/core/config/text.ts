@@ -1,4 +1,4 @@
-/** Texts that tests compile: the examples, and how to break them. */
+/** The example topologies for tests, and functions that edit them. */
 
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** Rules of traffic in a topology: compiled into tables, absent unless asked for, and refused where they cannot hold. */
+/** Traffic rules in a topology: compiled into tables, absent by default, and rejected when invalid. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { trafficFields } from "../../../src/core/config/fields/traffic.ts";
@@ -21,7 +21,7 @@ function trafficOf(text: string): TrafficRules | undefined {
   return topologyOf(text).services[0]?.traffic;
 }
 
-test("nothing is there unless it is asked for, and each part has its defaults", () => {
+test("a service has no traffic rules by default, and each configured rule gets its defaults", () => {
   assert.equal(trafficOf(three), undefined);
   assert.ok(!Object.hasOwn(topologyOf(three).services[0] ?? {}, "traffic"));
   assert.deepEqual(trafficOf(withService("deadline: 5s")), { deadlineMs: 5000 });
@@ -56,7 +56,7 @@ test("nothing is there unless it is asked for, and each part has its defaults", 
   );
 });
 
-test("what is not asked for leaves the digest of a file as it was before there was a word for it", () => {
+test("unused traffic fields do not affect a file's digest", () => {
   let digested = "";
   const source = { text: three, file: "holdfast.yaml", baseDir: "/srv" };
   compileTopology(source, (text) => {
@@ -68,7 +68,7 @@ test("what is not asked for leaves the digest of a file as it was before there w
     assert.ok(!digested.includes(`"${word}":`), word);
 });
 
-test("limits of requests become regions, and only those that may serve the service", () => {
+test("sovereignty limits compile to the regions that may serve the service", () => {
   const limits = [
     "- { when: { header: { name: X-Tenant, value: acme } }, jurisdictions: [eu] }",
     "- { when: { network: { cidr: 10.2.0.0/16 } }, regions: [eu-west, eu-north] }",
@@ -107,7 +107,7 @@ spec:
   plane: { haproxy: { http: "127.0.0.1:9999", stateDir: ./state/haproxy-west } }
 `;
 
-test("beside HAProxy an endpoint over TLS has a name that can be verified", () => {
+test("with HAProxy, a TLS endpoint needs a host name instead of an IP address", () => {
   const over = (url: string) => `${edit(withService(""), "http://127.0.0.1:8002", url).trimEnd()}\n${router}`;
   assert.equal(compile(over("https://orders.example:8443")).kind, "valid");
   for (const url of ["https://10.0.0.5", "https://[2001:db8::5]:8443"]) {
@@ -121,7 +121,7 @@ test("beside HAProxy an endpoint over TLS has a name that can be verified", () =
   }
 });
 
-test("limits that cannot hold are told with their place", () => {
+test("invalid sovereignty limits are reported with their path", () => {
   const tenant = "{ when: { header: { name: X-T, value: a } }, regions: [eu-west] }";
   const rows: readonly (readonly [string, RegExp])[] = [
     [withService(requests("{ when: { path: { prefix: /eu } } }")), /this limit has no effect/],

@@ -1,4 +1,4 @@
-/** Regions without an agent: what they may have, what they may not, and what each mistake is told to need. */
+/** Regions without an agent: what they may contain, and the fix for each mistake. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { lint } from "../../../src/core/config/analysis/lint.ts";
@@ -63,7 +63,7 @@ for (const [what, text, message, hint] of [
     /a Router gets its routing tables from an agent on the same machine: give the region one \(spec\.agent\), or use an Edge/,
   ],
 ] as const)
-  test(`${what} is refused with what mends it`, () => {
+  test(`${what} is rejected with a fix`, () => {
     const compiled = compile(text);
     assert.ok(compiled.kind === "invalid");
     const problem = compiled.problems.find((one) => message.test(one.message));
@@ -71,7 +71,7 @@ for (const [what, text, message, hint] of [
     assert.match(problem.hint, hint);
   });
 
-test("a region that comes with an agent, or gets one, is told to change the votes; one without is not", () => {
+test("adding an agent warns that the number of votes changes, and adding a region without one does not", () => {
   const before = topologyOf(withEndpoint(three, "far", 30_000) + bare("far"));
   const agent = edit(bare("far"), "jurisdiction: eu", 'jurisdiction: eu, agent: "127.0.0.1:7499"');
   const voting = topologyOf(withEndpoint(three, "far", 30_000) + agent);

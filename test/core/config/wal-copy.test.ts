@@ -1,4 +1,4 @@
-/** Where the newest WAL may be kept. */
+/** Where a WAL copy may be placed. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { lint } from "../../../src/core/config/analysis/lint.ts";
@@ -27,7 +27,7 @@ function compile(more: object, region = "far") {
     : { topology: null, problems: compiled.problems.map(({ message }) => message).join() };
 }
 
-test("the newest WAL is kept in a region without a member, and only where rows may be", () => {
+test("a WAL copy needs a region without a member, in an allowed jurisdiction", () => {
   const { topology, problems } = compile({});
   assert.ok(topology, problems);
   const [store] = topology.dataStores;
@@ -49,7 +49,7 @@ test("the newest WAL is kept in a region without a member, and only where rows m
   assert.match(compile({ replication }).problems, /no commit waits for the WAL copy/);
 });
 
-test("a new installation has it with two members and a witness, and not with three members", () => {
+test("the starter topology has a WAL copy with two members and a witness, but not with three members", () => {
   const first = (third: boolean) =>
     topologyOf(
       starterText({

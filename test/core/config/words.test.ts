@@ -109,13 +109,13 @@ table(
   ],
 );
 
-test("a duration that is formatted is read as itself", () => {
+test("a duration round-trips through formatting and parsing", () => {
   fc.assert(
     fc.property(fc.nat({ max: 31_536_000_000 }), (ms) => assert.equal(parseDuration(formatDuration(ms)), ms)),
   );
 });
 
-test("an address that is formatted is read as itself", () => {
+test("an address round-trips through formatting and parsing", () => {
   const host = fc.constantFrom("a", "10.0.0.1", "::1", "fe80::1", "x-y.example");
   fc.assert(
     fc.property(host, fc.integer({ min: 1, max: 65_535 }), (name, port) => {

@@ -1,4 +1,4 @@
-/** Writes a topology as the text of a `holdfast.yaml`, as an independent way back: what the compiler makes of it must be the same topology. */
+/** Writes a topology as `holdfast.yaml` text, independently of the compiler, for round-trip tests. */
 
 import { Scalar, stringify } from "yaml";
 import { formatAddress } from "../../../src/core/config/decoding/units.ts";

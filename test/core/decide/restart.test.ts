@@ -77,7 +77,7 @@ function facts(
 
 const pendingConnections = (is: string, will: string) => [{ name: "max_connections", is, will }];
 
-test("standbys come first, one after the other, and the primary hands over last", () => {
+test("standbys restart first, one at a time, and the primary switches over last", () => {
   const turns = [[], ["pg-central"], ["pg-central", "pg-east"]].map((done) => decideRestart(facts({ done })));
   assert.deepEqual(turns, [
     { kind: "restart", next: { member: "pg-central", how: "start" } },

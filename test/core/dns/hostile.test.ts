@@ -1,4 +1,4 @@
-/** Messages and zone files from a seed, sound ones with bytes changed: no exception, no long answer, none that cannot be read. */
+/** Fuzzes DNS messages and zone files from a seed: no exception, and no oversized or malformed response. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -44,7 +44,7 @@ const hostileArb = fc.oneof(
     }),
 );
 
-test("whatever is asked, the answer is one that can be read, of a length that was allowed", () => {
+test("every query gets a well-formed response within the size limit, or none", () => {
   const served = serve(allWell, { file: "sub NS ns.sub\nns.sub A 192.0.2.8\n*.w CNAME www" });
   fc.assert(
     fc.property(hostileArb, (message) => {
@@ -58,7 +58,7 @@ test("whatever is asked, the answer is one that can be read, of a length that wa
   );
 });
 
-test("a zone file is read, or its mistakes are told with their lines", () => {
+test("any zone file parses, or yields problems with line numbers", () => {
   const word = fc.constantFrom(
     ...[
       "@",
@@ -96,7 +96,7 @@ test("a zone file is read, or its mistakes are told with their lines", () => {
   );
 });
 
-test("a name that is written is read again, and names have one order", () => {
+test("DNS names round-trip through formatting and parsing, and their order is consistent", () => {
   const label = bytes(12).filter((text) => text.length > 0);
   const name = fc
     .array(label, { maxLength: 4 })

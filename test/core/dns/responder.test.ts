@@ -1,4 +1,4 @@
-/** What a name server answers, question by question. */
+/** The DNS server's response to each kind of query. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -37,7 +37,7 @@ function answersTo(name: string, type: number, serving: Serving = allWell): read
 
 const apex = "shop.example.com.";
 
-test("a name of a service leads to every region that serves it", () => {
+test("a service's DNS name points to every region that serves it", () => {
   assert.deepEqual(answersTo("www", types.A), [
     "www.shop.example.com. 30 A 192.0.2.1",
     "www.shop.example.com. 30 A 192.0.2.2",
@@ -45,12 +45,12 @@ test("a name of a service leads to every region that serves it", () => {
   assert.deepEqual(answersTo("www", types.AAAA).length, 1);
 });
 
-test("a region that has failed is named no more, and the TTL is short until it is back", () => {
+test("a failed region is omitted, and the TTL is short until it returns", () => {
   const serving = { targets: { central: 1, east: 1 } };
   assert.deepEqual(answersTo("www", types.A, serving), ["www.shop.example.com. 2 A 192.0.2.2"]);
 });
 
-test("standby regions are named when no active one is left, drained ones never beside others", () => {
+test("standby regions are returned when no active one is left, and drained ones never with others", () => {
   const targets = { west: 1, central: 1, east: 1 };
   const drained = { west: "drained", central: "drained" } as const;
   assert.deepEqual(answersTo("www", types.A, { targets, regions: drained }), [
@@ -58,7 +58,7 @@ test("standby regions are named when no active one is left, drained ones never b
   ]);
 });
 
-test("a region that people do not get into is named last, and to secondaries by the table alone", () => {
+test("a region with an unreachable edge is returned last, but secondaries follow the routing table alone", () => {
   const shut = (...regions: readonly string[]) => serve(allWell, {}, {}, undefined, new Set(regions));
   const addresses = (served: Served) =>
     told(served, "www.shop.example.com", types.A).answers.map((each) => show(each));
@@ -73,7 +73,7 @@ test("a region that people do not get into is named last, and to secondaries by 
   assert.equal(plain?.nodes.get("\x03www\x04shop\x07example\x03com\0")?.get(types.A)?.data.length, 2);
 });
 
-test("DRAIN-5: a drained region is named when all others are down", () => {
+test("DRAIN-5: a drained region is returned when all others are down", () => {
   const addresses = (...down: readonly string[]) => {
     const served = serve({ ...allWell, regions: { west: "drained" } }, {}, {}, undefined, new Set(down));
     return told(served, "www.shop.example.com", types.A).answers.map((each) => show(each));
@@ -82,7 +82,7 @@ test("DRAIN-5: a drained region is named when all others are down", () => {
   assert.deepEqual(addresses("central", "east"), ["www.shop.example.com. 2 A 192.0.2.1"]);
 });
 
-test("HTTPS records of names that move keep all but the addresses, which would lead to a lost region", () => {
+test("HTTPS records of failover names drop their address hints, which could point to a lost region", () => {
   const hints = `
 www IN HTTPS 1 . mandatory=alpn,ipv4hint alpn=h2 ipv4hint=192.0.2.1 ipv6hint=2001:db8::1
 _dns IN SVCB 1 WWW port=853 ipv4hint=192.0.2.1
@@ -101,7 +101,7 @@ still IN HTTPS 1 . alpn=h2 ipv4hint=192.0.2.99`;
   assert.deepEqual(dataOf("still", types.HTTPS), wanted("HTTPS", "1", ".", "alpn=h2", "ipv4hint=192.0.2.99"));
 });
 
-test("with nobody left the answer is not empty, and names no region that may not serve", () => {
+test("with no healthy region, the response lists all allowed regions and no others", () => {
   const serving: Serving = { targets: {}, route: { mode: "off", allow: ["west", "east"] } };
   assert.deepEqual(answersTo("www", types.A, serving), [
     "www.shop.example.com. 2 A 192.0.2.1",
@@ -109,7 +109,7 @@ test("with nobody left the answer is not empty, and names no region that may not
   ]);
 });
 
-test("the domain itself leads to the service beside its SOA, NS and MX", () => {
+test("the zone apex points to the service alongside its SOA, NS and MX records", () => {
   assert.equal(answersTo(apex, types.A).length, 2);
   assert.deepEqual(answersTo(apex, types.NS), [
     "shop.example.com. 300 NS ns1.shop.example.com.",
@@ -120,18 +120,18 @@ test("the domain itself leads to the service beside its SOA, NS and MX", () => {
   assert.deepEqual(additional.map(show), ["mail.shop.example.com. 3600 A 192.0.2.77"]);
 });
 
-test("aliases are followed within the zone, and end where others begin or where they began", () => {
+test("CNAME chains are followed within the zone, and stop at its boundary or at a loop", () => {
   assert.deepEqual(answersTo("alias", types.A).length, 3);
   assert.deepEqual(answersTo("abroad", types.A), ["abroad.shop.example.com. 3600 CNAME www.example.org."]);
   // Each once, and the resolver sees the circle.
   assert.equal(answersTo("circle", types.A).length, 2);
 });
 
-test("a wildcard answers for what is not there, under the name that was asked for", () => {
+test("a wildcard matches missing names, and responds with the queried name", () => {
   assert.deepEqual(answersTo("x.y.wild", types.A), ["x.y.wild.shop.example.com. 3600 A 192.0.2.9"]);
 });
 
-test("names below a DNAME record are led to another one, with its TTL, and nothing else stands there", () => {
+test("names below a DNAME are redirected with its TTL, and other records there are hidden", () => {
   const moved = `
 old 600 DNAME new
 old TXT a
@@ -165,7 +165,7 @@ long DNAME ${Array.from({ length: 3 }, () => "a".repeat(62)).join(".")}
   assert.equal(answers(`${"b".repeat(63)}.long`, types.A)[0], rcodes.YXDOMAIN);
 });
 
-test("a DNAME record above the name of a service is left out, since nobody would find the service", () => {
+test("a DNAME above a service's name is dropped, because it would hide the service", () => {
   const names = { "www.old": { service: "orders", allow: ["west"], runsIn: ["west"] } };
   const served = serve(allWell, { file: "old DNAME new\nold TXT a\n", names });
   const [first] = told(served, "www.old.shop.example.com", types.A).answers;
@@ -173,7 +173,7 @@ test("a DNAME record above the name of a service is left out, since nobody would
   assert.equal(told(served, "old.shop.example.com", types.DNAME).answers.length, 0);
 });
 
-test("below a delegation others are named, without authority", () => {
+test("a query below a delegation gets a non-authoritative referral", () => {
   const { flags, answers, authority, additional } = told(
     serve(allWell, { file }),
     "x.sub.shop.example.com",
@@ -190,7 +190,7 @@ test("below a delegation others are named, without authority", () => {
   );
 });
 
-test("no such name, and no such record, are two answers with the SOA, kept for seconds", () => {
+test("NXDOMAIN and NODATA responses carry the SOA with a short TTL", () => {
   const served = serve(allWell, { file });
   const absent = told(served, "nope.shop.example.com", types.A);
   const other = told(served, "www.shop.example.com", types.MX);
@@ -208,21 +208,21 @@ test("no such name, and no such record, are two answers with the SOA, kept for s
   }
 });
 
-test("what is outside is refused, and a zone without a table sends resolvers to another server", () => {
+test("a query outside the zone gets REFUSED, and a zone without a routing table gets SERVFAIL", () => {
   assert.equal(told(serve(), "example.org", types.A).code, rcodes.REFUSED);
   assert.equal(told(serve(), "myshop.example.com", types.A).code, rcodes.REFUSED);
   assert.equal(told(serve(), "com", types.NS).code, rcodes.REFUSED);
   assert.equal(told(serve(null), "www.shop.example.com", types.A).code, rcodes.SERVFAIL);
 });
 
-test("a question is repeated to the letter, whatever its case", () => {
+test("a response echoes the question with its letter case", () => {
   const question = ask("www.shop.example.com", types.A).replace("www", "WwW").replace("shop", "sHoP");
   const answer = serve().ask(question) ?? "";
   assert.equal(answer.slice(12, 38), question.slice(12, 38));
   assert.equal(read(answer).answers.length, 2);
 });
 
-test("over UDP an answer has 512 bytes without EDNS, 1232 with it, and ANY is told over TCP", () => {
+test("UDP responses are limited to 512 bytes, or 1232 with EDNS, and ANY requires TCP", () => {
   const served = serve(allWell, { file });
   const size = (edns: Asked["edns"], isTcp = false) =>
     served.ask(ask("large.shop.example.com", types.TXT, edns === undefined ? {} : { edns }), undefined, {
@@ -258,7 +258,7 @@ const probes: readonly (readonly [string, Asked, code: number, hasOpt: boolean])
 ];
 
 for (const [what, asked, code, hasOpt] of probes)
-  test(`EDNS as resolvers probe for it: ${what}`, () => {
+  test(`EDNS compliance probe: ${what}`, () => {
     const answer = told(serve(), "shop.example.com", types.SOA, asked);
     assert.equal(answer.code, code);
     assert.equal(answer.opt !== null, hasOpt);
@@ -267,7 +267,7 @@ for (const [what, asked, code, hasOpt] of probes)
     if (answer.opt) assert.equal(answer.opt.ttl & 0xffffff, (asked.edns?.flags ?? 0) & 0x8000);
   });
 
-test("what is no question gets silence, and what cannot be read an error with its number", () => {
+test("a message that is not a query is dropped, and a malformed query gets an error with its ID", () => {
   const served = serve();
   assert.equal(served.ask(""), null);
   assert.equal(served.ask("12345678901"), null);
@@ -277,7 +277,7 @@ test("what is no question gets silence, and what cannot be read an error with it
   assert.deepEqual([cut.slice(0, 2), cut.length, read(cut).code], [u16(7), 12, rcodes.FORMERR]);
 });
 
-test("a cookie that comes back from its address lifts the limit, and no other does", () => {
+test("a valid cookie lifts the rate limit only for its own address", () => {
   const served = serve(allWell, {}, { answersPerSecond: 2 });
   const cookie = (value: string) => ({ edns: { options: u16(10) + u16(value.length) + value } });
   const first = told(served, "www.shop.example.com", types.A, cookie("12345678"));
@@ -292,7 +292,7 @@ test("a cookie that comes back from its address lifts the limit, and no other do
   assert.equal(answers("203.0.113.9"), 2);
 });
 
-test("beyond its rate a network gets silence or an empty answer that sends it to TCP, and others do not notice", () => {
+test("a network over its rate limit gets dropped or truncated responses, and other networks are unaffected", () => {
   const served = serve(allWell, {}, { answersPerSecond: 5 });
   const question = ask("www.shop.example.com", types.A, { edns: null });
   const answers = Array.from({ length: 25 }, (_, at) => served.ask(question, `198.51.100.${at}`));
@@ -304,7 +304,7 @@ test("beyond its rate a network gets silence or an empty answer that sends it to
   assert.equal(read(served.ask(question, "198.51.100.7", { now: 1000 }) ?? "").answers.length, 2);
 });
 
-test("addresses that are added for convenience never make an answer too long", () => {
+test("additional records never cause truncation", () => {
   const hosts = Array.from({ length: 12 }, (_, at) => `mail${at}`);
   const file = hosts.map((host) => `@ 300 MX 10 ${host}\n${host} 300 AAAA 2001:db8::25\n`).join("");
   const served = serve(allWell, { file });

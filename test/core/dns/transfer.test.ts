@@ -1,4 +1,4 @@
-/** What secondaries are told, and by whom: differences that make the new zone of the old one, and keys that prove who asks. */
+/** Zone transfers, dynamic updates and TSIG authentication. */
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
 import { test } from "node:test";
@@ -45,7 +45,7 @@ function query(type: number, has: Zone | null = null): Query {
 const told = (history: ZoneHistory, asked: Query) =>
   [...history.answer(asked)].flatMap((message) => read(message).answers.map(show));
 
-test("a whole zone begins and ends with its SOA, and a difference makes the new zone of the old one", () => {
+test("AXFR starts and finishes with the SOA, and IXFR transforms the old zone into the new one", () => {
   const history = new ZoneHistory();
   const [old, young] = [zoneAt(1, "west", "central"), zoneAt(2, "central")];
   assert.deepEqual([history.add(old), history.add(old)], [true, false]);
@@ -68,7 +68,7 @@ test("a whole zone begins and ends with its SOA, and a difference makes the new 
   assert.ok(gone.size < before.length - 1, "what stays is not told");
 });
 
-test("who has the newest zone gets its SOA alone, and who has one that is forgotten gets all of it", () => {
+test("IXFR returns only the SOA for the current serial, and the whole zone for a forgotten one", () => {
   const history = new ZoneHistory();
   const first = zoneAt(1, "west");
   history.add(first);
@@ -102,7 +102,7 @@ test("keys are read as tsig-keygen, keymgr and dig write them", () => {
   assert.equal(parseTsigKey("secret: no"), null);
 });
 
-test("a question counts with the right key, in its time, and unchanged; else it is told why not", () => {
+test("TSIG accepts only an unmodified, timely message with the right key", () => {
   const at = 1_800_000_000;
   const { message } = signMessage(ask(domain, types.SOA), key, at, hmac);
   const judge = (text: string, keys: readonly TsigKey[], now = at) => {
@@ -121,7 +121,7 @@ test("a question counts with the right key, in its time, and unchanged; else it 
   assert.equal(judge(message.replace("shop", "shap"), [key]), "invalid");
 });
 
-test("an update names what it expects, takes old addresses away and gives new ones, and is read back as its table", () => {
+test("a dynamic update has prerequisites, replaces the addresses, and carries its table's version marker", () => {
   const from = zoneAt(7, "west");
   const mark = { epoch: 3, generation: 7 };
   const name = `\x03www${from.origin}`;

@@ -1,4 +1,4 @@
-/** Who is sent where, and for how much of an address that holds. */
+/** Region selection by client network, and the scope of EDNS Client Subnet responses. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { types, u16 } from "../../../src/core/dns/record.ts";
@@ -30,7 +30,7 @@ test("a resolver is sent to the region that is nearest to it, while that one ser
   assert.deepEqual(addressesFor(failing, "10.1.2.3").addresses, ["192.0.2.1"]);
 });
 
-test("the client counts before its resolver, and the scope is as wide as the answer holds", () => {
+test("the client subnet takes precedence over the resolver's address, and the scope is as wide as possible", () => {
   const served = serve(allWell, { near });
   assert.deepEqual(addressesFor(served, "192.0.2.200", subnet(24, 10, 1, 2)), {
     addresses: ["192.0.2.2"],
@@ -45,16 +45,16 @@ test("the client counts before its resolver, and the scope is as wide as the ans
   assert.deepEqual(addressesFor(served, "10.1.2.3", subnet(0)), { addresses: ["192.0.2.2"], scope: 0 });
 });
 
-test("where nothing makes a difference an answer holds for everybody", () => {
+test("a response that does not depend on the client has scope 0", () => {
   assert.equal(addressesFor(serve(), "192.0.2.200", subnet(24, 10, 1, 2)).scope, 0);
 });
 
-test("a subnet that cannot be is told so", () => {
+test("an invalid client subnet gets FORMERR", () => {
   for (const broken of [subnet(24, 10, 1), subnet(33, 10, 1, 2, 3, 4), subnet(20, 10, 1, 255)])
     assert.equal(read(serve().ask(ask("www.shop.example.com", types.A, broken)) ?? "").code, 1);
 });
 
-test("limits on whose requests may be served where hold for names too", () => {
+test("sovereignty limits apply to DNS responses", () => {
   const sovereignty = {
     limits: [{ when: { kind: "network" as const, cidr: "10.0.0.0/8" }, regions: ["east"] }],
     others: "allow" as const,
@@ -64,14 +64,14 @@ test("limits on whose requests may be served where hold for names too", () => {
   assert.equal(addressesFor(served, "192.0.2.200").addresses.length, 2);
 });
 
-test("weights share the answers as exactly as one in 64", () => {
+test("weights distribute responses to a precision of 1 in 64", () => {
   const served = serve({ targets: { west: 3, central: 1 } });
   const found = Array.from({ length: 64 }, () => addressesFor(served, "192.0.2.200").addresses);
   assert.ok(found.every(({ length }) => length === 1));
   assert.equal(found.filter(([address]) => address === "192.0.2.1").length, 48);
 });
 
-test("a region that is drained in part is named less often, by what it keeps", () => {
+test("a partly drained region appears in proportion to its remaining weight", () => {
   const target = (region: string) => ({ region, url: `http://${region}`, healthPath: "/", weight: 1 });
   const targets = [{ ...target("west"), keeps: 1 / 3 }, target("central")];
   const served = serve({ ...allWell, route: { targets } });
@@ -79,7 +79,7 @@ test("a region that is drained in part is named less often, by what it keeps", (
   assert.equal(found.filter(([address]) => address === "192.0.2.1").length, 16);
 });
 
-test("serial numbers rise with epoch and generation, and go in a circle after 4096 failovers", () => {
+test("serial numbers increase with epoch and generation, and wrap after 4096 failovers", () => {
   const rises = (a: number, b: number) => (b - a + 2 ** 32) % 2 ** 32 < 2 ** 31 && a !== b;
   const tables = [
     [1, 1],

@@ -1,4 +1,4 @@
-/** Zone files as people have them: written by hand for BIND years ago, exported by a registrar, or printed by `dig axfr`. */
+/** Parsing real-world zone files: written for BIND, exported by a registrar, or printed by `dig axfr`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { parseName } from "../../../src/core/dns/name.ts";
@@ -22,21 +22,21 @@ function shown(text: string, files?: Readonly<Record<string, string>>): readonly
 
 const hex = (text: string) => Buffer.from(text, "latin1").toString("hex");
 
-test("a byte-order mark, tabs and Windows line ends change nothing", () => {
+test("a byte-order mark, tabs and CRLF line endings do not affect parsing", () => {
   const text = "$TTL 1h\n@\tIN\tMX\t10 mail ; with a (comment)\n\tIN\tNS\tns1\nmail 5m IN A 192.0.2.5\n";
   const windows = `\xef\xbb\xbf${text.replaceAll("\n", "\r\n")}`;
   assert.deepEqual(shown(windows), shown(text));
   assert.equal(shown(text).length, 3);
 });
 
-test("line ends of old Macs are line ends, and a letter whose second byte looks like a space stays whole", () => {
+test("CR line endings are accepted, and a UTF-8 character containing byte 0xA0 is preserved", () => {
   assert.deepEqual(shown("; a\rx A 192.0.2.1\r\ry TXT voil\xc3\xa0\r"), [
     "x.shop.example.com. 300 A 192.0.2.1",
     `y.shop.example.com. 300 TXT 06${hex("voil\xc3\xa0")}`,
   ]);
 });
 
-test("an included file has its own origin, and hands back name and origin", () => {
+test("an included file has its own origin, and the outer name and origin are restored after it", () => {
   const files = { "mail.zone": "@ A 192.0.2.5\n$ORIGIN deep.shop.example.com.\nx A 192.0.2.6\n" };
   assert.deepEqual(shown("www 60 A 192.0.2.1\n$INCLUDE mail.zone mail\n  60 A 192.0.2.2\n", files), [
     "www.shop.example.com. 60 A 192.0.2.1",
@@ -46,7 +46,7 @@ test("an included file has its own origin, and hands back name and origin", () =
   ]);
 });
 
-test("mistakes in included files are named with their file, and a circle of them ends", () => {
+test("errors in included files name their file, and an include cycle is reported", () => {
   const { problems } = parse("$INCLUDE a\n$INCLUDE gone\n", { a: "\n x A 1.2.3\n", gone2: "" });
   assert.deepEqual(
     problems.map(({ file, line }) => [file, line]),
@@ -61,7 +61,7 @@ test("mistakes in included files are named with their file, and a circle of them
   assert.match(circle.problems[0]?.message ?? "", /include/i);
 });
 
-test("records that zones of ten years ago have are read", () => {
+test("legacy and uncommon record types are parsed", () => {
   assert.deepEqual(
     shown(`
 @ SPF "v=spf1 -all"
@@ -82,7 +82,7 @@ _openpgpkey OPENPGPKEY AQID BA==
   );
 });
 
-test("a text of more than 255 bytes becomes several, as providers export long keys", () => {
+test("a TXT string over 255 bytes is split into several", () => {
   const [record = ""] = shown(`key._domainkey TXT "v=DKIM1; p=${"A".repeat(392)}"`);
   assert.equal(
     record.split(" ").at(-1),
@@ -90,7 +90,7 @@ test("a text of more than 255 bytes becomes several, as providers export long ke
   );
 });
 
-test("without $TTL the last number of the SOA record is the usual TTL, as in files from before there was $TTL", () => {
+test("without $TTL, the SOA minimum is the default TTL", () => {
   const text =
     "@ SOA ns admin 1 1h 1h 1w 15m\na A 192.0.2.1\nb 60 A 192.0.2.2\nc A 192.0.2.3\n$TTL 5\nd A 192.0.2.4\n";
   assert.deepEqual(
@@ -99,7 +99,7 @@ test("without $TTL the last number of the SOA record is the usual TTL, as in fil
   );
 });
 
-test("signatures of the server before are left out, since edges sign themselves", () => {
+test("existing DNSSEC records are dropped, because edges sign the zone", () => {
   const text = `
 @ A 192.0.2.1
 @ RRSIG A 13 3 300 20260101000000 20251201000000 1 shop.example.com. AQID
@@ -114,7 +114,7 @@ test("signatures of the server before are left out, since edges sign themselves"
 });
 
 // biome-ignore-start lint/suspicious/noTemplateCurlyInString: modifiers of $GENERATE look like that.
-test("what is wrong is named with its line, and what to write instead", () => {
+test("a zone file error is reported with its line and a fix", () => {
   for (const [line, message] of [
     ["x LOC 52 22 23.000 N 4 53 32.000 E -2.00m", /TYPE29/],
     ["$GENERATE 9-1 h$ A 192.0.2.$", /START-STOP/],

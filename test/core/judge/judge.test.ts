@@ -1,4 +1,4 @@
-/** What vantage points saw in, a verdict out. */
+/** Combining the observations of vantage points into a verdict. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -21,7 +21,7 @@ function check(sights: string, expected: "up" | "suspected" | "down"): void {
   assert.equal(judge(target, vantages(sights)).kind, expected, sights);
 }
 
-test("VERDICT-1: down needs a majority of those that can be believed, and at least two where there are two", () => {
+test("VERDICT-1: down needs a majority of credible vantage points, and at least two if two exist", () => {
   check("d", "down");
   check("du", "suspected");
   check("dd", "down");
@@ -33,7 +33,7 @@ test("VERDICT-1: down needs a majority of those that can be believed, and at lea
   check("uuu", "up");
 });
 
-test("VERDICT-2: whoever sees everything down is cut off, and accuses nobody", () => {
+test("VERDICT-2: a vantage point that sees everything down is treated as isolated, and is ignored", () => {
   const cutOff: VantagePoint = {
     region: "far",
     fresh: true,
@@ -43,14 +43,14 @@ test("VERDICT-2: whoever sees everything down is cut off, and accuses nobody", (
   assert.equal(judge(target, [cutOff, cutOff, ...vantages("d")]).kind, "unknown");
 });
 
-test("VERDICT-3: whoever is silent says nothing, neither for nor against", () => {
+test("VERDICT-3: a stale vantage point counts neither for nor against", () => {
   assert.equal(judge(target, [...vantages("ddd", false), ...vantages("u")]).kind, "up");
   assert.equal(judge(target, [...vantages("uuu", false), ...vantages("dd")]).kind, "down");
   assert.equal(judge(target, vantages("ddd", false)).kind, "unknown");
   assert.equal(judge(target, [...vantages("uu", false), ...vantages("d")]).kind, "unknown");
 });
 
-test("one more accuser never makes it better, and the order of witnesses does not matter", () => {
+test("another down report never improves the verdict, and the order of vantage points does not matter", () => {
   const worse = { up: 0, unknown: 1, suspected: 1, down: 2 };
   const sight = fc.constantFrom<Observation>("up", "suspected", "down");
   fc.assert(
@@ -69,7 +69,7 @@ test("one more accuser never makes it better, and the order of witnesses does no
   );
 });
 
-test("every verdict says why", () => {
+test("every verdict has a reason that names its target", () => {
   for (const sights of ["d", "du", "uuu", "sss"])
     assert.match(judge(target, vantages(sights)).because, /orders\/west/);
 });

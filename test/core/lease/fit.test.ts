@@ -1,4 +1,6 @@
-/** How long a fitted lease is, from what was late, and that it changes without a guard that outlives it. */
+/**
+ * The length of a fitted lease follows observed delays, and no guard outlives a lease whose length changes.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -52,7 +54,7 @@ test("FIT-2: a delay counts at once, is kept over a restart, and is forgotten af
   assert.equal(fit(delays).leaseMs, fittedLeaseMinMs);
 });
 
-test("LEASE-9: whatever the length wanted next, no deadline of a guard goes back, and none is later than the next write allows", () => {
+test("LEASE-9: a change of lease length never moves a guard's deadline backwards, or past the lease's expiry", () => {
   const span = fc.double({ min: 0, max: 10_000, noNaN: true });
   fc.assert(
     fc.property(span, span, span, (beforeMs, wantedMs, sinceMs) => {

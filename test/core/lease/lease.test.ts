@@ -1,4 +1,4 @@
-/** Who may write and until when, by two clocks that drift apart. */
+/** Lease deadlines of the holder and its observers, with drifting clocks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -24,7 +24,7 @@ const seen = (more: Partial<LeaseRecord> = {}): ObservedLease => ({
 const profiles = Object.values(leaseProfiles);
 const profile = fc.constantFrom(...profiles);
 
-test("each profile renews before it freezes, freezes before it stops, and stops before the lease ends", () => {
+test("each profile renews before it freezes, freezes before it stops, and stops before the lease expires", () => {
   for (const { renewMs, freezeMs, stopMs, leaseMs } of profiles)
     assert.ok(renewMs < freezeMs && freezeMs < stopMs && stopMs < leaseMs);
 });
@@ -98,7 +98,7 @@ test("LEASE-10: a bound carries over to a write that arrives in the same backlog
   assert.deepEqual([1001, 1099].map(sentBy), [301, undefined]);
 });
 
-test("LEASE-1 is strict: at the very instant the lease still counts", () => {
+test("LEASE-1 is strict: a lease is still valid at the instant of its deadline", () => {
   for (const chosen of profiles) {
     const at = expiresAt(seen(), chosen);
     assert.equal(isExpired(seen(), chosen, at), false);
@@ -106,11 +106,11 @@ test("LEASE-1 is strict: at the very instant the lease still counts", () => {
   }
 });
 
-test("LEASE-4: a vacant lease does not expire, it is over already", () => {
+test("LEASE-4: a vacant lease never counts as expired", () => {
   assert.equal(isExpired(seen({ phase: "vacant" }), leaseProfiles.fast, 1e9), false);
 });
 
-test("TRAP-5: a renewal never takes the published position down, and always differs from the one before", () => {
+test("TRAP-5: a renewal never lowers the published position, and always differs from the previous record", () => {
   fc.assert(
     fc.property(fc.nat(2000), (position) => {
       const next = renewedLease(record, position);
@@ -121,7 +121,7 @@ test("TRAP-5: a renewal never takes the published position down, and always diff
   );
 });
 
-test("a claim carries the basis on; what the primary wrote itself is its own basis", () => {
+test("a claim keeps the previous basis, and a record written by the primary is its own basis", () => {
   assert.equal(sealRevisionOfLease(record, 40), 40);
   assert.equal(sealRevisionOfLease({ ...record, phase: "claimed", basis: 33 }, 40), 33);
 });

@@ -1,4 +1,4 @@
-/** The source, the register and the reference list the same error codes. */
+/** The source, the registry and the reference list the same error codes. */
 import assert from "node:assert/strict";
 import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -47,7 +47,7 @@ Errors of agents, edges, fencers and the command line carry one of these codes; 
 ${rows.join("\n")}`;
 }
 
-test("each code that the source names is in the register", () => {
+test("each error code in the source is in the registry", () => {
   const missing = [...codesInSource()].filter(([code]) => !Object.hasOwn(errorCodes, code));
   const told = missing.map(([code, files]) => `${code} (${files.join(", ")})`);
   assert.deepEqual(
@@ -57,7 +57,7 @@ test("each code that the source names is in the register", () => {
   );
 });
 
-test("each code of the register is named somewhere in the source", () => {
+test("each error code in the registry is used in the source", () => {
   const used = codesInSource();
   assert.deepEqual(
     Object.keys(errorCodes).filter((code) => !used.has(code)),
@@ -66,7 +66,7 @@ test("each code of the register is named somewhere in the source", () => {
   );
 });
 
-test("the register is sorted, and each meaning and advice is a sentence", () => {
+test("the registry is sorted, and each meaning and advice is a sentence", () => {
   const codes = Object.keys(errorCodes);
   assert.deepEqual(codes, [...codes].sort());
   for (const [code, { means, advice }] of Object.entries(errorCodes)) {
@@ -75,7 +75,7 @@ test("the register is sorted, and each meaning and advice is a sentence", () => 
   }
 });
 
-test("the reference lists exactly the codes of the register", () => {
+test("the reference lists exactly the codes of the registry", () => {
   if (process.env.UPDATE === "1") writeFileSync(docs, page());
   assert.equal(readFileSync(docs, "utf8"), page());
 });

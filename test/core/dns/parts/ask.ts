@@ -1,4 +1,4 @@
-/** A small resolver's side: questions written, answers read, as the texts that `core/dns` speaks. */
+/** A minimal resolver for tests: writes queries and parses responses in the string encoding of `core/dns`. */
 
 import { type Resource, readResource } from "../../../../src/core/dns/message.ts";
 import { formatName, parseName } from "../../../../src/core/dns/name.ts";
