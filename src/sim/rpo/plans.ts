@@ -60,7 +60,7 @@ export function rpoPlan(seed: number, tellStory: boolean): Plan {
     drift: random.pick([0, 0.0049]),
   };
   const members = Array.from({ length: shape.members }, (_, index) => index);
-  const scenario = [standbysLost, storeLost][seed % 20] ?? lagThenLoss;
+  const scenario = [standbysLost, storeLost, lagWithoutStore, lagWithoutStore][seed % 20] ?? lagThenLoss;
   const faults = scenario({
     random,
     shape,
@@ -91,6 +91,20 @@ function storeLost({ at }: Context): Faults {
     healAt: at + lasts,
     resumesWithin: { after: at + seconds(3), span: seconds(1.5) },
   };
+}
+
+/** RPO-1, RPO-2. Standbys are cut off while no withdrawal can be stored. Then only they are left to take over. */
+function lagWithoutStore({ random, at, home, remote }: Context): Faults {
+  const span = millis(random.between(2000, 4000));
+  const [lostAt, lasts] = [at + span, seconds(7)];
+  const cutOff = remote.filter((_, index) => index === 0 || random.chance(0.5));
+  const faults = [
+    fault("store-down", at, { lasts: span + millis(random.between(100, 1000)) }),
+    ...cutOff.map((b) => fault("replication-blocked", at, { b, lasts: span + lasts })),
+    ...home.map((a) => fault("kill-region", lostAt, { a, lasts })),
+    ...remote.filter((a) => !cutOff.includes(a)).map((a) => fault("pause-postgres", lostAt, { a, lasts })),
+  ];
+  return { faults, healAt: lostAt + lasts };
 }
 
 /** Standbys fall behind and return while the store may lose writes or replies. Then the primary is lost, alone or with its region. */
