@@ -335,6 +335,26 @@ test("RESTORE-7: a moment is restored from the history that led then", async () 
   ]);
 });
 
+test("RESTORE-7: the first commit of restored data does not count, even if no other commit is near it", async () => {
+  const place = placeIn();
+  const left = new MadeWal();
+  left.fill(100);
+  left.commit(noon + 2000);
+  for (let count = 0; count < 13; count++) left.fill(2 * page);
+  const restored = left.copy();
+  const history = `1\t${formatLsn(left.at)}\tbefore LSN ${formatLsn(left.at)}\n`;
+  left.commit(noon + 9000);
+  restored.commit(noon + 10_000);
+  restored.fill(3 * segment);
+  restored.commit(noon + 12_000);
+  await addTimeline(place, id);
+  await addTimeline(place, "7-00000002-b", { timeline: 2, parent: id, history, startedAt: noon + 15_000 });
+  await addBackup(place, "a", {});
+  await addWal(place, id, left);
+  await addWal(place, "7-00000002-b", restored, [], 2);
+  assert.equal((await planRestore(place, noon + 11_000, within())).branch, id);
+});
+
 test("HISTORY-2: of two branches that were written at the same time, the served or the named one is the latest", async () => {
   const place = placeIn();
   const shared = new MadeWal();

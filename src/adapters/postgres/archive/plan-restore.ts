@@ -197,14 +197,14 @@ async function planAlong(
     history.branches.get(branch.lineage.findLast(({ begin }) => begin <= lsn)?.id ?? "");
   const { backup, stop, segments } = plan;
   const [last, before] = stop.commits;
-  // Restored data makes its first commit while the former primary is still active. A branch is archived only once it serves.
-  const isEarly =
-    last &&
-    before &&
-    branchAt(before.lsn) !== branchAt(last.lsn) &&
-    (to ?? 0) < (branchAt(last.lsn)?.record.startedAt ?? 0);
   const stored = segments.findLast(({ storedAt }) => storedAt <= (to ?? 0));
-  const seen = (isEarly ? before : last) ?? { at: stored?.storedAt ?? 0, lsn: stored?.begin ?? 0 };
+  let seen = last ?? { at: stored?.storedAt ?? 0, lsn: stored?.begin ?? 0 };
+  const { record, lineage } = branchAt(seen.lsn) ?? branch;
+  const begin = lineage.at(-1)?.begin ?? 0;
+  const isFirst =
+    last && (before ? before.lsn < begin : backup.end <= begin && last.lsn < begin + plan.segmentBytes);
+  // Restored data makes its first commit while the former primary is still active. A branch is archived only once it serves.
+  if (isFirst && (to ?? 0) < record.startedAt) seen = before ?? { at: backup.endedAt, lsn: begin - 1 };
   const { at, lsn } =
     seen.at < backup.endedAt && seen.lsn < backup.end ? { at: backup.endedAt, lsn: backup.end - 1 } : seen;
   const on = branchAt(lsn) ?? branch;
