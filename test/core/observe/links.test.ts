@@ -1,4 +1,4 @@
-/** Which link is bad, and which observer only thinks so. */
+/** Identifying a bad link, and distinguishing it from an isolated observer. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -33,7 +33,7 @@ const bad = (rows: ReadonlyMap<string, LinkMeasurements>, before?: ReadonlySet<s
     .filter(({ isBad }) => isBad)
     .map(linkName);
 
-test("a link that is cut one way is named, and neither of its regions", () => {
+test("a one-way link failure is attributed to the link, not to either region", () => {
   assert.deepEqual(bad(matrix({ "west -> north": 100 })), ["west -> north"]);
   assert.deepEqual(bad(matrix({ "west -> north": 30, "north -> west": 25 })), [
     "north -> west",
@@ -41,24 +41,24 @@ test("a link that is cut one way is named, and neither of its regions", () => {
   ]);
 });
 
-test("an observer that hears nobody is cut off, and accuses nobody", () => {
+test("an observer that receives no beacons is isolated, and reports no bad link", () => {
   assert.deepEqual(bad(matrix({ "west -> north": 100, "central -> north": 100 })), []);
 });
 
-test("a region that nobody hears is down, and no link is to blame", () => {
+test("a region that no other region receives is down, and none of its links is reported", () => {
   const lost = { "west -> north": 100, "west -> central": 100 };
   assert.deepEqual(bad(matrix(lost)), []);
   assert.deepEqual(bad(matrix(lost, ["west"])), []);
 });
 
-test("a link that was bad is good again only when it loses hardly anything", () => {
+test("a bad link recovers only when its loss is close to zero", () => {
   const before = new Set(["west -> north"]);
   assert.deepEqual(bad(matrix({ "west -> north": 10 })), []);
   assert.deepEqual(bad(matrix({ "west -> north": 10 }), before), ["west -> north"]);
   assert.deepEqual(bad(matrix({ "west -> north": 4 }), before), []);
 });
 
-test("while a region comes back from a cut its links lose alike, give or take a beacon, and none is named", () => {
+test("no link is reported while all links of a recovering region have similar loss", () => {
   assert.deepEqual(bad(matrix({ "west -> north": 20, "central -> north": 15 })), []);
   assert.deepEqual(bad(matrix({ "north -> west": 25, "north -> central": 15 })), []);
   assert.deepEqual(bad(matrix({ "west -> north": 40, "central -> north": 15 })), ["west -> north"]);
@@ -71,7 +71,7 @@ function heard(numbers: readonly number[], boot = "one"): Trace {
   return trace as Trace;
 }
 
-test("numbers that are missing are losses, silence too, and a sender that is late is not", () => {
+test("missing beacons and silence count as loss, and a late sender does not", () => {
   const all = Array.from({ length: 40 }, (_, at) => at);
   const at = 39 * 500;
   assert.equal(measureLink(heard(all), at).lostPercent, 0);
@@ -82,7 +82,7 @@ test("numbers that are missing are losses, silence too, and a sender that is lat
   assert.equal(measureLink(heard(all), at).roundTripMs, 30);
 });
 
-test("after a cut its losses leave the window one by one", () => {
+test("after an outage, its losses leave the window gradually", () => {
   const numbers = Array.from({ length: 60 }, (_, at) => at).filter((number) => number < 30 || 38 <= number);
   const lost = [45, 50, 52, 54, 57].map(
     (last) => measureLink(heard(numbers.filter((number) => number <= last)), last * 500).lostPercent,
@@ -90,7 +90,7 @@ test("after a cut its losses leave the window one by one", () => {
   assert.deepEqual(lost, [40, 35, 25, 15, 0]);
 });
 
-test("of two senders that fall silent at once the one that was known for longer loses as much", () => {
+test("two senders that stop together show equal loss, however long each was known", () => {
   const all = Array.from({ length: 20 }, (_, at) => at);
   const at = 19 * 500 + 2500;
   assert.deepEqual(
@@ -99,7 +99,7 @@ test("of two senders that fall silent at once the one that was known for longer 
   );
 });
 
-test("a sender that was started again begins anew, and beacons that come twice or late count once", () => {
+test("a restarted sender resets its window, and duplicate or late beacons count once", () => {
   const old = heard([0, 1, 2, 3, 4, 5, 6, 7]);
   const anew = recordBeacon(old, { boot: "two", number: 0, at: 9000, roundTripMs: null });
   assert.deepEqual([anew.numbers, measureLink(anew, 9000).lostPercent], [[0], 0]);

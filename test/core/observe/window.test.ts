@@ -1,4 +1,4 @@
-/** Samples in, what one vantage point sees out. */
+/** Turning probe samples into one vantage point's observation. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -14,7 +14,7 @@ function sightsOf(samples: string): string {
     .join("");
 }
 
-test("down after three failures in a row, up again only after five successes in a row", () => {
+test("a target is down after three consecutive failures, and up again after five consecutive successes", () => {
   assert.equal(sightsOf("---"), "ssd");
   assert.equal(sightsOf("--+--"), "ssuss");
   assert.equal(sightsOf("---++++"), "ssddddd");
@@ -22,11 +22,11 @@ test("down after three failures in a row, up again only after five successes in 
   assert.equal(sightsOf("---++++-+++++"), "ssddddddddddu");
 });
 
-test("what nobody has looked at is not accused", () => {
+test("a target without samples counts as up", () => {
   assert.equal(emptyWindow.sight, "up");
 });
 
-test("WINDOW-1: what flaps faster than five good samples in a row stays down", () => {
+test("WINDOW-1: a flapping target stays down until five consecutive samples succeed", () => {
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 1, maxLength: 50 }), (runs) => {
       let window: Window = [false, false, false].reduce(observe, emptyWindow);

@@ -1,4 +1,4 @@
-/** One agent, of the plain shape if nothing else is said, told one thing after the other, ten milliseconds apart. */
+/** A single agent for tests, in the plain shape by default, that receives events ten milliseconds apart. */
 
 import type { Command } from "../../../src/core/machine/command.ts";
 import type { AgentEventBody } from "../../../src/core/machine/event.ts";

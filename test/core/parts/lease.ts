@@ -1,4 +1,4 @@
-/** A lease as it stands on a quiet day: pg-west holds it in epoch 3, with two standbys of which one must acknowledge. */
+/** A healthy lease: pg-west holds it in epoch 3, with two standbys of which one must acknowledge. */
 import type { LeaseRecord } from "../../../src/core/model/record.ts";
 
 export const committedLease: LeaseRecord = {

@@ -1,4 +1,4 @@
-/** What is seen and written of a member of the plain shape on a quiet day; a test says what is different. */
+/** The inspection and report of a healthy member of the plain shape; tests override what differs. */
 import type { MemberInspection } from "../../../src/core/model/inspection.ts";
 import type { AgentRecord, MemberReport } from "../../../src/core/model/record.ts";
 import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";

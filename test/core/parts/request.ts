@@ -1,4 +1,4 @@
-/** What a person asks for, not yet taken up. */
+/** A pending operator request. */
 import type { RequestRecord } from "../../../src/core/model/record.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 

@@ -1,4 +1,4 @@
-/** The rules of the gate, free of sockets. */
+/** The gate's rules, without sockets. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -20,7 +20,7 @@ function told(state: GateState, command: Parameters<typeof applyCommand>[1]): Ga
   return outcome.kind === "obeyed" ? outcome.state : state;
 }
 
-test("the clock outranks every order (GATE-1)", () => {
+test("deadlines override every order (GATE-1)", () => {
   const rows = [
     [open, 99.999, "pass"],
     [open, 100, "hold"],
@@ -38,7 +38,7 @@ test("the clock outranks every order (GATE-1)", () => {
     assert.equal(forwardingModeAt(state as GateState, now), expected);
 });
 
-test("clients may log in at an open gate, and at one that waits for its commit, by the clock (GATE-5)", () => {
+test("clients may log in until the deadline at an open gate, or one that awaits its commit (GATE-5)", () => {
   const rows = [
     [open, 99.999, true],
     [open, 100, false],
@@ -51,7 +51,7 @@ test("clients may log in at an open gate, and at one that waits for its commit, 
   for (const [state, now, expected] of rows) assert.equal(mayLogIn(state as GateState, now), expected);
 });
 
-test("a lower epoch is refused, a higher one cuts what the lower had opened (GATE-2)", () => {
+test("a lower epoch is refused, and a higher one closes the sessions of the lower (GATE-2)", () => {
   const order = { epoch: 3, mode: "open", holdAt: 300, cutAt: 400 } as const;
   assert.equal(applyCommand(open, { ...order, epoch: 2 }).kind, "refused");
   const same = applyCommand(open, order);

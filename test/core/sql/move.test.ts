@@ -89,7 +89,7 @@ for (const [what, items] of Object.entries(stays))
     assert.equal(decideMove(items, "app").kind, "stays");
   });
 
-test("a PREPARE of its own is executed again", () => {
+test("a session's SQL PREPARE is executed again after a move", () => {
   const prepare = "PREPARE p (int) AS select $1;";
   const decision = decideMove([who, holding("sql-prepared", "p", prepare)], "app");
   assert.ok(decision.kind === "moves");

@@ -1,4 +1,4 @@
-/** Which tables a data plane takes. */
+/** Which routing tables a data plane accepts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -15,7 +15,7 @@ function kindOf(next: RoutingTable, before: RoutingTable | null = current): stri
   return outcome.kind === "refuse" ? outcome.reason : outcome.kind;
 }
 
-test("only a greater (epoch, generation) is taken (TABLE-1)", () => {
+test("only a greater (epoch, generation) is accepted (TABLE-1)", () => {
   const rows: readonly (readonly [epoch: number, generation: number, expected: string])[] = [
     [3, 8, "take"],
     [4, 1, "take"],
@@ -36,12 +36,12 @@ test("the same digest changes nothing, and a wrong one is refused", () => {
   assert.equal(kindOf({ ...current, generation: 8 }), "digest");
 });
 
-test("no data store goes back in its epoch, even in a greater table (SAFE-5)", () => {
+test("no data store's epoch may decrease, even in a newer table (SAFE-5)", () => {
   const stores = { "orders-db": { ...current.stores["orders-db"]!, epoch: 2 } };
   assert.equal(kindOf(altered(current, { generation: 8, stores })), "older");
 });
 
-test("a table that would leave nobody to serve is refused (TABLE-2, SAFE-13)", () => {
+test("a table that leaves a service without targets is refused (TABLE-2, SAFE-13)", () => {
   const next = (change: Partial<RoutingTable>) => altered(current, { generation: 8, ...change });
   const withOrders = (change: Partial<typeof orders>) =>
     next({ services: { orders: { ...orders, ...change } } });
@@ -55,7 +55,7 @@ test("a table that would leave nobody to serve is refused (TABLE-2, SAFE-13)", (
   assert.equal(kindOf(next({ regions: drained })), "empty");
 });
 
-test("a table of data stores alone is taken: SQL clients need no service", () => {
+test("a table with only data stores is accepted, because SQL clients need no service", () => {
   const next = (change: Partial<RoutingTable>) =>
     altered(current, { generation: 8, topology: "topology-2", services: {}, ...change });
   assert.equal(kindOf(next({})), "take");
@@ -63,7 +63,7 @@ test("a table of data stores alone is taken: SQL clients need no service", () =>
   assert.equal(kindOf(next({ stores: {} })), "empty");
 });
 
-test("no target outside `allow`, forbidden, fenced or unknown is taken (TABLE-2, SAFE-14)", () => {
+test("a target that is outside `allow`, forbidden, fenced or unknown is refused (TABLE-2, SAFE-14)", () => {
   const next = (change: Partial<RoutingTable>) => altered(current, { generation: 8, ...change });
   assert.equal(kindOf(next({ services: { orders: { ...orders, allow: ["central"] } } })), "target");
   for (const state of ["forbidden", "fenced"] as const)
@@ -76,7 +76,7 @@ test("no target outside `allow`, forbidden, fenced or unknown is taken (TABLE-2,
   assert.equal(kindOf(next({ services: { orders: mars } })), "target");
 });
 
-test("tables in any order leave the greatest in force", () => {
+test("the newest table wins, in whichever order tables arrive", () => {
   const step = fc.record({
     epoch: fc.integer({ min: 3, max: 5 }),
     generation: fc.integer({ min: 1, max: 4 }),

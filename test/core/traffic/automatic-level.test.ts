@@ -1,4 +1,4 @@
-/** The level that an edge takes by itself: soon up, slowly down, and rarely to and fro. */
+/** An edge's automatic degradation level: it rises quickly, falls slowly, and rarely oscillates. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -40,7 +40,7 @@ function run(
   });
 }
 
-test("when a region is lost, the second look takes the level at which the rest can carry the load", () => {
+test("after a region is lost, the second sample selects the level at which the remaining capacity suffices", () => {
   assert.deepEqual(
     run(4, () => load(1000, 800)),
     [0, 1, 1, 1],
@@ -59,26 +59,26 @@ test("when a region is lost, the second look takes the level at which the rest c
   );
 });
 
-test("one bad look is not enough", () => {
+test("one overloaded sample does not raise the level", () => {
   assert.deepEqual(
     run(6, (second) => load(1000, second % 2 === 0 ? 500 : 2000)),
     [0, 0, 0, 0, 0, 0],
   );
 });
 
-test("when too many find no room, levels are taken one by one, each with time to work", () => {
+test("when many requests are rejected, the level rises one step at a time, with a pause after each", () => {
   const taken = run(14, () => load(100, null, 50));
   assert.deepEqual(taken, [0, 1, 1, 1, 1, 1, 1, 2, 2, 2, 2, 2, 2, 3]);
 });
 
-test("few requests prove nothing", () => {
+test("a handful of rejected requests does not raise the level", () => {
   assert.deepEqual(
     run(5, () => ({ ...quiet, requests: 5, rejected: 5 })),
     [0, 0, 0, 0, 0],
   );
 });
 
-test("after the load is gone, levels go down one by one, a calm apart", () => {
+test("after an overload, the level falls one step per cooldown", () => {
   const taken = run(120, (second) => (second < 2 ? load(1000, 10) : load(10, 1000)));
   const downs = taken.flatMap((level, second) => (level < (taken[second - 1] ?? 0) ? [[second, level]] : []));
   assert.deepEqual(downs, [
@@ -88,14 +88,14 @@ test("after the load is gone, levels go down one by one, a calm apart", () => {
   ]);
 });
 
-test("a load that would only just fit one level below is no calm", () => {
+test("the level does not fall if the load would barely fit the level below", () => {
   // 1000 needs level 1 of 720; a tenth must stay free before it is given back.
   const taken = run(200, (second) => (second < 2 ? load(1000, 720) : load(700, 720)));
   assert.equal(taken.at(-1), 1);
   assert.equal(run(200, (second) => (second < 2 ? load(1000, 720) : load(640, 720))).at(-1), 0);
 });
 
-test("DEGRADE-1: the level is within what is allowed, and goes down one step at a time", () => {
+test("DEGRADE-1: the level stays within its limit, and falls one step at a time", () => {
   const sightArb = fc.record({
     offeredRps: fc.nat(2000),
     capacityShareRps: fc.option(fc.nat(2000)),
@@ -114,7 +114,7 @@ test("DEGRADE-1: the level is within what is allowed, and goes down one step at 
   );
 });
 
-test("DEGRADE-3: under steady load levels become steady, whatever the estimates are worth", () => {
+test("DEGRADE-3: under steady load the level settles, even with wrong capacity estimates", () => {
   fc.assert(
     // `helps`: the level from which on there is room in truth.
     fc.property(fc.integer({ min: 1, max: 3 }), fc.integer({ min: 20, max: 100 }), (helps, rejected) => {
@@ -132,7 +132,7 @@ test("DEGRADE-3: under steady load levels become steady, whatever the estimates 
   );
 });
 
-test("a topology that allows none ends what was taken", () => {
+test("lowering the topology's limit lowers the current automatic level", () => {
   const raised: AutomaticLevel = { ...initialAutomaticLevel, level: 2, hot: 1 };
   assert.equal(nextAutomaticLevel(raised, levels(0), load(1000, 1), 0).level, 0);
   assert.equal(nextAutomaticLevel(raised, undefined, load(1000, 1), 0).level, 0);

@@ -1,4 +1,4 @@
-/** A new version beside the old one: who gets it, how many, and that nobody who has to move is sent there. */
+/** Canary routing: the new version's share of requests, and that failover traffic never reaches it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { RoutingTable } from "../../../src/core/model/routing.ts";
@@ -59,7 +59,7 @@ function sharesOf(
   return found;
 }
 
-test("a tenth of a region's requests gets the new version, and other regions send nobody there", () => {
+test("a 10 % canary gets a tenth of its region's requests, and none from other regions", () => {
   const table = tableWith([trial(10)]);
   assert.deepEqual(sharesOf(table), { west: 900, new: 100 });
   assert.equal(sharesOf(table, { ownRegion: "central" }).new, undefined);
@@ -73,7 +73,7 @@ test("a tenth of a region's requests gets the new version, and other regions sen
   assert.deepEqual(table.drains, { "west/orders": 4 });
 });
 
-test("with all requests the new version is in use for everybody, and without the order the old one is again", () => {
+test("at 100 % the new version serves all requests, and without the order the old version does again", () => {
   const table = tableWith([trial(100)]);
   assert.deepEqual(sharesOf(table), { new: 1000 });
   assert.deepEqual(
@@ -85,7 +85,7 @@ test("with all requests the new version is in use for everybody, and without the
   assert.deepEqual(sharesOf(tableWith([trial(50, "3")])), { west: 1000 }, "nobody runs that version");
 });
 
-test("while another region is lost or drained, nobody is sent to a version that is not proven", () => {
+test("an unproven version gets no requests while another region is lost or drained", () => {
   const lost: readonly Partial<RoutingFacts>[] = [
     { health: { orders: { central: "down" } } },
     { drains: [{ region: "central", service: null, percent: 100, number: 1 }] },
@@ -98,7 +98,7 @@ test("while another region is lost or drained, nobody is sent to a version that 
   }
 });
 
-test("where the old version has died, its requests go to other regions, not to the new one", () => {
+test("if the old version is down, its requests go to other regions, not to the canary", () => {
   const table = tableWith([trial(10)]);
   const old =
     table.services.orders?.targets.find(({ region, isTrial }) => region === "west" && !isTrial)?.url ?? "";

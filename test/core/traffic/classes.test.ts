@@ -1,11 +1,11 @@
-/** Requests to classes: the first that matches, and patterns of paths that nobody can make slow. */
+/** Request classification: the first matching class wins, and path patterns match in bounded time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import type { TrafficClass } from "../../../src/core/model/traffic/degradation.ts";
 import { classOf, fitsPath } from "../../../src/core/traffic/classes.ts";
 
-test("the first class that matches decides, and without one a request is other, and standard", () => {
+test("the first matching class applies, and the default is the class other with standard priority", () => {
   const classes: readonly TrafficClass[] = [
     { name: "checkout", priority: "critical", methods: ["POST"], paths: ["/orders", "/orders/*"] },
     { name: "crawlers", priority: "sheddable", header: { name: "x-crawler", value: null } },
@@ -28,7 +28,7 @@ test("the first class that matches decides, and without one a request is other, 
   assert.equal(classOf(undefined, { method: "GET", path: "/", headers: [] }).name, "other");
 });
 
-test("a star stands for any characters of the path, and never for its query", () => {
+test("a star matches any characters of the path, but never the query", () => {
   const rows = [
     ["/search", "/search", true],
     ["/search", "/search?q=1", true],
@@ -53,7 +53,7 @@ test("a star stands for any characters of the path, and never for its query", ()
     assert.equal(fitsPath(pattern, path), expected, `${pattern} on ${path}`);
 });
 
-test("patterns mean what a regular expression would, also where letters repeat", () => {
+test("path patterns match like the equivalent regular expression, even with repeated letters", () => {
   const piece = fc.stringMatching(/^[ab/*]{0,6}$/);
   const pathArb = fc.stringMatching(/^[ab/]{0,8}(\?[ab]{0,3})?$/);
   fc.assert(

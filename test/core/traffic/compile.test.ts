@@ -1,4 +1,4 @@
-/** How a routing table comes of a topology and facts. */
+/** Compiling a routing table from a topology and facts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -11,13 +11,13 @@ import { compile, facts, sha256, topology } from "./tables.ts";
 const first = compile();
 const placesOf = (table: typeof first) => table.services.orders!.targets.map(({ region }) => region);
 
-test("targets come in the order of the plan, witnesses serve nothing", () => {
+test("targets are in topology order, and witnesses are not targets", () => {
   assert.deepEqual(placesOf(first), ["west", "central", "east"]);
   assert.deepEqual(first.regions, { west: "active", central: "active", east: "standby" });
   assert.equal(first.because, "first table");
 });
 
-test("the same facts give the same object, and other facts the next generation with the reason", () => {
+test("unchanged facts return the same table, and changed facts give the next generation with a reason", () => {
   assert.equal(compile({ previous: first, issuedAt: 2000 }), first);
   const stores = { "orders-db": { epoch: 4, writer: "pg-central", changing: false } };
   const next = compile({ previous: first, facts: { ...facts, stores } });
@@ -68,7 +68,7 @@ test("a region judged down is left out, and when all are down all are kept (TABL
   ]);
 });
 
-test("what is forbidden or fenced serves nothing and writes nothing", () => {
+test("a forbidden or fenced region is neither a target nor the writer", () => {
   for (const state of ["forbidden", "fenced"] as const) {
     const table = compile({ facts: { ...facts, regions: { west: state } } });
     assert.deepEqual(placesOf(table), ["central", "east"]);
@@ -82,7 +82,7 @@ test("facts older than the table leave the writer where it is (SAFE-5)", () => {
   assert.equal(compile({ previous: first, facts: { ...facts, stores: {} } }), first);
 });
 
-test("whatever the facts, the next table is taken after the one before, and names only what may serve", () => {
+test("for any facts, the next table is accepted after the previous one", () => {
   const states: readonly RegionState[] = ["active", "standby", "draining", "drained", "forbidden", "fenced"];
   const verdict = fc.constantFrom("up" as const, "down" as const);
   const perRegion = <T>(values: fc.Arbitrary<T>) =>
@@ -113,7 +113,7 @@ test("whatever the facts, the next table is taken after the one before, and name
   );
 });
 
-test("a table of a thousand services says the same, whatever stood before it", () => {
+test("a table of a thousand services is the same whatever the previous table was", () => {
   const [service] = topology.services;
   assert.ok(service);
   const large = {

@@ -1,4 +1,4 @@
-/** How an upstream's limit is learnt, and who is let in when it is short. */
+/** Adaptive concurrency limits of an upstream, and admission by priority. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -15,7 +15,7 @@ const twentyMs = { workers: 16, serviceMs: () => 20 };
 /** What it takes without a queue: 800 a second. */
 const easy = { fromMs: 0, forMs: 5000, perSecond: 200, priority: "standard" } as const;
 
-test("an idle upstream's limit stays, and a busy and fast one's grows to what is asked of it", () => {
+test("an idle upstream's limit is unchanged, and a fast, busy upstream's limit grows with demand", () => {
   assert.equal(serve(initialLimit, twentyMs, easy).limit.limit, initialLimit.limit);
   const busy = serve(
     initialLimit,
@@ -26,7 +26,7 @@ test("an idle upstream's limit stays, and a busy and fast one's grows to what is
   assert.equal(busy.longestMs, 20);
 });
 
-test("an overload of ten minutes is not taken for usual: answers stay fast, and the upstream stays busy", () => {
+test("ten minutes of overload do not raise the baseline: responses stay fast, and the upstream stays busy", () => {
   const before = serve(initialLimit, twentyMs, easy);
   for (const priority of ["sheddable", "critical"] as const) {
     const load = { fromMs: 5000, forMs: 600_000, perSecond: 2400, priority };
@@ -36,7 +36,7 @@ test("an overload of ten minutes is not taken for usual: answers stay fast, and 
   }
 });
 
-test("at three times the capacity what matters most is let in, trials or not, and the upstream is kept busy", () => {
+test("at three times the capacity, higher priorities are admitted and the upstream stays busy", () => {
   const before = serve(initialLimit, twentyMs, easy);
   // 0.4 of the capacity critical, 0.4 standard, and 2.2 sheddable.
   const priority = (n: number) => (n % 15 < 2 ? "critical" : n % 15 < 4 ? "standard" : "sheddable");
@@ -48,7 +48,7 @@ test("at three times the capacity what matters most is let in, trials or not, an
   assert.ok(after.longestMs <= 80, `${after.longestMs} ms`);
 });
 
-test("an overload right from the start, or one that was learnt in a jam, is found out by trials", () => {
+test("trials correct a baseline that was learned during an overload", () => {
   const load = { fromMs: 0, forMs: 60_000, perSecond: 2400, priority: "critical" as const };
   assert.ok(serve(initialLimit, twentyMs, load).longestMs <= 80);
   const jammed = { ...initialLimit, limit: 512, baselineMs: 640, baselineWindows: 100 };
@@ -56,7 +56,7 @@ test("an overload right from the start, or one that was learnt in a jam, is foun
   assert.ok(after.longestMs <= 80, `${after.longestMs} ms, usual ${after.limit.baselineMs}`);
 });
 
-test("no queue outlasts the patience of those who wait: a few slow workers go on answering", () => {
+test("a few slow workers keep responding, because no queue outlasts the clients' timeout", () => {
   // Two sessions to a database whose commits took 5 ms, and take 300.
   const quick = { workers: 2, serviceMs: () => 5 };
   const before = serve(initialLimit, quick, { ...easy, perSecond: 40 });
@@ -70,7 +70,7 @@ test("no queue outlasts the patience of those who wait: a few slow workers go on
   assert.ok(again.refused <= 0.25 * 1200, `quick again: ${again.refused} of 1200 refused`);
 });
 
-test("a service that became slower, but can take as many at once, is not kept small for long", () => {
+test("the limit recovers for a service that became slower without losing concurrency", () => {
   const before = serve(initialLimit, { workers: 1000, serviceMs: () => 20 }, easy);
   const slower = { workers: 1000, serviceMs: () => 200 };
   // 200 under way at once, all the time.
@@ -80,7 +80,7 @@ test("a service that became slower, but can take as many at once, is not kept sm
   assert.equal(later.refused, 0, `limit ${after.limit.limit}`);
 });
 
-test("answers that differ a hundredfold by themselves are no queue", () => {
+test("response times that naturally vary a hundredfold are not mistaken for queueing", () => {
   const mixed = { workers: 1000, serviceMs: (n: number) => (n % 2 === 0 ? 1 : 100) };
   const load = { ...easy, perSecond: 2000 };
   const before = serve(initialLimit, mixed, load);
@@ -89,14 +89,14 @@ test("answers that differ a hundredfold by themselves are no queue", () => {
   assert.equal(after.refused, 0, `limit ${after.limit.limit}, usual ${after.limit.baselineMs}`);
 });
 
-test("a few milliseconds more are no queue: what is fast and asked by 64 at once is not held back", () => {
+test("a fast upstream with 64 concurrent requests is not throttled by a few extra milliseconds", () => {
   let limit: ConcurrencyLimit = { ...initialLimit, baselineMs: 0.3, baselineWindows: 100 };
   for (let n = 0; n < 20_000; n++)
     limit = afterResponse(limit, { now: n / 20, tookMs: 2, inFlight: 64, dropped: false }, concurrencyRules);
   assert.ok(128 <= limit.limit, `${limit.limit}`);
 });
 
-test("the limit never leaves its bounds, whatever is answered", () => {
+test("the limit stays within its bounds for any responses", () => {
   let limit = initialLimit;
   for (let n = 0; n < 1000; n++)
     limit = afterResponse(limit, { now: n, tookMs: 1, inFlight: 1, dropped: true }, concurrencyRules);
@@ -106,12 +106,12 @@ test("the limit never leaves its bounds, whatever is answered", () => {
   assert.equal(limit.limit, concurrencyRules.most);
 });
 
-test("when a jam is over, what was usual in it is forgotten", () => {
+test("the baseline latency recovers after an overload", () => {
   const after = serve({ ...initialLimit, baselineMs: 2000, baselineWindows: 100 }, twentyMs, easy);
   assert.ok(after.limit.baselineMs < 25, `${after.limit.baselineMs}`);
 });
 
-test("sheddable requests leave room for standard ones, and those for critical ones", () => {
+test("sheddable requests leave headroom for standard ones, and standard requests for critical ones", () => {
   const rows = [
     [69, "sheddable", true],
     [70, "sheddable", false],

@@ -1,4 +1,4 @@
-/** Levels in a table: what an order makes of a route, and what holds at each level. */
+/** Degradation levels in a routing table: how an order changes a route, and what each level allows. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -32,7 +32,7 @@ const levels: Levels = {
 const [orders] = topology.services as readonly [Service];
 const degradable: Topology = { ...topology, services: [{ ...orders, levels }] };
 
-test("an order becomes level and mode of the route, and the table says so", () => {
+test("an order sets the route's level and mode, and the table gives the reason", () => {
   const normal = compile({ topology: degradable });
   assert.deepEqual([normal.services.orders?.level, normal.services.orders?.mode], [0, "rw"]);
   const table = compile({
@@ -45,7 +45,7 @@ test("an order becomes level and mode of the route, and the table says so", () =
   assert.equal(table.generation, normal.generation + 1);
 });
 
-test("an order for a level that this topology does not have is the highest that it has", () => {
+test("an ordered level is clamped to the levels that the topology defines", () => {
   for (const [ordered, level] of [
     [9, 2],
     [-1, 0],
@@ -58,7 +58,7 @@ test("an order for a level that this topology does not have is the highest that 
     );
 });
 
-test("a service without levels has a route as before there were any, whatever is ordered", () => {
+test("a service without levels ignores orders, and keeps the original route format", () => {
   const table = compile({ facts: { ...facts, levels: { orders: 2 } } });
   assert.equal(table.digest, compile().digest);
   assert.deepEqual(Object.keys(table.services.orders ?? {}), [
@@ -70,7 +70,7 @@ test("a service without levels has a route as before there were any, whatever is
   ]);
 });
 
-test("a service that nobody may serve is off, at every level", () => {
+test("a service without an available region is off at every level", () => {
   const drained = { west: "drained", central: "drained", east: "drained" } as const;
   const table = compile({
     topology: degradable,
@@ -79,7 +79,7 @@ test("a service that nobody may serve is off, at every level", () => {
   assert.equal(table.services.orders?.mode, "off");
 });
 
-test("an edge goes by the higher of what was ordered and what it takes itself, within what is allowed", () => {
+test("an edge applies the higher of the ordered level and its capped automatic level", () => {
   const route = compile({ topology: degradable }).services.orders;
   assert.ok(route);
   fc.assert(
@@ -94,7 +94,7 @@ test("an edge goes by the higher of what was ordered and what it takes itself, w
   );
 });
 
-test("features are told as a structured field, in one order, at level 0 too", () => {
+test("feature flags are sent as a structured field in a stable order, even at level 0", () => {
   const route = compile({ topology: degradable }).services.orders;
   assert.ok(route);
   assert.equal(levelStateAt(route, 0).flags, "recommendations=?1, search=?1");
@@ -102,7 +102,7 @@ test("features are told as a structured field, in one order, at level 0 too", ()
   assert.equal(levelStateAt({ ...route, level: 2 }, 0).flags, "recommendations=?0, search=?0");
 });
 
-test("a class that a level does not name is served, also one that is called as things are in JavaScript", () => {
+test("a class that a level does not list is served, even one named constructor", () => {
   const route = compile({ topology: degradable, facts: { ...facts, levels: { orders: 2 } } }).services.orders;
   assert.ok(route);
   const stand = levelStateAt(route, 0);
@@ -115,7 +115,7 @@ test("a class that a level does not name is served, also one that is called as t
     assert.equal(degradationActionOf(stand, name as string), expected, name);
 });
 
-test("what a region can carry is shared by demand, and unknown where somebody does not say what he needs", () => {
+test("a region's capacity is shared by demand, and is unknown if a service declares none", () => {
   const regions = topology.regions.map((region) => ({
     ...region,
     capacityRps: region.name === "watch" ? 0 : 900,
@@ -140,7 +140,7 @@ test("what a region can carry is shared by demand, and unknown where somebody do
   assert.deepEqual(capacityOf(sharedCapacitiesOf(topology), orders), []);
 });
 
-test("an edge may send its part of what is left, and the edge of a lost region is lost with it", () => {
+test("each surviving edge gets its share of the remaining capacity", () => {
   const capacity = ["west", "central", "east"].map((region) => ({ region, rps: 900, edges: 1 }));
   assert.equal(capacityShareRps(capacity, new Set(["west", "central", "east"])), 900);
   assert.equal(capacityShareRps(capacity, new Set(["west", "central"])), 900);

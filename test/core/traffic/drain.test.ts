@@ -1,4 +1,4 @@
-/** Regions that people have drained: who keeps which requests, and that nobody is left without a region. */
+/** Routing with drained regions: where requests go, and that every service keeps a region. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -35,7 +35,7 @@ function ways(table: RoutingTable, ownRegion = "west"): readonly string[] {
   );
 }
 
-test("a drained region gets no requests, even of its own edges, and the table says why", () => {
+test("a drained region gets no requests, even from its own edges, and the table gives the reason", () => {
   const table = drained([drain("west")]);
   assert.deepEqual(ways(table), ["central", "east"]);
   assert.equal(table.regions.west, "drained");
@@ -46,7 +46,7 @@ test("a drained region gets no requests, even of its own edges, and the table sa
   assert.equal(after.because, "the drain of west has ended; region west: drained -> active");
 });
 
-test("a drain outlives a new topology and a new primary", () => {
+test("a drain survives a new topology and a new primary", () => {
   const drains = [drain("west")];
   const table = drained(drains);
   const stores = { "orders-db": { epoch: 4, writer: "pg-central", changing: false } };
@@ -58,7 +58,7 @@ test("a drain outlives a new topology and a new primary", () => {
   assert.deepEqual(ways(next), ["central", "east"]);
 });
 
-test("DRAIN-1: while no other region can serve a service, the drained one does, and no longer", () => {
+test("DRAIN-1: a drained region serves only while no other region can", () => {
   const health = { orders: { central: "down", east: "down" } } as const;
   const table = drained([drain("west")], { health });
   assert.equal(table.regions.west, "draining");
@@ -80,7 +80,7 @@ test("DRAIN-5: the table keeps a drained target as a last resort, and no other",
   }
 });
 
-test("DRAIN-2: a service that runs in the drained region alone stays there, and the others leave", () => {
+test("DRAIN-2: a service that runs only in the drained region stays there, and the others move", () => {
   const [orders] = topology.services;
   assert.ok(orders);
   const only = {
@@ -100,7 +100,7 @@ test("DRAIN-2: a service that runs in the drained region alone stays there, and 
   );
 });
 
-test("requests that may be served in the drained region alone still are, and all others leave", () => {
+test("requests restricted to the drained region are still served there, and all others move", () => {
   const [orders] = topology.services;
   assert.ok(orders);
   const limits = [{ when: { kind: "path" as const, pattern: "/de/*" }, regions: ["west"] }];
@@ -113,14 +113,14 @@ test("requests that may be served in the drained region alone still are, and all
   assert.deepEqual(ways(table), ["central", "east", "west"]);
 });
 
-test("one service leaves a region, and the region goes on", () => {
+test("draining one service leaves its region active", () => {
   const table = drained([drain("west", { service: "orders" })]);
   assert.equal(table.regions.west, "active");
   assert.deepEqual(ways(table), ["central", "east"]);
   assert.deepEqual(ways(drained([drain("west", { service: "others" })])), ["west", "central", "east"]);
 });
 
-test("a region that is drained in part keeps its share of the requests, and gets all when it is alone", () => {
+test("a partly drained region keeps its share of requests, and gets all of them when it is the only one", () => {
   const table = drained([drain("west", { percent: 75 })]);
   assert.equal(table.because, "west is drained; service orders: west keeps 25 % of its requests");
   const arranged = (regions: readonly string[]) =>
@@ -146,7 +146,7 @@ test("a region that is drained in part keeps its share of the requests, and gets
   assert.equal(share(["west"]), 100);
 });
 
-test("whatever is drained and down, the next table is taken, 0.1.0 reads it, and no service is without a region", () => {
+test("for any drains and outages, the next table is accepted, 0.1.0 can read it, and every service has a region", () => {
   const region = fc.constantFrom("west", "central", "east");
   const drains = fc.uniqueArray(
     fc.record({
@@ -176,7 +176,7 @@ test("whatever is drained and down, the next table is taken, 0.1.0 reads it, and
   );
 });
 
-test("a table of a thousand services says the same of drains, whatever stood before it", () => {
+test("the drains in a table of a thousand services are the same whatever the previous table was", () => {
   const [service] = topology.services;
   assert.ok(service);
   const services = Array.from({ length: 1000 }, (_, index) => ({ ...service, name: `s${index}` }));

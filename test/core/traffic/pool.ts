@@ -1,4 +1,4 @@
-/** A service with a bounded pool of workers and a queue before it, under arrivals that do not wait: on virtual time. */
+/** A simulated service with a bounded worker pool and a queue, under open-loop arrivals on virtual time. */
 import {
   afterResponse,
   type ConcurrencyLimit,

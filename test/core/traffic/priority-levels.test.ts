@@ -1,4 +1,4 @@
-/** Who gets how much: places in order, what spills from them, draws by weight and by latency, and keys that stay. */
+/** Load balancing: priority levels, spillover, selection by weight and latency, and consistent hashing. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -47,7 +47,7 @@ function shares(
 
 const envoy: RankingRules = { regions: "local-first", overprovisioning: 1.4, panicBelow: 0.5 };
 
-test("a level hands on what 1.4 times its healthy share does not cover, as in Envoy's table", () => {
+test("a level spills the load that 1.4 times its healthy share does not cover, as in Envoy's table", () => {
   const rules = { overprovisioning: 1.4, panicBelow: 0.5 };
   const loads = (...healthy: readonly number[]) =>
     spread(
@@ -66,7 +66,7 @@ test("a level hands on what 1.4 times its healthy share does not cover, as in En
   assert.deepEqual(loads(25, 25), [100, 0], "both in panic: all are counted as healthy");
 });
 
-test("loads are 1 together, and a panic is only where most are ill everywhere", () => {
+test("loads sum to 1, and panic mode applies only when every level is mostly unhealthy", () => {
   const levelArb = fc
     .tuple(fc.integer({ min: 1, max: 100 }), fc.integer({ min: 0, max: 100 }))
     .map(([total, healthy]) => ({ total, healthy: Math.min(total, healthy) }));
@@ -87,7 +87,7 @@ test("loads are 1 together, and a panic is only where most are ill everywhere", 
   );
 });
 
-test("own region first, by weight, the ejected get nothing, and standbys only when nobody else is there", () => {
+test("the local region is preferred by weight, ejected upstreams get nothing, and standbys are the last resort", () => {
   const west = [candidate("w1", "west"), candidate("w2", "west", { weight: 3 })];
   const rest = [candidate("c", "central"), candidate("e", "east", { state: "standby" })];
   assert.deepEqual(shares([...west, ...rest], defaultRankingRules), { w1: 0.25, w2: 0.75 });
@@ -104,7 +104,7 @@ test("own region first, by weight, the ejected get nothing, and standbys only wh
   assert.deepEqual(shares(returning, envoy), { w: 0.35, c: 0.65 }, "a slow start spills too");
 });
 
-test("by latency each keeps within its weight, and the faster gets more", () => {
+test("latency-based selection keeps each upstream's share within the bounds of its weight", () => {
   const weightsArb = fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 2, maxLength: 4 });
   fc.assert(
     fc.property(
@@ -138,7 +138,7 @@ const fleetArb = fc
   );
 const anyone = () => true;
 
-test("when a region leaves only its own keys move, and they come back with it", () => {
+test("when a region leaves, only its own keys move, and they return with it", () => {
   fc.assert(
     fc.property(fleetArb, fc.nat(), fc.array(fc.string(), { minLength: 20 }), (fleet, at, keys) => {
       const gone = fleet[at % fleet.length] as Candidate<string>;
@@ -170,7 +170,7 @@ test("when a region leaves only its own keys move, and they come back with it", 
   );
 });
 
-test("keys are shared by weight, and never by who is ejected or only a standby", () => {
+test("keys are distributed by weight, and never to ejected or standby upstreams", () => {
   const fleet = [
     candidate("a", "west", { weight: 3 }),
     candidate("b", "central"),

@@ -1,4 +1,4 @@
-/** The small rules of the data plane, as tables. */
+/** Table tests for the small rules of the data plane. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -30,7 +30,7 @@ import { compile } from "./tables.ts";
 const table = compile();
 const orders = table.services.orders!;
 
-test("canonical JSON is one text for equal values, whatever the order of keys", () => {
+test("canonical JSON is identical for equal values, in any key order", () => {
   assert.equal(
     canonicalJson({ b: [1, { d: null, c: "ü" }], a: undefined, A: 1.5 }),
     '{"A":1.5,"b":[1,{"c":"ü","d":null}]}',
@@ -52,7 +52,7 @@ test("canonical JSON is one text for equal values, whatever the order of keys", 
   );
 });
 
-test("own region first, ejected last, drained, forbidden, fenced and weightless never", () => {
+test("targets are ordered local first and ejected last, and exclude drained, forbidden, fenced and zero-weight ones", () => {
   const order = (regions: Record<string, RegionState>, ejected: readonly string[], own = "central") =>
     orderTargets({
       table: { ...table, regions },
@@ -71,7 +71,7 @@ test("own region first, ejected last, drained, forbidden, fenced and weightless 
     assert.deepEqual(order({ ...all, central: state }, ["west", "east"]), ["west", "east"]);
 });
 
-test("three failures in a row eject, a success in between does not let it come to that", () => {
+test("three consecutive failures eject an upstream, and a success resets the count", () => {
   const fail = (breaker: Breaker, now = 0) => afterFailure(breaker, now, breakerLimits);
   let breaker = fail(afterSuccess(fail(fail(closedBreaker)), 0));
   assert.equal(isOpen(breaker), false);
@@ -86,7 +86,7 @@ test("three failures in a row eject, a success in between does not let it come t
   assert.equal(isOpen(afterSuccess(breaker, 0)), false);
 });
 
-test("repeats are a fifth of the requests under way, and three at least", () => {
+test("retries are limited to a fifth of the requests in flight, with a minimum of three", () => {
   const budget = { ratio: 0.2, atLeast: 3 };
   const rows: readonly (readonly [active: number, repeating: number, expected: boolean])[] = [
     [1, 2, true],
@@ -98,7 +98,7 @@ test("repeats are a fifth of the requests under way, and three at least", () => 
     assert.equal(isWithinRetryBudget(budget, active, repeating), expected);
 });
 
-test("pauses double up to 100 ms, up to a second where news are told, and end with the hold", () => {
+test("retry pauses double up to 100 ms, or 1 s when changes are announced, and stop at the hold limit", () => {
   const rules = { ...orders.rules, holdMaxMs: 1000, holdMaxCount: 10 };
   const decide = (now: number, pauses: number, { held = 0, isWokenByEvent = false } = {}) =>
     decideHold(rules, { now, arrivedAt: 0, pauses, held, isWokenByEvent });
@@ -114,7 +114,7 @@ test("pauses double up to 100 ms, up to a second where news are told, and end wi
   assert.equal(decide(0, 0, { held: 10 }).kind, "give-up");
 });
 
-test("modes let through what they say", () => {
+test("each service mode admits only the requests that it allows", () => {
   const rows = [
     ["rw", true, "admit"],
     ["rw", false, "admit"],
@@ -129,7 +129,7 @@ test("modes let through what they say", () => {
   }
 });
 
-test("writes wait while a change is announced, and while the writer is seen failing", () => {
+test("writes are held while a change of primary is announced, or the primary is failing", () => {
   const changing = { ...table, stores: { "orders-db": { ...table.stores["orders-db"]!, changing: true } } };
   const get = { safe: true, idempotent: true };
   const put = { safe: false, idempotent: true };
@@ -147,7 +147,7 @@ test("writes wait while a change is announced, and while the writer is seen fail
     assert.equal(holdForPrimary(of, orders, { ...request, primaryFailing }).kind, expected);
 });
 
-test("what may have been sent is repeated only when that is safe", () => {
+test("a request that may have been sent is retried only when that is safe", () => {
   const keyed = { idempotent: true, replayable: true };
   const unkeyed = { idempotent: false, replayable: true };
   const streamed = { idempotent: true, replayable: false };
@@ -178,7 +178,7 @@ test("what may have been sent is repeated only when that is safe", () => {
   assert.equal(isIdempotent("POST", true), true);
 });
 
-test("with one service it gets all, with several the host decides, then the path", () => {
+test("a single service gets all requests, and several are selected by host, then by path", () => {
   const two = { ...table, services: { orders, stock: orders } };
   const rows = [
     [table, "anything", "/", "orders"],

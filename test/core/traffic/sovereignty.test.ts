@@ -1,4 +1,4 @@
-/** Where a request may be served: limits only narrow, whatever a client says and however it spells it. */
+/** Sovereignty limits on where a request may be served: no client input or spelling can widen them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -26,7 +26,7 @@ function regionsFor(request: Partial<RequestAttributes>, others: RequestSovereig
   return allowed && [...allowed].sort();
 }
 
-test("a header, a host, a path or a network says where a request may be served", () => {
+test("a header, host, path or network restricts the regions that may serve a request", () => {
   assert.equal(regionsFor({}), null);
   assert.deepEqual(regionsFor({}, "refuse"), []);
   const west = ["central", "west"];
@@ -51,7 +51,7 @@ test("a header, a host, a path or a network says where a request may be served",
     assert.deepEqual(regionsFor(request), expected, JSON.stringify(request));
 });
 
-test("no spelling of a path leads around its limit", () => {
+test("no spelling of a path bypasses its limit", () => {
   for (const path of [
     "/eu",
     "/eu/",
@@ -73,7 +73,7 @@ test("no spelling of a path leads around its limit", () => {
   assert.equal(plainPath("/a/b/../c?d=/../..", true), "/a/c");
 });
 
-test("nothing that is added to a request gives it a region that it did not have", () => {
+test("adding anything to a request never widens its allowed regions", () => {
   const markArb = fc.constantFrom(...limits.map(({ when }) => when));
   const limitArb = fc.record({ when: markArb, regions: fc.subarray(["west", "central", "east"]) });
   const fieldArb = fc.tuple(
@@ -104,7 +104,7 @@ test("nothing that is added to a request gives it a region that it did not have"
   );
 });
 
-test("networks are read as they are written, or not at all", () => {
+test("a CIDR network is parsed exactly, or rejected", () => {
   const rows: readonly (readonly [string, string, boolean | null])[] = [
     ["10.0.0.0/8", "10.255.0.1", true],
     ["10.0.0.0/8", "11.0.0.1", false],

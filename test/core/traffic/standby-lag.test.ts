@@ -1,4 +1,4 @@
-/** How old what clients read from a standby may be. */
+/** Staleness limits for reads from a standby. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -15,7 +15,7 @@ const heard: readonly ObservedPosition[] = [
   [4000, 30],
 ];
 
-test("a standby is as new as the newest word of its primary that it has replayed", () => {
+test("a standby is as fresh as the latest primary position that it has replayed", () => {
   for (const [replayed, expected] of [
     [9, null],
     [10, 1000],
@@ -26,14 +26,14 @@ test("a standby is as new as the newest word of its primary that it has replayed
     assert.equal(freshAt(heard, replayed), expected, `replayed up to ${replayed}`);
 });
 
-test("without news of its primary a standby ages, although it has replayed all that it has", () => {
+test("without reports from its primary a standby becomes stale, even if it has replayed all of its WAL", () => {
   assert.deepEqual(readTerms(freshAt(heard, 30), 10_000, 5000), { until: 14_000, leave: false });
   assert.deepEqual(readTerms(freshAt(heard, 30), 10_000, 12_001), { until: 14_000, leave: true });
   assert.equal(readTerms(freshAt(heard, 30), 10_000, 14_000), null);
   assert.equal(readTerms(null, 10_000, 0), null);
 });
 
-test("a record that was seen already counts once, and old ones are dropped", () => {
+test("a duplicate position is recorded once, and old positions are dropped", () => {
   assert.equal(recordPosition(heard, [4000, 30]), heard);
   let track: readonly ObservedPosition[] = [];
   for (let at = 0; at < 1000; at++) track = recordPosition(track, [at, at]);

@@ -1,4 +1,4 @@
-/** How long an answer is waited for: by what the target does, and by what else could be done. */
+/** How long an edge waits for a response, depending on the target's behaviour and the alternatives. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ServiceRules } from "../../../src/core/model/traffic/rules.ts";
@@ -27,7 +27,7 @@ const waited: WaitFacts = {
   isEjected: false,
 };
 
-test("a silent target is left after tryTimeout, a slow answer is waited for up to a minute", () => {
+test("an unresponsive target is abandoned after tryTimeout, and a slow response gets up to a minute", () => {
   const cases: readonly (readonly [Partial<WaitFacts>, string])[] = [
     [{ quietMs: 1980, target: "silent" }, "wait"],
     [{ target: "silent" }, "leave"],
@@ -66,7 +66,7 @@ test("a silent target is left after tryTimeout, a slow answer is waited for up t
   assert.equal(decideWait({ ...rules, tryTimeoutMs: 90_000 }, { ...waited, quietMs: 89_999 }).kind, "wait");
 });
 
-test("a look that comes a little early leaves the target time for a sign of life", () => {
+test("a slightly early check leaves the target time to respond to a probe", () => {
   for (let quietMs = 1000; quietMs <= 2000; quietMs += 0.25) {
     const patience = decideWait(rules, { ...waited, quietMs, target: "answers" });
     assert.ok(patience.kind === "wait" && 10 < patience.forMs, `${quietMs}: ${JSON.stringify(patience)}`);
@@ -80,7 +80,7 @@ const inTurn = (since: number, now: number, isPassive = false): TrackedResponse 
   isPassive,
 });
 
-test("PACE-1: who waits in a queue that moves does not wait on purpose", () => {
+test("PACE-1: requests in a moving queue are not long polls", () => {
   const all = new ResponseTracker();
   const orders = new ResponseTracker();
   orders.inFlight = all.inFlight = 100;
@@ -91,7 +91,7 @@ test("PACE-1: who waits in a queue that moves does not wait on purpose", () => {
   assert.equal(orders.isLongPoll, false);
 });
 
-test("PACE-1, PACE-2: who is overtaken, or waits in a crowd of which nobody is answered, waits on purpose", () => {
+test("PACE-1, PACE-2: requests are long polls if they are overtaken, or many wait without any response", () => {
   const all = new ResponseTracker();
   const news = new ResponseTracker();
   news.inFlight = 7;
@@ -107,7 +107,7 @@ test("PACE-1, PACE-2: who is overtaken, or waits in a crowd of which nobody is a
   assert.equal(news.isLongPoll, false, "now they are answered at once");
 });
 
-test("PACE-3: a service that always answered at once and now answers nobody hangs, until its next answer", () => {
+test("PACE-3: a fast service that stops responding counts as hung until its next response", () => {
   const all = new ResponseTracker();
   for (let now = 0; now < 100; now++) all.record(inTurn(now, now + 1));
   assert.equal(all.isStuck(100, 8), false, "one was answered since");
@@ -121,13 +121,13 @@ test("PACE-3: a service that always answered at once and now answers nobody hang
   assert.equal(all.isStuck(502, 7), false);
 });
 
-test("PACE-3: a service whose answers have always taken their time does not hang", () => {
+test("PACE-3: a service that has always responded slowly does not count as hung", () => {
   const all = new ResponseTracker();
   for (let now = 3000; now < 303_000; now += 3000) all.record(inTurn(now - 3000, now));
   assert.equal(all.isStuck(303_000, 8), false);
 });
 
-test("PACE-4: a crowd that waited for a service to start takes places again, one that waits for news does not", () => {
+test("PACE-4: requests that waited for a service to start count towards the limit again, and long polls do not", () => {
   const answer = (step: number) => {
     const pace = new ResponseTracker();
     pace.inFlight = 1000;
@@ -141,7 +141,7 @@ test("PACE-4: a crowd that waited for a service to start takes places again, one
   assert.equal(answer(30), true, "after half a minute, as clients without news");
 });
 
-test("requests that differ in a number or in their query alone are of one kind", () => {
+test("requests that differ only in a number or their query are of the same kind", () => {
   for (const path of ["/users/17/events", "/users/4?since=5", "/users/a3f/x"])
     assert.match(requestKindOf("GET", path), /^GET \/users\/\*/);
   assert.equal(requestKindOf("GET", "/users/1/events?a=1"), requestKindOf("GET", "/users/22/events"));

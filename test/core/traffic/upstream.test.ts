@@ -1,4 +1,6 @@
-/** What an edge learns of one upstream: ejections that grow and are forgotten, checks, shares that grow, time that is left. */
+/**
+ * Per-upstream state of an edge: ejection backoff, retry budgets, health checks, slow start and deadlines.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -24,7 +26,7 @@ function failTimes(breaker: Breaker, now: number): Breaker {
   return next;
 }
 
-test("each ejection lasts longer than the last, also when a probe let it back in, until it has been calm", () => {
+test("each ejection lasts longer than the last, even after a successful probe, until a quiet period resets it", () => {
   let breaker = failTimes(closedBreaker, 0);
   const lasted: number[] = [];
   let now = 0;
@@ -42,7 +44,7 @@ test("each ejection lasts longer than the last, also when a probe let it back in
   assert.equal((calmer.openUntil as number) - calmer.stateChangedAt, 500);
 });
 
-test("a share of the upstreams is ejected at most, one always, those that failed first", () => {
+test("ejections are limited to a share of the upstreams but at least one, earliest failures first", () => {
   assert.deepEqual(boundEjections([null, 5, 3, null], 0.25), [false, false, true, false]);
   assert.deepEqual(boundEjections([null, 5, 3, null], 0.5), [false, true, true, false]);
   assert.deepEqual(boundEjections([7], 0), [true]);
@@ -61,7 +63,7 @@ test("a share of the upstreams is ejected at most, one always, those that failed
   );
 });
 
-test("what is sent again is a fifth of the requests at most, whatever happens when", () => {
+test("retries never exceed a fifth of the requests plus the floor, in any order of events", () => {
   const budget = { ratio: 0.2, atLeast: 3 };
   const eventArb = fc.oneof(
     fc.record({ kind: fc.constant("request" as const), count: fc.integer({ min: 1, max: 2000 }) }),
@@ -85,7 +87,7 @@ test("what is sent again is a fifth of the requests at most, whatever happens wh
   );
 });
 
-test("under load the floor of three a second adds nothing, and all that was under way may be repeated at once", () => {
+test("under load the floor of three retries a second adds nothing, and a burst of retries is allowed", () => {
   const budget = { ratio: 0.2, atLeast: 3 };
   const ledger = new RetryCounter();
   let [requests, granted] = [0, 0];
@@ -106,7 +108,7 @@ test("under load the floor of three a second adds nothing, and all that was unde
   assert.ok(1800 < atOnce && atOnce <= 2000, `${atOnce}: two seconds of requests`);
 });
 
-test("a check turns an upstream only when enough in a row say so", () => {
+test("an upstream's health changes only after enough consecutive check results", () => {
   const rules = { path: null, everyMs: 1000, jitter: 0.2, timeoutMs: 1, healthyAfter: 2, unhealthyAfter: 3 };
   const run = (answers: string) =>
     [...answers].reduce((state, answer) => afterCheck(state, answer === "+", rules), unchecked).isHealthy;
@@ -124,7 +126,7 @@ test("a check turns an upstream only when enough in a row say so", () => {
   assert.equal(nextCheckIn(rules, 0.5), 1000);
 });
 
-test("a slow answer counts at once, and is forgotten by time; requests under way make dearer", () => {
+test("an upstream's cost rises at once with a slow response or requests in flight, and decays with time", () => {
   const fast = afterLatency(unknownLatency, 10, 0);
   const slow = afterLatency(fast, 500, 1);
   assert.equal(slow.ms, 500);
@@ -134,7 +136,7 @@ test("a slow answer counts at once, and is forgotten by time; requests under way
   assert.ok(costOf(unknownLatency, 0, 0) < costOf(unknownLatency, 1, 0));
 });
 
-test("a share grows from a tenth to all of it", () => {
+test("slow start raises an upstream's share from a tenth to its full weight", () => {
   assert.deepEqual(
     [0, 500, 5000, 9999, 10_000, 99_999].map((now) => rampAt(0, 10_000, now)),
     [0.1, 0.1, 0.5, 0.9999, 1, 1],
@@ -143,7 +145,7 @@ test("a share grows from a tenth to all of it", () => {
   assert.equal(rampAt(0, 0, 0), 1);
 });
 
-test("time that is left is never more than the request's, and never promised", () => {
+test("an attempt's timeout never exceeds the request's remaining time, which is rounded down", () => {
   assert.equal(remainingMs(5000, 1000, 4000), 2000);
   assert.equal(tryTimeoutWithin(500, 2000), 500);
   assert.equal(tryTimeoutWithin(500, 20), 20);
@@ -152,7 +154,7 @@ test("time that is left is never more than the request's, and never promised", (
   assert.equal(formatRemaining(-3), "0");
 });
 
-test("the estimate stands where as many answers come sooner as it says", () => {
+test("the streaming percentile estimate converges on the requested percentile", () => {
   // Evenly from 0 to 1, in a fixed order without runs.
   const values = Array.from({ length: 5000 }, (_, n) => (n * 0.618_034) % 1);
   for (const share of [0.5, 0.9]) {
@@ -161,7 +163,7 @@ test("the estimate stands where as many answers come sooner as it says", () => {
   }
 });
 
-test("services that share an upstream get the strictest of what they ask", () => {
+test("services that share an upstream get the strictest of their rules", () => {
   assert.equal(mergeRules([undefined, undefined]), defaultUpstreamRules);
   const bulkhead = { connections: 10, pending: 5, requests: 20 };
   const merged = mergeRules([

@@ -1,10 +1,10 @@
-/** Limits divided among processes: what they add up to. */
+/** Dividing a limit among worker processes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { fullShare, shareOfLimit } from "../../../src/core/traffic/worker-share.ts";
 
-test("parts of a limit add up to it, and differ by 1 at most", () => {
+test("the shares of a limit sum to it, and differ by at most 1", () => {
   const arb = fc
     .integer({ min: 1, max: 64 })
     .chain((of) => fc.record({ of: fc.constant(of), total: fc.integer({ min: of, max: 100_000 }) }));
@@ -20,7 +20,7 @@ test("parts of a limit add up to it, and differ by 1 at most", () => {
   );
 });
 
-test("nobody is left without, nothing stays nothing, and the whole is the whole", () => {
+test("every worker gets at least 1, and zero, unlimited and undivided limits are unchanged", () => {
   assert.equal(shareOfLimit(1, { index: 0, of: 4 }), 1);
   assert.equal(shareOfLimit(0, { index: 3, of: 4 }), 0);
   assert.equal(shareOfLimit(Number.POSITIVE_INFINITY, { index: 1, of: 2 }), Number.POSITIVE_INFINITY);

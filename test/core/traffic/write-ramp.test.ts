@@ -1,4 +1,4 @@
-/** Writes return to a writer that failed or changed few by few, as fast as it can take them, and never for long. */
+/** After a primary fails or changes, concurrent writes ramp up as fast as it can handle them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -12,7 +12,7 @@ import {
   type WriteRamp,
 } from "../../../src/core/traffic/write-ramp.ts";
 
-test("after a failure eight writes may be under way, to a new writer four", () => {
+test("the ramp starts at eight writes after a failure, and at four for a new primary", () => {
   assert.equal(limitAt(afterPrimaryFailed(1000), 1000), 8);
   assert.equal(limitAt(afterPrimaryChanged(1000), 1000), 4);
   assert.equal(limitAt(unlimited, 1000), Number.POSITIVE_INFINITY);
@@ -29,7 +29,7 @@ function afterAll(returning: WriteRamp, tooks: readonly number[], inFlight = 8):
   return next;
 }
 
-test("each success lets one more in, until there is no limit", () => {
+test("each successful write raises the limit by one, until the limit is removed", () => {
   const returning = afterAll(afterPrimaryChanged(0), [20]);
   assert.equal(limitAt(returning, 0), 5);
   assert.equal(
@@ -42,7 +42,7 @@ test("each success lets one more in, until there is no limit", () => {
   assert.equal(afterAll(unlimited, [999]), unlimited);
 });
 
-test("writes that wait for a good part of their time let in one more a round; those that nearly time out, fewer", () => {
+test("slow writes raise the limit by one per round, and writes near their timeout lower it", () => {
   const eight = afterAll(afterPrimaryFailed(0), [20]);
   assert.equal(eight.limit, 9);
   assert.equal(afterAll(eight, [200]).limit, 10);
@@ -54,18 +54,18 @@ test("writes that wait for a good part of their time let in one more a round; th
   assert.equal(afterAll(eight, [600], 40).limit, 20);
 });
 
-test("what is halved is halved once for all that were under way, not once for each of them", () => {
+test("the limit is halved once for all writes in flight, not once for each", () => {
   const halved = afterAll(afterAll(afterPrimaryFailed(0), [20]), [600], 40);
   const before = { now: halved.halvedAt + 10, tookMs: 600, timeoutMs: 1000, inFlight: 39 };
   assert.equal(afterWriteSucceeded(halved, before).limit, 20);
   assert.equal(afterPrimaryBusy(halved, before), halved);
 });
 
-test("a service whose writes always take long is not taken for a busy one", () => {
+test("a service whose writes are always slow is not treated as overloaded", () => {
   assert.equal(afterAll(afterPrimaryFailed(0), [700, 800, 900]).limit, 11);
 });
 
-test("the first slow writes do not wait for one another, and time alone lets in no flood", () => {
+test("time alone raises the initial limit, but only to eight", () => {
   const returning = afterPrimaryChanged(5000);
   assert.equal(limitAt(returning, 5050), 4 * Math.SQRT2);
   assert.equal(limitAt(returning, 5100), 8);
@@ -73,7 +73,7 @@ test("the first slow writes do not wait for one another, and time alone lets in 
   assert.equal(limitAt(afterPrimaryFailed(5000), 60_000), 8);
 });
 
-test("a writer that cannot keep up gets half of what was under way, from every region, and never fewer than eight", () => {
+test("an overloaded primary's limit is half of the writes in flight, from any region, and at least eight", () => {
   const failed = afterPrimaryFailed(0);
   const busy = (inFlight: number) =>
     afterPrimaryBusy(failed, { now: 1000, tookMs: 900, timeoutMs: 1000, inFlight });
@@ -83,7 +83,7 @@ test("a writer that cannot keep up gets half of what was under way, from every r
   assert.equal(prefersPrimaryRegion(busy(3)), false);
 });
 
-test("a writer that fails again begins anew, and a clock that stands before the change lets in no less", () => {
+test("another failure restarts the ramp, and an earlier clock reading does not lower the limit", () => {
   assert.equal(limitAt(afterPrimaryFailed(9000), 9000), 8);
   assert.equal(limitAt(afterPrimaryChanged(9000), 8000), 4);
 });

@@ -1,4 +1,4 @@
-/** Who tells people of a fault: one agent for all, and another one when it dies. */
+/** Which agent sends alert notifications: one for all regions, and the next one if it dies. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -168,7 +168,7 @@ class Agents {
   }
 }
 
-test("the region that would have sent the message dies, and the next one sends it, once", async () => {
+test("when the sending region dies, the next region sends the notification once", async () => {
   const agents = new Agents();
   await agents.tick(3);
   agents.silence("west");
@@ -188,7 +188,7 @@ test("the region that would have sent the message dies, and the next one sends i
   );
 });
 
-test("without the control store one agent speaks for those that it hears", async () => {
+test("without the control store, one agent notifies for the regions that it reaches", async () => {
   const agents = new Agents();
   agents.isStoreLost = true;
   agents.silence("north");
@@ -199,7 +199,7 @@ test("without the control store one agent speaks for those that it hears", async
   );
 });
 
-test("an acknowledgement is told once, and nothing can be acknowledged when all is well", async () => {
+test("an acknowledgement is notified once, and is rejected without an open alert", async () => {
   const agents = new Agents();
   const signal = new AbortController().signal;
   assert.equal(await agents.agent("north").acknowledge("lead", signal), "there is no open alert");
@@ -214,7 +214,7 @@ test("an acknowledgement is told once, and nothing can be acknowledged when all 
   assert.equal(agents.agent("central").alarm()?.acknowledged?.by, "lead");
 });
 
-test("a receiver that refuses is named until it takes the message", { timeout: 30_000 }, async () => {
+test("a failing receiver is reported until it accepts the notification", { timeout: 30_000 }, async () => {
   const agents = new Agents();
   agents.answer = { kind: "failed", because: "it answered 404" };
   agents.silence("west");
@@ -226,7 +226,7 @@ test("a receiver that refuses is named until it takes the message", { timeout: 3
   assert.equal(new Set(agents.sent.map(({ id }) => id)).size, 1);
 });
 
-test("a message that some of its people have is theirs, and the others get it from the same region", {
+test("after a partial delivery, the same region retries for the remaining recipients", {
   timeout: 30_000,
 }, async () => {
   const agents = new Agents();
@@ -244,7 +244,7 @@ test("a message that some of its people have is theirs, and the others get it fr
   assert.equal(new Set(agents.sent.map(({ id }) => id)).size, 1);
 });
 
-test("people get one test message, and a notifier that is not there gets none", async () => {
+test("a test notification is sent once, and not to an unknown notifier", async () => {
   const agents = new Agents();
   const within = new AbortController().signal;
   assert.equal(await agents.agent("west").try("on-call", "lead", within), "");
@@ -255,7 +255,7 @@ test("people get one test message, and a notifier that is not there gets none", 
   );
 });
 
-test("a record that this version cannot read keeps no message back", async () => {
+test("an unreadable alert record does not block notifications", async () => {
   const agents = new Agents();
   agents.put('{"schema":2}');
   agents.silence("west");
@@ -266,7 +266,7 @@ test("a record that this version cannot read keeps no message back", async () =>
   );
 });
 
-test("a control store that is full keeps no message back, and none is sent twice", {
+test("a full control store neither blocks nor duplicates notifications", {
   timeout: 30_000,
 }, async () => {
   const agents = new Agents();
@@ -285,7 +285,7 @@ test("a control store that is full keeps no message back, and none is sent twice
   assert.equal(agents.agent("north").alarm()?.id, agents.sent[0]?.alarm);
 });
 
-test("a region that was cut off ends the alarm that only its own receivers know", async () => {
+test("a region that rejoins resolves the alert that it opened while isolated", async () => {
   const agents = new Agents();
   agents.cutOff.add("west");
   agents.silence("north");
@@ -303,7 +303,7 @@ test("a region that was cut off ends the alarm that only its own receivers know"
   assert.equal(agents.sent[2]?.alarm, agents.sent[1]?.alarm);
 });
 
-test("what a region believed while it was cut off is nobody's trouble once it is back", async () => {
+test("conditions that a region saw only while isolated are dropped when it rejoins", async () => {
   const agents = new Agents();
   agents.silence("north");
   await agents.tick(5);
@@ -318,7 +318,9 @@ test("what a region believed while it was cut off is nobody's trouble once it is
     assert.deepEqual(Object.keys(agents.agent(region).alarm()?.conditions ?? {}), ["region-silent/north"]);
 });
 
-test("a region that reaches no receiver leaves the message to the next", { timeout: 30_000 }, async () => {
+test("a region that reaches no receiver passes the notification to the next region", {
+  timeout: 30_000,
+}, async () => {
   const agents = new Agents();
   agents.barred.add("west");
   agents.silence("north");

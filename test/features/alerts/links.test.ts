@@ -1,4 +1,6 @@
-/** Acknowledging from a message: a link that any agent takes, that does one thing only, and not by being looked at. */
+/**
+ * Acknowledgement links in notifications: valid at any agent, limited to one alert, and unaffected by a GET.
+ */
 
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
@@ -67,7 +69,7 @@ function agentOf(tokens: readonly string[], alarm: AlertRecord | null = open) {
   return { ask, noted, last: () => last };
 }
 
-test("a message has a link to each agent that is alive, and any of them takes the answer", async () => {
+test("a notification links to each live agent, and any of them accepts the acknowledgement", async () => {
   const links = createAlertLinks("shop", () => ["the shared token"]).of(linked, view);
   assert.deepEqual(
     links.map((link) => link.region),
@@ -88,7 +90,7 @@ test("a message has a link to each agent that is alive, and any of them takes th
   assert.equal(north.last()?.acknowledged?.by, "<i>Lead (on-call)", "the first stays");
 });
 
-test("a link that was changed, of another alarm, or of one that is over does nothing", async () => {
+test("a link is rejected if it was modified, or belongs to another or a closed alert", async () => {
   const [link] = createAlertLinks("shop", () => ["the shared token"]).of(linked, view);
   const url = link?.url ?? "";
   const post = async (agent: ReturnType<typeof agentOf>, to: string) =>
@@ -102,7 +104,7 @@ test("a link that was changed, of another alarm, or of one that is over does not
   assert.equal(await agent.ask(new Request("http://north:7070/console/")), null);
 });
 
-test("a region that has not heard of an alarm does not say that it is over", async () => {
+test("a region that does not know an alert does not report it as closed", async () => {
   const [link] = createAlertLinks("shop", () => ["the shared token"]).of(linked, view);
   const headingFor = async (alarm: AlertRecord | null) => {
     const response = await agentOf(["the shared token"], alarm).ask(new Request(link?.url ?? ""));
@@ -132,7 +134,7 @@ function fromPagerduty(secrets: readonly string[], data: object, event = {}): Re
   return new Request("http://north:7070/alarm/on-call", { method: "POST", body, headers });
 }
 
-test("who acknowledges the alert in PagerDuty acknowledges the alarm", async () => {
+test("an acknowledgement in PagerDuty acknowledges the Holdfast alert", async () => {
   const withKey = { incident_key: `holdfast-shop-${open.id}`, title: "renamed by somebody" };
   // An incident with alerts has no key.
   const withTitle = { incident_key: null, title: "shop: <b>west</b> is silent; writes may wait" };
@@ -145,7 +147,7 @@ test("who acknowledges the alert in PagerDuty acknowledges the alarm", async () 
   }
 });
 
-test("what PagerDuty did not sign is refused, and what is about another incident changes nothing", async () => {
+test("an unsigned PagerDuty webhook is rejected, and one for another incident changes nothing", async () => {
   const ours = { incident_key: `holdfast-shop-${open.id}` };
   const agent = agentOf(["the shared token"]);
   const statusOf = async (request: Request) => (await agent.ask(request))?.status;

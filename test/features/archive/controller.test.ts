@@ -1,4 +1,4 @@
-/** What an agent says of an archive that it writes to, beside a member that only tells its positions. */
+/** The archive controller's record and status, with a fake member that reports only its positions. */
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
@@ -97,7 +97,7 @@ function agentAt(
   };
 }
 
-test("an archive is complete up to the moment for which the primary told its position, and not before its standby has that", async () => {
+test("an archive is complete up to the primary's reported position, once the standby has reached it", async () => {
   const whole = await agentAt(900).end();
   assert.deepEqual([whole.by, whole.upTo?.position], ["west", 900]);
   assert.ok(whole.completeAt !== null && whole.completeAt < 5_000_000);
@@ -105,7 +105,7 @@ test("an archive is complete up to the moment for which the primary told its pos
   assert.deepEqual([behind.upTo?.position, behind.completeAt], [100, null]);
 });
 
-test("an agent that was overtaken does not set the record back", async () => {
+test("a superseded agent does not overwrite the newer record", async () => {
   const other = { schema: 1, by: "east", beat: 9, upTo: null, completeAt: null, problem: "" };
   const agent: ReturnType<typeof agentAt> = agentAt(900, () => {
     const next = { value: JSON.stringify(other), revision: 50 };
@@ -115,7 +115,7 @@ test("an agent that was overtaken does not set the record back", async () => {
   assert.deepEqual(await agent.end(), other);
 });
 
-test("a place that has another address under its old name begins anew", async (t) => {
+test("a destination whose address changes starts a new archive", async (t) => {
   const backup = { name: "20260101T000000Z", takenAt: 1, endedAt: 2, bytes: 3, end: 4 };
   const backupsAfter = async (of: string) => {
     t.mock.timers.enable({ apis: ["setTimeout"] });
@@ -139,7 +139,7 @@ test("a place that has another address under its old name begins anew", async (t
   assert.equal(await backupsAfter("https://s3.example/former/shop"), undefined);
 });
 
-test("a place that has lost what a restore needs is not called restorable, and gets a base backup", async (t) => {
+test("a destination that has lost required files is not restorable, and gets a base backup", async (t) => {
   t.mock.timers.enable({ apis: ["setTimeout"] });
   const backup = { name: "20260101T000000Z", takenAt: 8e7, endedAt: 8e7, bytes: 3, end: 4 };
   const backups = { first: backup, last: backup };
@@ -157,7 +157,7 @@ test("a place that has lost what a restore needs is not called restorable, and g
   assert.deepEqual([orders.at(-1)?.dueAfter, orders.at(-1)?.walFrom], [9e7, 900]);
 });
 
-test("work that was cut short once is repeated soon, and only a second failure is shown", async (t) => {
+test("an interrupted task is retried soon, and only a second failure is shown", async (t) => {
   const shownAfter = async (failures: number) => {
     t.mock.timers.enable({ apis: ["setTimeout"] });
     const backup = { name: "20260101T000000Z", takenAt: 9e7, endedAt: 9e7, bytes: 3, end: 4 };
@@ -229,7 +229,7 @@ function withRounds(t: TestContext, place: object, more: object = {}) {
 
 const keysOf = (...listed: string[]) => ({ recipients: listed.slice(0, 1), listed, canDecrypt: true });
 
-test("what no listed key opens is not called restorable, until that key is listed again", async (t) => {
+test("data that no listed key decrypts is not restorable until that key is listed again", async (t) => {
   let keys = keysOf("age1old");
   const agent = withRounds(t, { keys: async () => keys });
   await agent.round();

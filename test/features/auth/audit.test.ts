@@ -1,4 +1,6 @@
-/** The audit of several regions on one control store: one chain, copies that prove each other, and nothing lost. */
+/**
+ * The audit log of several regions on one control store: one hash chain, with copies that verify each other.
+ */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -64,7 +66,7 @@ async function copyOf(region: OpenRegion, name: string, entries: number) {
   }
 }
 
-test("agents that write at the same moment make one chain, with each act once", async (t) => {
+test("concurrent agents build one chain that contains each action once", async (t) => {
   const { start } = await scene(t);
   const [west, central] = [await start("west"), await start("central")];
   // The store keeps only 20 entries here. Batches keep both agents within them; a longer lag has its own tests.
@@ -89,7 +91,7 @@ test("agents that write at the same moment make one chain, with each act once", 
   assert.deepEqual(verifyAuditCopies(copies, digest), []);
 });
 
-test("one changed byte in the copy of one region is found from another", async (t) => {
+test("one changed byte in a region's copy is detected by comparison with another", async (t) => {
   const { start, stop } = await scene(t);
   const [west, central] = [await start("west"), await start("central")];
   for (let n = 1; n <= 5; n++) await west.audit.note(act(`db-${n}`));
@@ -112,7 +114,7 @@ test("one changed byte in the copy of one region is found from another", async (
   assert.deepEqual(await changed(text), []);
 });
 
-test("acts wait on disk while the control store is away, and come into the chain later", async (t) => {
+test("actions are queued on disk during a control store outage, and join the chain afterwards", async (t) => {
   const { store, start, stop } = await scene(t);
   const silent = { ...store, watch: async function* () {} } as unknown as typeof store;
   const west = await start("west", silent);
@@ -125,7 +127,7 @@ test("acts wait on disk while the control store is away, and come into the chain
   assert.equal(parseAuditEntry(lines[0] ?? "")?.id, "kept");
 });
 
-test("a region that was away for longer than the store remembers gets the rest from another", async (t) => {
+test("a region that was down longer than the store's retention fetches missing entries from another", async (t) => {
   const { store, start } = await scene(t);
   const west = await start("west");
   for (let n = 1; n <= 62; n++) await west.audit.note(act(`db-${n}`));
@@ -138,7 +140,7 @@ test("a region that was away for longer than the store remembers gets the rest f
   assert.deepEqual(verifyAuditCopies(copies, digest), []);
 });
 
-test("a gap that no region can fill is told once", async (t) => {
+test("a gap that no region can fill is logged once", async (t) => {
   const { start } = await scene(t);
   const west = await start("west");
   for (let n = 1; n <= 30; n++) await west.audit.note(act(`db-${n}`));
@@ -155,7 +157,7 @@ test("a gap that no region can fill is told once", async (t) => {
   assert.equal(told(), 1);
 });
 
-test("a cut end is found, and so is a history that was written again with hashes that fit", () => {
+test("verification detects a truncated log, and a rewritten one with valid hashes", () => {
   const draft = { id: "x", at: 1, region: "west", ...act("orders-db") };
   const chain = (why: string) => {
     const lines: string[] = [];
@@ -178,7 +180,7 @@ test("a cut end is found, and so is a history that was written again with hashes
   assert.deepEqual(kinds(chain("false")), [["west", 2, "differs"]]);
 });
 
-test("a region that is merely behind is not called cut, and one that lost entries is", () => {
+test("a lagging copy is not reported as truncated, and one that lost entries is", () => {
   const lines: string[] = [];
   for (const region of ["west", "central", "north", "north"]) {
     const last = parseAuditEntry(lines.at(-1) ?? "") ?? { n: 0, hash: "" };
@@ -201,7 +203,7 @@ test("a region that is merely behind is not called cut, and one that lost entrie
   assert.deepEqual(judge("central", 1, 1), [["cut"], []]);
 });
 
-test("an act that found no room on the disk is kept there as soon as there is some", async (t) => {
+test("an action that could not be written to disk is saved once the disk is writable", async (t) => {
   const { store, start } = await scene(t);
   const silent = { ...store, watch: async function* () {} } as unknown as typeof store;
   const west = await start("west", silent);
@@ -215,7 +217,7 @@ test("an act that found no room on the disk is kept there as soon as there is so
   assert.match(readFileSync(file, "utf8"), /"id":"kept"/);
 });
 
-test("of two acts at once, one that found no room on the disk is kept there later", async (t) => {
+test("of two concurrent actions, one that could not be written to disk is saved later", async (t) => {
   const { store, start } = await scene(t);
   const silent = { ...store, watch: async function* () {} } as unknown as typeof store;
   const west = await start("west", silent);
@@ -232,7 +234,7 @@ test("of two acts at once, one that found no room on the disk is kept there late
   assert.match(readFileSync(file, "utf8"), /"id":"second"/);
 });
 
-test("an agent that missed more than the store remembers never gives a number twice", async (t) => {
+test("an agent that missed more than the store retains never reuses a sequence number", async (t) => {
   const { store, start } = await scene(t);
   const [west, central] = [await start("west"), await start("central")];
   await west.audit.note(act("first"));

@@ -1,4 +1,4 @@
-/** What the audit says of agents that act by themselves. */
+/** Audit entries for the automatic actions of agents. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type AgentState, type DataStoreState, initialState } from "../../../src/core/machine/state.ts";
@@ -31,7 +31,7 @@ const incident = {
   request: "",
 } as unknown as DataStoreState["incident"];
 
-test("the agent that leads a failover says so once, with its reason and incident", () => {
+test("the agent that performs a failover records it once, with its reason and incident", () => {
   const claimed = change(change(start, lease("claimed", 2)), { incident });
   const led = change(claimed, lease("committed", 2));
   assert.deepEqual(automaticActions(start, claimed), []);
@@ -51,14 +51,14 @@ test("the agent that leads a failover says so once, with its reason and incident
   assert.deepEqual(automaticActions(led, change(led, { waitReason: "x" })), []);
 });
 
-test("the others are silent, and so is an agent that finds the lease as it was before its start", () => {
+test("other agents record nothing, and neither does an agent that finds the lease unchanged after its start", () => {
   const elsewhere = change(start, lease("committed", 2, "pg-west"));
   assert.deepEqual(automaticActions(start, elsewhere), []);
   assert.deepEqual(automaticActions(null, change(start, lease("vacant", 2))), []);
   assert.deepEqual(automaticActions(start, change(start, lease("vacant", 2))), []);
 });
 
-test("a fence, a freeze and a lease that was given up are in it", () => {
+test("a fence, a freeze and a vacated lease are recorded", () => {
   const led = change(start, lease("committed", 2));
   const acts = (more: Partial<DataStoreState>) =>
     automaticActions(led, change(led, more)).map(({ id }) => id);

@@ -1,4 +1,4 @@
-/** Guardrails at the door of the API: refused with the way out, lifted by the second person that they name, and kept in the audit. */
+/** Guardrails in the API: rejections with a remedy, overrides by a second user, and audit entries. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -61,7 +61,7 @@ const options = {
   runs: () => [open],
 };
 
-test("a guarded change waits for an admin, a plan is judged by its steps, and an emergency access passes", async () => {
+test("a guarded change needs an admin, a plan is checked by its steps, and break-glass access passes", async () => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-guard-"));
   const store = await openSharedStore(root);
   const west = await openRegion(root, "west", store, createGuard(options));
@@ -169,7 +169,7 @@ const forbidding: Readonly<Record<string, readonly [Refusal, readonly GuardedAct
   "in-the-eu": [{ kind: "outside", jurisdictions: ["elsewhere"] }, ["switchover", "failback"]],
 };
 
-test("the API refuses each act that a guardrail forbids by the guardrail's name, and lets the others pass", async () => {
+test("the API rejects each forbidden action with the guardrail's name, and allows the others", async () => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-guards-"));
   const store = await openSharedStore(root);
   const guardrails: Guardrail[] = [];
@@ -203,7 +203,7 @@ test("the API refuses each act that a guardrail forbids by the guardrail's name,
   }
 });
 
-test("a person with limits can start a plan only if they may do each of its steps", async () => {
+test("a scoped user can start a plan only if permitted to run each of its steps", async () => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-limits-"));
   const store = await openSharedStore(root);
   const region = await openRegion(root, "west", store, createGuard(options));
@@ -226,7 +226,7 @@ test("a person with limits can start a plan only if they may do each of its step
   }
 });
 
-test("maintenance is judged order by order: one confirmation cannot lift the guardrail of a later step", async () => {
+test("maintenance is checked per order, so one confirmation cannot override a later step's guardrail", async () => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-guard-"));
   const store = await openSharedStore(root);
   const guardrails: Guardrail[] = [

@@ -1,4 +1,4 @@
-/** Tables of the permissions page that tests measure: written with UPDATE=1, else compared. */
+/** The measured tables of the permissions page: rewritten with UPDATE=1, and otherwise compared. */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 

@@ -1,4 +1,6 @@
-/** Identity providers as they may be: silent behind a firewall, without userinfo, with a signed one, with too many groups. */
+/**
+ * Awkward identity providers: unresponsive, without userinfo, with signed userinfo, or with too many groups.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer as createHttpServer } from "node:http";
@@ -8,7 +10,7 @@ import { exportJWK, generateKeyPair, type JWTPayload, SignJWT } from "jose";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { claimsOf } from "../../../src/features/auth/identity-provider.ts";
 
-test("a silent identity provider is named before the command line gives the agent up", async (t) => {
+test("an unresponsive identity provider is reported before the CLI times out", async (t) => {
   const server = createServer((socket) => void socket.resume().on("error", () => undefined));
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close());
@@ -60,24 +62,24 @@ async function claimsFrom(told: JWTPayload, userinfo: JWTPayload | null, isSigne
 
 const email = { email: "a@example.com", email_verified: true };
 
-test("who the identity token names needs no userinfo", async () => {
+test("userinfo is optional if the ID token names the user", async () => {
   const { name, groups, groupsWarning } = await claimsFrom(email, null);
   assert.deepEqual([name, groups], ["a@example.com", []]);
   assert.match(groupsWarning, /userinfo: status 403/);
   await assert.rejects(claimsFrom({}, null), /userinfo: status 403/);
 });
 
-test("userinfo may be signed, and may write truth and a single group as texts", async () => {
+test("userinfo may be signed, and may encode a boolean or a single group as a string", async () => {
   const told = await claimsFrom({}, { ...email, email_verified: "true", groups: "sre" }, true);
   assert.deepEqual(told, { name: "a@example.com", groups: ["sre"], groupsWarning: "" });
 });
 
-test("groups that are left out because there are too many are not taken for none", async () => {
+test("groups omitted because there are too many raise a warning", async () => {
   const left = { _claim_names: { groups: "src1" }, _claim_sources: { src1: { endpoint: "https://graph" } } };
   assert.match((await claimsFrom({ ...email, ...left }, {})).groupsWarning, /too many/);
 });
 
-test("groups in a claim of another name are not taken for no groups", async () => {
+test("groups in a differently named claim raise a warning", async () => {
   const { groups, groupsWarning } = await claimsFrom({ ...email, "cognito:groups": ["sre"] }, {});
   assert.deepEqual(groups, []);
   assert.match(groupsWarning, /only from the claim "groups".*cognito:groups/);

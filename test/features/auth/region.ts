@@ -1,4 +1,7 @@
-/** Regions with people and an audit on one control store, without PostgreSQL: each with its API and its files. */
+/**
+ * Test regions with users and an audit log on one control store, each with its API and files, without
+ * PostgreSQL.
+ */
 
 import { cpSync, existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";

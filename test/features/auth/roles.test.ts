@@ -1,4 +1,4 @@
-/** Every route of the OpenAPI document with every role, asked for real, compared with the table of the guide. */
+/** Calls every OpenAPI route with every role, and compares the results with the guide's table. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -87,7 +87,7 @@ interface Operation {
   readonly "x-holdfast-needs": readonly Action[];
 }
 
-test("every route lets in who the guide says, and no other", async () => {
+test("every route admits exactly the roles that the guide lists", async () => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-roles-"));
   const store = await openSharedStore(root);
   const west = await openRegion(root, "west", store);

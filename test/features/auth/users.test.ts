@@ -1,4 +1,4 @@
-/** People with tokens, at the API of real agents' parts: who may, who was it, and who has to agree. */
+/** Users and tokens at the agent API: authorization, attribution and two-person confirmation. */
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -33,7 +33,7 @@ async function until(isSo: () => boolean): Promise<void> {
   }
 }
 
-test("a record names who it was, whatever the client says", async (t) => {
+test("a record names the authenticated user, whatever the client claims", async (t) => {
   const { west } = await scene(t);
   const shared = west.secrets.token;
   const alone = await west.ask(shared, "POST", "/v1/requests", switchover);
@@ -44,7 +44,7 @@ test("a record names who it was, whatever the client says", async (t) => {
   assert.equal(host.json.by, "lead (shared token)");
 });
 
-test("a refused act names its rule, and is in the audit once a minute", async (t) => {
+test("a denied action names its rule, and is audited at most once a minute", async (t) => {
   const { west } = await scene(t);
   const vera = await west.add("vera", "viewer");
   for (let tries = 0; tries < 3; tries++) {
@@ -57,7 +57,7 @@ test("a refused act names its rule, and is in the audit once a minute", async (t
   assert.equal(lines.filter((line) => line.includes('"outcome":"refused"')).length, 1);
 });
 
-test("who is limited to a service or a region acts within it alone", async (t) => {
+test("a user scoped to a service or region can act only within it", async (t) => {
   const { west } = await scene(t);
   const near = await west.add("near", "operator", { regions: ["west"] });
   const far = await west.ask(near, "POST", "/v1/requests", switchover);
@@ -72,7 +72,7 @@ test("who is limited to a service or a region acts within it alone", async (t) =
   assert.equal((await west.ask(shop, "GET", "/v1/status")).status, 200);
 });
 
-test("what may lose data waits for another person, who may be at another region", async (t) => {
+test("an action that may lose data needs a second user, who may confirm in another region", async (t) => {
   const { west, other } = await scene(t, "central");
   const lead = await west.add("lead", "admin");
   const deputy = await west.add("deputy", "approver");
@@ -92,7 +92,7 @@ test("what may lose data waits for another person, who may be at another region"
   assert.equal((await other.ask(deputy, "POST", `/v1/proposals/${id}`, {})).status, 404);
 });
 
-test("nobody confirms their own act at an agent that has not heard of it yet, and no service account does", async (t) => {
+test("neither the requester nor a service account can confirm an action, even at an agent that has not seen it yet", async (t) => {
   const { root, store, west } = await scene(t);
   const lead = await west.add("lead", "admin");
   const deputy = await west.add("deputy", "approver");
@@ -116,7 +116,7 @@ test("nobody confirms their own act at an agent that has not heard of it yet, an
   await late.close();
 });
 
-test("each act is in the audit, whatever key it came with; an act that is asked for again is there once", async (t) => {
+test("every action is audited whatever its idempotency key, and a retried action only once", async (t) => {
   const { west } = await scene(t);
   const oncall = await west.add("oncall", "operator");
   for (const level of [1, 2])
@@ -128,7 +128,7 @@ test("each act is in the audit, whatever key it came with; an act that is asked 
   assert.deepEqual(acts, ["degrade to level 1", "degrade to level 2", "allow-data-loss"]);
 });
 
-test("an admin alone adds nobody who could be the second person, or act for one", async (t) => {
+test("an admin alone can neither add a potential second user nor create a token for one", async (t) => {
   const { west } = await scene(t);
   const lead = await west.add("lead", "admin");
   const add = {
@@ -152,7 +152,7 @@ test("an admin alone adds nobody who could be the second person, or act for one"
   assert.equal(token.json.code, "HOLDFAST_REQUEST_NEEDS_SECOND");
 });
 
-test("a token ends with its time, when it is revoked, and with its account", async (t) => {
+test("a token stops working when it expires, is revoked, or its account is removed", async (t) => {
   const { west } = await scene(t);
   const status = async (token: string) => {
     const { status, json } = await west.ask(token, "GET", "/v1/status");
@@ -172,7 +172,7 @@ test("a token ends with its time, when it is revoked, and with its account", asy
   assert.match(await status(lead), /token \w+ of lead expired at /);
 });
 
-test("people come in from the copy on disk while the control store is away, and it gets them back when it has lost them", async (t) => {
+test("users authenticate from the disk cache during a store outage, and are restored to a store that lost them", async (t) => {
   const { root, store, west } = await scene(t);
   const lead = await west.add("lead", "admin");
   await until(() => existsSync(join(west.folder, "people.json")));
@@ -199,7 +199,7 @@ test("people come in from the copy on disk while the control store is away, and 
   await later.close();
 });
 
-test("an emergency access needs neither store nor provider, is told everywhere, and ends by itself", async (t) => {
+test("break-glass access needs neither store nor identity provider, is shown in every region, and expires", async (t) => {
   const { west, other } = await scene(t, "central");
   const lead = await west.add("lead", "admin");
   const body = { by: "root", why: "provider is down", forMs: 60_000 };
@@ -222,7 +222,7 @@ test("an emergency access needs neither store nor provider, is told everywhere, 
   assert.match((await west.ask(token, "GET", "/v1/status")).json.detail, /was revoked/);
 });
 
-test("the shared token is for processes once people say so", async (t) => {
+test("the shared token can be restricted to processes", async (t) => {
   const { west } = await scene(t);
   const shared = west.secrets.token;
   // Only while every agent knows people: this one cannot tell.
@@ -241,7 +241,7 @@ test("the shared token is for processes once people say so", async (t) => {
   assert.equal((await west.ask(glass.json.token, "POST", "/v1/requests", switchover)).status, 202);
 });
 
-test("a limited person looks after alarms and writes in reviews: that moves nothing", async (t) => {
+test("a scoped user can acknowledge alerts and edit reviews", async (t) => {
   const { west } = await scene(t);
   const token = await west.add("near", "operator", { services: ["shop"] });
   for (const [path, body] of [

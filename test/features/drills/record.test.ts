@@ -1,4 +1,4 @@
-/** Filed drills: the same one once, the oldest go, and what the command reads of a report is what the API takes. */
+/** Recording drills: deduplication, pruning, and converting reports into API requests. */
 
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -52,7 +52,7 @@ function refusalOf(text: string): string {
   return found;
 }
 
-test("a report and a verdict become drills that the API takes", () => {
+test("a lab report and a verdict convert to drills that the API accepts", () => {
   const played = { name: "etcd-down", at: 5, about: "etcd is gone", verdict };
   const skipped = { name: "disk-slow", verdict: null, because: "no root" };
   const drills = [
@@ -76,7 +76,7 @@ test("a report and a verdict become drills that the API takes", () => {
   );
 });
 
-test("a file without a drill says why", () => {
+test("a file without a drill is rejected with the reason", () => {
   assert.match(refusalOf("{"), /not JSON/);
   assert.match(refusalOf("[]"), /neither a report/);
   const old = { schema: 1, played: [{ name: "etcd-down", verdict }] };
@@ -112,7 +112,7 @@ test("records of earlier versions are simulated, except their scheduled switchov
   );
 });
 
-test("a drill is filed once, and the oldest go, but not the last of its kind", async (t) => {
+test("a drill is recorded once, and the oldest are pruned except the last of each kind", async (t) => {
   const root = mkdtempSync(join(tmpdir(), "hf-"));
   t.after(() => rmSync(root, { recursive: true, force: true }));
   const store = await openSharedStore(root);

@@ -1,4 +1,4 @@
-/** What an agent does with a topology that is brought to it: when it waits, and whom it waits for. */
+/** The rollout controller: when an agent applies a new topology, and what it waits for. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -135,7 +135,7 @@ function without(from: Topology, member: string): Topology {
   return { ...from, dataStores };
 }
 
-test("a member that became the primary meanwhile is not left alone by a topology without it", async () => {
+test("a topology that removes a member is not applied if that member has since become primary", async () => {
   const { agent, rollout } = agentOf(1, [], null, { phase: "committed", without: "pg-west" });
   rollout.onRecord({ key: "topology", value: JSON.stringify({ ...kept, ended: null }), revision: 7 });
   await rollout.look();
@@ -143,7 +143,7 @@ test("a member that became the primary meanwhile is not left alone by a topology
   assert.match(rollout.view().rollout?.problem ?? "", /pg-west has become the primary .* switchover/);
 });
 
-test("a cluster that was released may be removed: nobody leads it any more", async () => {
+test("a released cluster can be removed from the topology", async () => {
   const apply = async (phase: LeaseRecord["phase"]) => {
     const body = { act: "apply", text: newText, after: topology.digest, confirmWithinMs: 0 } as const;
     const { rollout } = agentOf(1, ["west", "central"], null, { phase, without: "pg-west" });
@@ -173,7 +173,7 @@ test("a topology with a singleton is refused while an agent cannot read it", asy
   assert.deepEqual(await apply(""), ["answered", 1]);
 });
 
-test("it keeps its topology while the control store is silent, since its successor could not renew a lease", async () => {
+test("an agent keeps its topology during a control store outage, because it could not renew a lease afterwards", async () => {
   const { agent, rollout } = agentOf(1);
   rollout.onRecord({ key: "topology", value: JSON.stringify(kept), revision: 7 });
   agent.clock.at += 60_000;
@@ -185,7 +185,7 @@ test("it keeps its topology while the control store is silent, since its success
   assert.equal(agent.changes, 1);
 });
 
-test("a change that failed is tried again, but not at once", async () => {
+test("a failed topology change is retried after a pause", async () => {
   const { agent, rollout } = agentOf(1);
   agent.change = async () => {
     agent.changes++;
@@ -201,7 +201,7 @@ test("a change that failed is tried again, but not at once", async () => {
   }
 });
 
-test("a host that had no memory to read a topology reads it again", async () => {
+test("an agent retries reading a topology after running out of memory", async () => {
   const { agent, rollout } = agentOf(1);
   agent.isFull = true;
   rollout.onRecord({ key: "topology", value: JSON.stringify(kept), revision: 7 });
@@ -212,7 +212,7 @@ test("a host that had no memory to read a topology reads it again", async () => 
   assert.deepEqual([agent.changes, rollout.view().rollout?.problem], [1, ""]);
 });
 
-test("an agent says why it does not take it before the others give up, however long each try takes", async () => {
+test("an agent reports why it cannot apply a topology before the others time out, however slow each attempt is", async () => {
   const { agent, rollout } = agentOf(1, ["west"]);
   const beganAt = agent.clock.at;
   agent.change = async () => {
@@ -238,7 +238,7 @@ test("a topology whose control store cannot be used reaches no region", async ()
   assert.equal(outcome.kind === "refused" && outcome.problem.detail, "no endpoint answers");
 });
 
-test("a topology with a setting that PostgreSQL refuses reaches no region, and one without a package does", async () => {
+test("a topology with a setting that PostgreSQL rejects reaches no region, and one with a missing package does", async () => {
   const { agent, rollout } = agentOf(1, ["west", "central"]);
   agent.lacks = { refused: ["setting shared_bufers of pg-west is refused"], missing: ["no postgis"] };
   const signal = AbortSignal.timeout(5000);
@@ -253,7 +253,7 @@ test("a topology with a setting that PostgreSQL refuses reaches no region, and o
   assert.equal((await rollout.change({ ...body, by: "ann", why: "" }, signal)).kind, "answered");
 });
 
-test("a region that was added, and whose host never came, does not prevent the next topology", async () => {
+test("an added region whose host never joined does not block the next topology", async () => {
   const apply = async (number: number, heard: readonly string[]) => {
     const body = { act: "apply", text: newText, after: topology.digest, confirmWithinMs: 0 } as const;
     const { rollout } = agentOf(number, heard);
@@ -265,7 +265,7 @@ test("a region that was added, and whose host never came, does not prevent the n
   assert.match(String(await apply(0, ["west", "central"])), /^an agent has never reported/);
 });
 
-test("only a topology that runs in all regions settles what goes with regions that have left", async () => {
+test("removed regions are cleaned up only by a topology that runs in all regions", async () => {
   const settledBy = async (record: RolloutRecord, overrides: number | null) => {
     const { agent, rollout } = agentOf(1, [], overrides);
     rollout.onRecord({ key: "topology", value: JSON.stringify(record), revision: 7 });

@@ -1,4 +1,6 @@
-/** Topologies in the control store: packed, and worth something only with a signature that a region accepts. */
+/**
+ * Topologies in the control store are compressed, and valid only with a signature that the region accepts.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { packTopology, unpackTopology } from "../../../src/features/rollout/record.ts";
@@ -12,12 +14,12 @@ const sealWith = (key: string) => ({
 const text = composed();
 const stored = packTopology(text, 3, "abc", sealWith("ours"));
 
-test("a topology comes back as it was, in a fraction of its size", () => {
+test("a topology round-trips, compressed to less than half its size", () => {
   assert.equal(unpackTopology(stored, sealWith("ours")), text);
   assert.ok(stored.packed.length < text.length / 2, `${stored.packed.length} of ${text.length}`);
 });
 
-test("one that somebody else wrote or changed is refused", () => {
+test("a topology with a foreign signature or modified fields is rejected", () => {
   const other = packTopology("name: other", 3, "abc", sealWith("theirs"));
   for (const changed of [
     other,

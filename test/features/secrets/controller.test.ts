@@ -1,4 +1,6 @@
-/** What one region changes comes to the others through the control store, and people are told what it waits for. */
+/**
+ * Secret changes propagate to all regions through the control store, and the status shows what they wait for.
+ */
 
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
@@ -88,7 +90,7 @@ const ask = (act: SecretsBody["act"], name: SecretsBody["name"], after: number):
   by: "ann",
 });
 
-test("a change is taken by every region; of two people at once one is told, and a stranger to copy the folder", async () => {
+test("a secret change reaches every region, a concurrent one is rejected, and a host with foreign secrets is told to copy them", async () => {
   const west = region("west");
   const north = region("north", west.secrets);
   north.edge.refuses = "it is of an older version";
@@ -111,7 +113,7 @@ test("a change is taken by every region; of two people at once one is told, and 
   );
 });
 
-test("what an edge does not accept is told, and a table gets a signature that outlives the old key", async () => {
+test("an edge's rejection of a key is reported, and the routing table is re-signed with the new key", async () => {
   const [west, north] = [region("west"), region("north")];
   const table = { schema: 1, generation: 1, epoch: 1, stores: {}, services: {}, digest: "d" };
   const text = JSON.stringify(west.secrets.signingKey && signerOf(west.secrets.signingKey)(table as never));
@@ -132,7 +134,7 @@ test("what an edge does not accept is told, and a table gets a signature that ou
   assert.deepEqual(signed.table, table);
 });
 
-test("what was revoked on one host while the store was away comes to all regions", async () => {
+test("a revocation made on one host during a store outage reaches all regions", async () => {
   const west = region("west-alone");
   await makeTrust(trustDirectoryOf(west.secrets.directory), "orders");
   const north = region("north-alone", west.secrets);

@@ -1,4 +1,4 @@
-/** New secrets on top of those in use: what is in use stays accepted until a person retires it. */
+/** Secret rotation: the previous secret stays valid until an operator retires it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { firstRotation, type SecretsBody, type SecretsContents } from "../../../src/core/model/secrets.ts";
@@ -32,7 +32,7 @@ function after(
   }, first);
 }
 
-test("the application goes from one login to the other and back, and each is let in until it is retired", () => {
+test("the application alternates between two logins, and each stays valid until it is retired", () => {
   const rotated = after(["rotate", "app"]);
   assert.deepEqual(rotated.postgres, { ...first.postgres, app_b: "new 1" });
   assert.deepEqual([rotated.rotation.login, rotated.rotation.alsoBefore], ["app_b", ["app"]]);
@@ -46,12 +46,12 @@ test("the application goes from one login to the other and back, and each is let
   assert.deepEqual([back.rotation.login, back.rotation.alsoBefore], ["app", ["app"]]);
 });
 
-test("ROTATE-2: the same command again takes away no login that is still in use", () => {
+test("ROTATE-2: repeating a command removes no login that is still in use", () => {
   assert.deepEqual(after(["rotate", "app"], ["rotate", "app"]), after(["rotate", "app"]));
   assert.deepEqual(after(["retire", "app"]), first);
 });
 
-test("a role of the topology gets its first password, and from then on a second login as the application does", () => {
+test("a topology role gets a first password, and then alternates between two logins", () => {
   const name = "role:shop";
   assert.deepEqual(after(["rotate", name, true]).roles, { shop: "new 1" });
   assert.deepEqual(
@@ -67,14 +67,14 @@ test("a role of the topology gets its first password, and from then on a second 
   assert.deepEqual(retired.rotation.logins, { shop: "shop" });
 });
 
-test("what only agents use is changed in place, and says when", () => {
+test("passwords that only agents use are changed in place, with the time recorded", () => {
   const { postgres, rotation } = after(["rotate", "replicator"], ["rotate", "holdfast"]);
   assert.deepEqual(postgres, { admin: "new 2", replicator: "new 1", app: "app 0" });
   assert.deepEqual(rotation.changedAt, { replicator: 1, holdfast: 2 });
   assert.deepEqual(rotation.alsoBefore, []);
 });
 
-test("ROTATE-3: the next token and key are accepted before they are used, and those of before after", () => {
+test("ROTATE-3: a new token or key is accepted before it is used, and the previous one afterwards", () => {
   const staged = after(["rotate", "token"], ["rotate", "signing-key"]);
   assert.deepEqual([staged.token, staged.signingKey], ["token 0", "key 0"]);
   assert.deepEqual(staged.rotation.next, { token: "new 1", "signing-key": "new 2" });
@@ -97,7 +97,7 @@ test("ROTATE-3: the next token and key are accepted before they are used, and th
   assert.deepEqual([retired.token, retired.rotation.before, retired.rotation.alsoBefore], ["new 1", {}, []]);
 });
 
-test("the first authority is used at once, and the next one is believed everywhere before it issues", () => {
+test("the first CA is used immediately, and the next is trusted everywhere before it issues certificates", () => {
   const made = after(["rotate", "authority"]);
   assert.deepEqual([made.authority, made.rotation.next, made.rotation.alsoBefore], ["new 1", {}, []]);
   const staged = after(["rotate", "authority"], ["rotate", "authority"]);

@@ -315,7 +315,7 @@ test("a service with one request a minute is reported as failing from its fifth 
 
 const journey = "journeys: [{ name: browse, steps: [{ path: / }] }]";
 
-test("a journey that fails in one region evacuates it until it passes, and one that fails everywhere does not", async () => {
+test("a synthetic check that fails in one region evacuates it until it passes, and one that fails everywhere does not", async () => {
   await using world = await deployment(`${journey}\n  trafficFailover: { holdDown: 5s }`);
   world.faults.journeys = names;
   await world.run(20);

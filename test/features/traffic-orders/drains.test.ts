@@ -1,4 +1,4 @@
-/** Orders to drain a region in a real store: who may order what, and what maintenance remembers. */
+/** Drain orders in a real store: which orders are accepted, and what maintenance records. */
 
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -46,7 +46,7 @@ function stateWith(records: readonly DrainRecord[] = [], reads = Object.keys(for
   return { ...state, agents: Object.fromEntries(agents), drains: Object.fromEntries(drains) };
 }
 
-test("a drain is refused while an agent cannot read it, and where there is nothing to drain", () => {
+test("a drain is rejected while an agent cannot read it, or if there is nothing to drain", () => {
   const refusal = (region: string, more: Partial<DrainBody> = {}, state = stateWith()) =>
     whyNoDrain(state, region, { ...body, ...more })?.detail;
   assert.equal(refusal(first), undefined);
@@ -58,7 +58,7 @@ test("a drain is refused while an agent cannot read it, and where there is nothi
   assert.equal(refusal("north", { maintenance: true }), undefined, "its hosts are worked on too");
 });
 
-test("a version is tried only where it runs, where everybody can tell it apart, and not in the place of one in use", () => {
+test("a canary needs a region that runs the version, agents that support it, and no other version in full use", () => {
   const state = stateWith();
   const [service] = state.topology.services;
   assert.ok(service);
@@ -88,7 +88,7 @@ test("a version is tried only where it runs, where everybody can tell it apart, 
   );
 });
 
-test("the last copy of strict data is not given up: its writes would wait until the region is back", () => {
+test("the last standby of a strict data store cannot be excluded, because writes would wait for its return", () => {
   const state = stateWith();
   const strict = (isStrict: boolean): AgentState => ({
     ...state,
@@ -117,7 +117,7 @@ test("the last copy of strict data is not given up: its writes would wait until 
   assert.equal(whyNoDrain(away, first, asked), null, "--alone also ends a hold for the RPO");
 });
 
-test("maintenance is ended as such only, and remembers what was led there when it is begun again", async () => {
+test("maintenance must be finished explicitly, and keeps its list of primaries when it is ordered again", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-drains-"));
   const topology = {
     ...threeRegions(),

@@ -1,4 +1,4 @@
-/** Orders for a level in a real store: the newest stands, and it ends by itself, whoever counts. */
+/** Degradation orders in a real store: the newest applies, and any agent can expire it. */
 
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -56,7 +56,7 @@ async function look(orders: ReturnType<typeof watchOrders>, store: Store): Promi
   return requestedLevel((await stands(store)).record);
 }
 
-test("an order says who, why and for how long; the next one ends it, and what was before is kept", async () => {
+test("an order records its author, reason and duration, and moves to the history when it is superseded", async () => {
   await using place = await open();
   const order = (level: number, by: string) =>
     orderLevel(place, "orders", { level, forMs: 60_000, by, why: `for ${by}` }, soon());
@@ -82,7 +82,7 @@ test("an order says who, why and for how long; the next one ends it, and what wa
   );
 });
 
-test("what a newer version has added to the record and its orders is carried on", async () => {
+test("fields that a newer version added to the record and its orders are preserved", async () => {
   await using place = await open();
   const later = { later: { since: 7 } };
   const order = { number: 4, level: 2, by: "lead", why: "", at: 1, forMs: 0, ended: null, ...later };
@@ -97,7 +97,7 @@ test("what a newer version has added to the record and its orders is carried on"
   assert.equal(now.order.number, 5);
 });
 
-test("many at once are all taken, one after the other, and the record stays small", async () => {
+test("concurrent orders all succeed in sequence, and the history stays bounded", async () => {
   await using place = await open();
   for (let round = 0; round < 30; round++) {
     const outcomes = await Promise.all(
@@ -116,7 +116,7 @@ test("many at once are all taken, one after the other, and the record stays smal
   assert.ok(record.before.every(({ ended }) => ended !== null));
 });
 
-test("an order whose answer was lost is not ordered twice", async () => {
+test("an order whose response was lost is not applied twice", async () => {
   await using place = await open();
   let tries = 0;
   const forgetful = {
@@ -134,7 +134,7 @@ test("an order whose answer was lost is not ordered twice", async () => {
   assert.deepEqual([tries, record.order.number], [2, 1]);
 });
 
-test("ORDER-2: it ends after its time by the clock of who saw it, whatever the wall clock does", async () => {
+test("ORDER-2: an order expires by the observer's monotonic clock, regardless of the wall clock", async () => {
   await using place = await open();
   await orderLevel(place, "orders", { level: 2, forMs: 1000, by: "lead", why: "" }, soon());
   const orders = watchOrders(place, () => {});
@@ -153,7 +153,7 @@ test("ORDER-2: it ends after its time by the clock of who saw it, whatever the w
   assert.equal((await stands(place.store)).revision, revision);
 });
 
-test("ORDER-1: an end that was decided on an old order does not end the one after it", async () => {
+test("ORDER-1: the expiry of an old order does not cancel its successor", async () => {
   await using place = await open();
   await orderLevel(place, "orders", { level: 2, forMs: 1000, by: "lead", why: "" }, soon());
   const orders = watchOrders(place, () => {});
@@ -169,7 +169,7 @@ test("ORDER-1: an end that was decided on an old order does not end the one afte
   assert.equal(await look(orders, place.store), 0);
 });
 
-test("ORDER-2: an order in a store that was restored has its own time, although its number was seen before", async () => {
+test("ORDER-2: an order in a restored store gets its full duration, although its number was seen before", async () => {
   await using place = await open();
   const orders = watchOrders(place, () => {});
   for (const at of [0, 60_000]) {
@@ -181,7 +181,7 @@ test("ORDER-2: an order in a store that was restored has its own time, although 
   }
 });
 
-test("an order without an end stands, and one that is not to be read is replaced", async () => {
+test("an order without a duration never expires, and an unreadable record is replaced", async () => {
   await using place = await open();
   const poisoned = await place.store.compareAndSwap("level/orders", 0, "{}", soon());
   assert.equal(poisoned.kind, "succeeded");

@@ -81,7 +81,7 @@ test("jitter around a step does not change the published round trip", () => {
   assert.deepEqual(seen, [undefined, undefined, 10, 10, 10, 70, 70, 0]);
 });
 
-test("a service that is down beside its primary prefers a region that is much nearer than the others", () => {
+test("a service that is down in its primary's region prefers a region that is much nearer than the others", () => {
   const regionsAt = (centralMs: number) => {
     const roundTripOf = (from: string) => (from === "central" ? centralMs : 140);
     const known = { ...facts, roundTripOf, health: { orders: { west: "down" as const } } };

@@ -1,4 +1,4 @@
-/** Whether this is a moment for an agent to take another topology. */
+/** Whether an agent may apply a new topology now. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type DataStoreState, initialState } from "../../../../src/core/machine/state.ts";
@@ -14,7 +14,7 @@ function withEndedLease(phase: LeaseRecord["phase"]): string {
   return whyBusy({ ...state, dataStores: { [storeName]: store } });
 }
 
-test("a cluster that was given back keeps no topology away, and a primary that is changing does", () => {
+test("a change of primary delays a topology change, and a released cluster does not", () => {
   assert.equal(withEndedLease("released"), "");
   assert.match(withEndedLease("vacant"), /is changing/);
 });

@@ -1,4 +1,4 @@
-/** How a topology reaches all regions, or is taken back. */
+/** How a topology rolls out to all regions, or is rolled back. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AgentRecord, MemberReport } from "../../../../src/core/model/record.ts";
@@ -65,14 +65,14 @@ function lookOn(
   return steps;
 }
 
-test("ROLLOUT-1: one region after the other takes it, each after the one before was well for a while", () => {
+test("ROLLOUT-1: regions apply a topology in turn, each after the previous one has stayed healthy", () => {
   assert.deepEqual(
     lookOn(rollout, () => ({})),
     ["5: 2", "10.5: 3", "16: kept, agents, members and endpoints work as before"],
   );
 });
 
-test("ROLLOUT-1: a trouble that was there before stops nothing, a short one delays it", () => {
+test("ROLLOUT-1: an existing problem does not stop a rollout, and a brief new one delays it", () => {
   const known = { ...rollout, known: ["old"] };
   const steps = lookOn(known, (at) => ({
     problems: { old: "", ...(4000 <= at && at < 6000 && { brief: "" }) },
@@ -81,12 +81,12 @@ test("ROLLOUT-1: a trouble that was there before stops nothing, a short one dela
   assert.match(steps.at(-1) ?? "", /kept/);
 });
 
-test("ROLLOUT-2: a new trouble that lasts takes it back from the first region", () => {
+test("ROLLOUT-2: a lasting new problem rolls back from the first region", () => {
   const steps = lookOn(rollout, (at) => ({ problems: 2000 <= at ? { down: "east gets no answer" } : {} }));
   assert.deepEqual(steps, ["7: taken-back, east gets no answer since east applied the topology"]);
 });
 
-test("ROLLOUT-2: what was wrong in the rollout before counts from when it is seen again", () => {
+test("ROLLOUT-2: a problem from the previous rollout is timed from when it is seen again", () => {
   const facts = {
     wall: 0,
     problems: { down: "east gets no answer" },
@@ -98,12 +98,12 @@ test("ROLLOUT-2: what was wrong in the rollout before counts from when it is see
   assert.equal(watchRollout(watch, second, { ...facts, now: 60_000 }).write, null);
 });
 
-test("ROLLOUT-2: a region that does not take it ends it", () => {
+test("ROLLOUT-2: a region that does not apply the topology causes a rollback", () => {
   const steps = lookOn(rollout, (_, { reached }) => ({ slow: reached === 2 }));
   assert.match(steps.at(-1) ?? "", /^20.5: taken-back, north did not apply the topology within 15 s/);
 });
 
-test("ROLLOUT-2: the agent that cannot take it says why, before the others give it up", () => {
+test("ROLLOUT-2: an agent that cannot apply the topology gives its reason before the others time out", () => {
   const facts = { wall: 0, problems: {}, agents: { east: running("old") } };
   const at = (now: number, because: string, watch: RolloutWatch | null = null) =>
     watchRollout(watch, rollout, { ...facts, now, because });
@@ -115,7 +115,7 @@ test("ROLLOUT-2: the agent that cannot take it says why, before the others give 
   );
 });
 
-test("ROLLOUT-2: the reason says what the others know of an agent that did not take it", () => {
+test("ROLLOUT-2: the rollback reason includes what other agents know about the failed agent", () => {
   const facts = { wall: 0, problems: {}, because: "" };
   const endWith = (east: ObservedAgent, problems = {}) => {
     const { watch } = watchRollout(null, rollout, { ...facts, problems, now: 0, agents: { east } });
@@ -135,7 +135,7 @@ test("ROLLOUT-2: the reason says what the others know of an agent that did not t
   );
 });
 
-test("ROLLOUT-2: it waits for a person where one has to confirm it", () => {
+test("ROLLOUT-2: a rollout that needs confirmation waits for an operator", () => {
   const asked = { ...rollout, confirmWithinMs: 60_000 };
   assert.deepEqual(lookOn(asked, () => ({})).slice(2), [
     "16: well",
@@ -189,7 +189,7 @@ for (const [name, change, region, digest, overrides, wanted] of wantedCases)
     assert.equal(found?.digest ?? null, wanted);
   });
 
-test("a lease profile that no digest tells apart reaches the regions all the same, and is taken back", () => {
+test("a lease profile change that leaves the digest unchanged is still rolled out and rolled back", () => {
   const [before, next] = ["balanced", "fitted"].map((profile) => ({ ...stored(1, "same"), profile }));
   const wants = (record: Partial<RolloutRecord>, profile: string) =>
     targetTopologyFor({ ...rollout, before, next, ...record } as RolloutRecord, "east", {
@@ -204,7 +204,7 @@ test("a lease profile that no digest tells apart reaches the regions all the sam
   assert.deepEqual([wants(ofOlder, "balanced"), wants(ofOlder, "fitted")], [undefined, undefined]);
 });
 
-test("silent agents, lost endpoints and members are problems; what is new is none", () => {
+test("unresponsive agents, lost endpoints and lost members are rollout problems, but newly added ones are not", () => {
   const member = (state: MemberReport["state"], streaming = false) => ({ state, streaming }) as MemberReport;
   const agent = (sees: AgentRecord["sees"], members: AgentRecord["members"], silentForMs = 0) => ({
     record: { sees, members, topology: "new" } as AgentRecord,
