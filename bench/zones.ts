@@ -1,34 +1,42 @@
 /**
- * `npm run bench -- zones`: commit latency, lost writes and write pauses with 3 + 2 hosts and a witness, 40 ms between regions.
+ * `npm run bench -- zones`: commit latency, lost writes and write pauses of a layout, with 40 ms between regions.
  *
- *     npm run bench -- zones [--survive region] [--steps host,host,host] [--json FILE]
+ *     npm run bench -- zones [--layout two-regions] [--steps host,host,host] [--json FILE]
  *
  * The hosts are network namespaces, set up by `holdfast init` and `join`. Clients write through the edge of every host, including those
  * that are cut off. Every step begins with the primary on the host west, which also has its region's etcd member.
  *
- * - `latency`: a one-row commit, against plain PostgreSQL. `latency-bare`: the same without session continuity.
+ * - `latency`: a one-row commit, against plain PostgreSQL. `latency-continuity`: the same with session continuity.
  * - `host`, `region`: the primary's host, or its whole region, is powered off.
  * - `neighbours`: the hosts of both local standbys are powered off.
  * - `split`: the primary and one neighbour are cut off from all other hosts.
  * - `split-local`: the primary is cut off from its neighbours only.
  *
- * Exits 1 if two members accepted writes at once, if more was lost than `survive` allows, or if a lost host moved the primary to
- * another region with `zone`.
+ * Exits 1 if two members accepted writes at once, if more was lost than the layout allows, or if a lost host moved the primary to
+ * another region although it has neighbours.
  */
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { writeDelays } from "../src/agent/history/stored-delays.ts";
 import { logFileIn } from "../src/cli/setup/background.ts";
+import { layouts } from "../src/core/config/starter.ts";
 import { missingForNetworks } from "../src/lab/scenarios/requirements.ts";
 import { Installation } from "../test/cli/installation/installation.ts";
 import { underWrites } from "../test/cli/installation/ledger.ts";
-import { TopologyEdits } from "../test/cli/installation/topology-edits.ts";
 import { benchFlags, refuse } from "./parts/flags.ts";
 import { writeResults } from "./parts/results.ts";
 import { commitLatencies } from "./zones-parts/latency.ts";
 
-const west = ["west", "west-b", "west-c"];
-const east = ["east", "east-b"];
+const { layout, json, ...flags } = benchFlags(import.meta.url, {
+  layout: { type: "string", default: "zones" },
+  steps: { type: "string" },
+  json: { type: "string" },
+});
+if (!layouts.some((one) => one === layout)) refuse(`--layout is one of ${layouts.join(", ")}`);
+const hasZones = layout !== "synchronous";
+const west = hasZones ? ["west", "west-b", "west-c"] : ["west"];
+const east = ["east"];
+const witnesses = layout === "two-regions" ? [] : ["north"];
 const rpoMs = 5000;
 const faults: Readonly<Record<string, { off?: string[]; cut?: string[]; from?: string[] }>> = {
   host: { off: ["west"] },
@@ -37,61 +45,54 @@ const faults: Readonly<Record<string, { off?: string[]; cut?: string[]; from?: s
   "split-local": { cut: ["west"], from: west },
   region: { off: west },
 };
-const stepNames = ["latency", "latency-bare", ...Object.keys(faults)];
-
-const { survive, json, ...flags } = benchFlags(import.meta.url, {
-  survive: { type: "string", default: "zone" },
-  steps: { type: "string", default: stepNames.join() },
-  json: { type: "string" },
-});
-const steps = flags.steps.split(",");
-if (survive !== "zone" && survive !== "region") refuse(`--survive is zone or region, not ${survive}`);
-for (const step of steps) if (!stepNames.includes(step)) refuse(`unknown step ${step}`);
+// With two regions, the loss of most hosts at home needs an operator.
+const survivable = { synchronous: ["region"], "two-regions": ["host", "split-local"] }[layout];
+const stepNames = ["latency", "latency-continuity", ...(survivable ?? Object.keys(faults))];
+const steps = flags.steps?.split(",") ?? stepNames;
+for (const step of steps)
+  if (!stepNames.includes(step)) refuse(`the steps of ${layout} are ${stepNames.join(", ")}`);
 for (const missing of missingForNetworks()) refuse(missing);
 
 const reportProgress = (text: string) =>
   console.log(`${(performance.now() / 1000).toFixed(0).padStart(4)} s  ${text}`);
 const results: object[] = [];
 const problems: string[] = [];
-using site = new Installation([...west, ...east, "north"]);
+using site = new Installation([...west, ...east, ...witnesses]);
 await install();
 for (const step of steps) {
   // First, because the restart of an agent can outlast a short lease, and move the primary.
   if (step === "host") await fitLease();
-  if (step === "latency-bare") await setContinuity(false);
+  if (step === "latency-continuity") await setContinuity(true);
   if ((await site.untilHealthy("east")).primary?.member !== "pg-west") {
     await site.run("east", "switchover", "--to", "pg-west");
     await site.untilHealthy("west");
   }
-  const result = faults[step] ? await inject(step) : await commitLatencies(site);
-  if (step === "latency-bare") await setContinuity(true);
+  const result = faults[step]
+    ? await inject(step)
+    : await commitLatencies(site, hasZones ? west.slice(1) : east, hasZones ? east : []);
+  if (step === "latency-continuity") await setContinuity(false);
   reportProgress(`${step}: ${JSON.stringify(result)}`);
   results.push({ step, ...result });
 }
 await site.untilHealthy("east");
 for (const problem of problems) console.log(`✗ ${problem}`);
-writeResults(json, { survive, results, problems });
+writeResults(json, { layout, results, problems });
 site.hasPassed = problems.length === 0;
 process.exitCode = site.hasPassed ? 0 : 1;
 
 async function install(): Promise<void> {
   await site.machines.connect(site.home, 40, [west, east]);
-  await site.init("--no-start");
-  const file = site.files("west").topology;
-  const topology = new TopologyEdits(site, readFileSync(file, "utf8"))
-    .addHost("west", "west-b")
-    .addHost("west", "west-c")
-    .addHost("east", "east-b")
-    .set("DataStore", {
-      replication: { synchronous: { survive, ...(survive === "zone" && { rpo: `${rpoMs}ms` }) } },
-      settings: { shared_buffers: "128MB" },
-      walCopy: undefined,
-    });
-  writeFileSync(file, topology.text);
-  await site.init();
-  for (const host of ["east", "north"]) await site.join("west", host);
-  await Promise.all(["west-b", "west-c", "east-b"].map((host) => site.join("west", host)));
-  reportProgress("six hosts have joined");
+  const option = (flag: string, hosts: readonly string[]) =>
+    hosts.length === 0 ? [] : [flag, `${hosts[0]}=${hosts.map(site.machines.address).join()}`];
+  const regions = [
+    ...option("--region", west),
+    ...option("--region", east),
+    ...option("--witness", witnesses),
+  ];
+  const { stdout } = await site.run("west", "init", "--name", "shop", "--layout", layout, ...regions);
+  console.log(stdout.slice(0, stdout.indexOf("\n\n")));
+  await Promise.all([...west.slice(1), ...east, ...witnesses].map((host) => site.join("west", host)));
+  reportProgress("all hosts have joined");
 }
 
 function setContinuity(sessionContinuity: boolean): Promise<unknown> {
@@ -120,13 +121,13 @@ async function inject(step: string): Promise<object> {
   site.machines.heal();
   for (const host of off) site.boot(host);
   // A split cuts off two of three zones, which is more than `zone` promises to survive.
-  const mayLose = survive === "zone" && (step === "region" || step === "split");
+  const mayLose = hasZones && (step === "region" || step === "split");
   if (mayLose ? rpoMs < result.lostMs : result.lost > 0)
     problems.push(`${step}: ${result.lost} writes are lost`);
   if (result.primaries[0] !== "pg-west")
     problems.push(`${step}: inconclusive, the primary had already moved`);
   if (result.bySecondWriter > 0) problems.push(`${step}: two writers`);
-  if (survive === "zone" && step === "host" && result.primaries.some((member) => member.includes("east")))
+  if (hasZones && step === "host" && result.primaries.some((member) => member.includes("east")))
     problems.push(`${step}: the primary left its region`);
   return { leaseMs, ...result };
 }

@@ -12,12 +12,14 @@ const commitsPerTurn = 100;
 const measureForMs = 20_000;
 
 /** Path -> median in ms. The client runs on the machine west, which must have the primary. */
-export async function commitLatencies(site: Installation): Promise<Readonly<Record<string, number>>> {
-  await using pair = await startPlain(site, 6001, ["west-b"]);
-  await using five = await startPlain(site, 6002, ["west-b", "west-c", "east", "east-b"]);
+export async function commitLatencies(
+  site: Installation,
+  synchronous: readonly string[],
+  asynchronous: readonly string[],
+): Promise<Readonly<Record<string, number>>> {
+  await using plain = await startPlain(site, 6001, synchronous, asynchronous);
   const paths = Object.entries({
-    "plain, one local standby": pair.url,
-    "plain, the same four standbys": five.url,
+    "plain, the same standbys": plain.url,
     "Holdfast, at PostgreSQL": site.databaseUrl("west", 7434),
     "Holdfast, through edge and gate": site.databaseUrl("west"),
   }).map(([name, url]) => ({ name, url: `${url}?sslmode=disable`, medians: [] as number[] }));
@@ -37,8 +39,14 @@ export async function commitLatencies(site: Installation): Promise<Readonly<Reco
   return Object.fromEntries(paths.map(({ name, medians }) => [name, median(medians)]));
 }
 
-/** Commits wait for any one standby in the west. */
-async function startPlain(site: Installation, port: number, standbys: readonly string[]) {
+/** Commits wait for any one of the synchronous standbys. */
+async function startPlain(
+  site: Installation,
+  port: number,
+  synchronous: readonly string[],
+  asynchronous: readonly string[],
+) {
+  const standbys = [...synchronous, ...asynchronous];
   const account = findOsUser(undefined);
   const { found, advice } = await discover({ account });
   if (found === null) throw new Error(advice);
@@ -59,7 +67,7 @@ async function startPlain(site: Installation, port: number, standbys: readonly s
     `port = ${port}`,
     "listen_addresses = '*'",
     "unix_socket_directories = ''",
-    `synchronous_standby_names = 'ANY 1 ("west-b", "west-c")'`,
+    `synchronous_standby_names = 'ANY 1 (${synchronous.map((name) => `"${name}"`).join(", ")})'`,
   );
   for (const machine of standbys) {
     await on(site, machine, "cp", "-a", join(root, "west"), join(root, machine));
