@@ -1,0 +1,260 @@
+/** What an operator does with each layout, by docs/guide/choose-a-layout.md. Every step begins with the primary in west. */
+import assert from "node:assert/strict";
+import { writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
+import pg from "pg";
+import { Document, parseAllDocuments } from "yaml";
+import type { Layout } from "../../../src/core/config/starter.ts";
+import { addresses, type LayoutSite } from "./layout-site.ts";
+import { joinCommands, secrets } from "./site.ts";
+import { within } from "./within.ts";
+
+type Step = (site: LayoutSite) => Promise<void>;
+
+export const steps: Readonly<Record<string, Step>> = {
+  host: loseHost,
+  home: loseHome,
+  remote: loseRegion("east"),
+  witness: loseRegion("north"),
+  offers,
+  "to-zones": moveToZones,
+  cut: cutSites,
+  disaster,
+  "move-votes": moveVotes,
+};
+
+export const defaultSteps: Readonly<Record<Layout, readonly string[]>> = {
+  synchronous: ["home", "remote", "witness", "offers", "to-zones"],
+  zones: ["host", "remote", "witness", "home"],
+  "two-regions": ["host", "remote", "cut", "disaster", "move-votes"],
+};
+
+const zones = ["west", "west-b", "west-c"] as const;
+const east = `--region east=${addresses.east}`;
+const witness = `--witness north=${addresses.north}`;
+const home = `--region west=${zones.map((name) => addresses[name]).join(",")}`;
+const offered = "--archive /srv/archive --pager slack=/share/slack-url";
+const setups = {
+  synchronous: {
+    hosts: ["west", "east", "north"],
+    options: `--region west=${addresses.west} ${east} ${witness} ${offered}`,
+  },
+  zones: { hosts: [...zones, "east", "north"], options: `--layout zones ${home} ${east} ${witness}` },
+  "two-regions": { hosts: [...zones, "east"], options: `--layout two-regions ${home} ${east}` },
+} as const;
+
+let pages = 0;
+
+export async function install(site: LayoutSite): Promise<void> {
+  const { hosts, options } = setups[site.layout];
+  createServer((_, response) => response.end("ok", () => pages++)).listen(9001, "10.0.0.1");
+  writeFileSync("share/slack-url", "http://10.0.0.1:9001/hook\n");
+  await site.provision(hosts);
+  const startedAt = performance.now();
+  const output = await site.host("west").run(`holdfast init --name shop --mode approve --install ${options}`);
+  const loss = /^ {2}west lost +(?:no write is lost|at most the last (\d+) s)/m.exec(output);
+  const [, seconds = 0] = loss ?? assert.fail("init did not print the possible loss");
+  site.regionLossMs = 1000 * Number(seconds);
+  const commands = joinCommands(output);
+  await Promise.all(hosts.slice(1).map((name, index) => site.host(name).run(`${commands[index]} --install`)));
+  if (options.includes(offered)) await site.host("east").run("install -d -o postgres /srv/archive");
+  await site.untilProtected();
+  console.log(output.slice(output.indexOf("The layout")).split("\n\n")[0]);
+  console.log(
+    `${site.layout}: ${Math.round((performance.now() - startedAt) / 1000)} s from init to protection`,
+  );
+}
+
+async function offers(site: LayoutSite): Promise<void> {
+  const before = pages;
+  await site.host("north").run("test -s /etc/holdfast/secrets/on-call-slack");
+  await site.host("east").run("holdfast incident notify on-call");
+  await within(30, () => assert.ok(before < pages));
+  await within(120, async () => assert.ok((await site.status("east")).archives?.[0]?.from));
+}
+
+/** Approves the failover, and waits for a primary on a host that `isExpected`. */
+async function approve(
+  site: LayoutSite,
+  host: string,
+  isExpected: (primary: string) => boolean,
+): Promise<void> {
+  await within(90, async () => assert.ok((await site.status(host)).dataStores[0]?.asks));
+  await site.host(host).run("holdfast approve shop-db --reason 'the primary is gone'");
+  await within(60, async () => assert.ok(isExpected((await site.primary(host)) ?? "")));
+}
+
+async function failBack(site: LayoutSite): Promise<void> {
+  await site.untilProtected();
+  await site.underWrites("failback", "east", 0, () =>
+    site.host("east").run("holdfast failback --reason 'west is back'"),
+  );
+  assert.match((await site.primary("east")) ?? "", /^west/);
+}
+
+async function loseHost(site: LayoutSite): Promise<void> {
+  const lost = (await site.primary("east")) ?? "";
+  const neighbour = zones.find((name) => name !== lost) ?? "";
+  await site.underWrites("host lost", neighbour, 0, async () => {
+    await site.host(lost).cutPower();
+    await approve(site, neighbour, (primary) => primary !== lost && primary.startsWith("west"));
+  });
+  await site.host(lost).boot();
+}
+
+function loseRegion(region: string): Step {
+  return async (site) => {
+    const { primaries, pauseMs } = await site.underWrites(`${region} lost`, "west", 0, async () => {
+      await site.host(region).cutPower();
+      // Longer than the RPO, the lease, and the withdrawal of a standby.
+      await sleep(15_000);
+    });
+    assert.equal(new Set(primaries).size, 1);
+    assert.ok(pauseMs < 14_000, "writes waited for the lost region");
+    await site.host(region).boot();
+  };
+}
+
+const cutPowerAtHome = (site: LayoutSite) => Promise.all(site.hostsIn("west").map((host) => host.cutPower()));
+const bootHome = (site: LayoutSite) => Promise.all(site.hostsIn("west").map((host) => host.boot()));
+
+async function loseHome(site: LayoutSite): Promise<void> {
+  await site.underWrites("west lost", "east", site.regionLossMs, async () => {
+    await cutPowerAtHome(site);
+    await approve(site, "east", (primary) => primary === "east");
+  });
+  await bootHome(site);
+  await failBack(site);
+}
+
+/** The planned move, and a cut between the sites while the primary is remote. Clients reach both sides throughout. */
+async function cutSites(site: LayoutSite): Promise<void> {
+  const remote = site.host("east");
+  await site.underWrites("planned move", "west", 0, () =>
+    remote.run("holdfast switchover --to east --reason 'planned move'"),
+  );
+  await site.untilProtected();
+  await site.underWrites("cut", "west", site.regionLossMs, async () => {
+    await remote.run("ip route add blackhole 10.1.0.0/16");
+    await approve(site, "west", (primary) => primary.startsWith("west"));
+    await sleep(5000);
+    await remote.run("ip route delete blackhole 10.1.0.0/16");
+  });
+}
+
+/** The home region is lost, the remote one serves reads and then recovers, and the home region returns. */
+async function disaster(site: LayoutSite): Promise<void> {
+  const remote = site.host("east");
+  await site.underWrites("west lost", "east", site.regionLossMs, async () => {
+    await cutPowerAtHome(site);
+    const url = await site.urlAt("east");
+    await within(60, async () => {
+      const client = new pg.Client({ connectionString: url, connectionTimeoutMillis: 20_000 }).on(
+        "error",
+        () => {},
+      );
+      await client.connect();
+      const { rows } = await client
+        .query("select pg_is_in_recovery() as standby from ledger limit 1")
+        .finally(() => client.end());
+      assert.deepEqual(rows, [{ standby: true }]);
+    });
+    await remote.run("holdfast server store recover --dry-run");
+    await remote.run(
+      `holdfast server store recover --confirm-off ${zones.join(",")} --reason 'west is destroyed'`,
+    );
+  });
+  const { primaries } = await site.underWrites("west returns", "east", 0, async () => {
+    await bootHome(site);
+    for (const host of site.hostsIn("west")) await host.run("holdfast join");
+    await remote.run("holdfast join");
+  });
+  assert.deepEqual(new Set(primaries), new Set(["pg-east"]));
+  assert.notEqual((await remote.attempt("systemctl is-active holdfast-etcd")).code, 0);
+  await failBack(site);
+  await site.untilProtected();
+  await loseRegion("east")(site);
+}
+
+/** From the layout synchronous to the layout zones, while clients write. */
+async function moveToZones(site: LayoutSite): Promise<void> {
+  const added = ["west-b", "west-c"] as const;
+  const west = site.host("west");
+  const { primaries, errors } = await site.underWrites("move to zones", "west", 0, async () => {
+    const provisioned = site.provision(added);
+    await apply(site, (named, all) => {
+      const hosts = zones.map((name, index) => ({
+        name,
+        zone: "abc"[index],
+        agent: `${addresses[name]}:7400`,
+      }));
+      named("west").deleteIn(["spec", "agent"]);
+      named("west").setIn(["spec", "hosts"], hosts);
+      for (const host of added) {
+        const [place, at] = [{ region: "west", host }, (port: number) => `${addresses[host]}:${port}`];
+        const member = { ...place, name: `pg-${host}`, address: at(7434), gate: at(7433) };
+        named("shop-db").addIn(["spec", "members"], { ...member, dataDir: `/var/lib/holdfast/pg-${host}` });
+        const spec = {
+          ...place,
+          tcp: { "shop-db": at(7432) },
+          admin: at(7401),
+          stateDir: "/var/lib/holdfast/edge",
+        };
+        all.push(
+          new Document({ apiVersion: "holdfast/v1", kind: "Edge", metadata: { name: `edge-${host}` }, spec }),
+        );
+      }
+    });
+    await provisioned;
+    const join = async (name: string) =>
+      site.host(name).run(`${joinCommands(await west.run(`holdfast invite ${name}`))[0]} --install`);
+    await Promise.all(added.map(join));
+    await apply(site, (named) => {
+      named("shop-db").setIn(["spec", "replication"], { synchronous: { survive: "zone", rpo: "5s" } });
+      named("shop-db").deleteIn(["spec", "walCopy"]);
+    });
+    await within(60, async () => {
+      const { dataStores } = await site.status("west");
+      assert.deepEqual(dataStores[0]?.durable.standbys.toSorted(), ["pg-west-b", "pg-west-c"]);
+    });
+  });
+  assert.deepEqual({ primaries, errors }, { primaries: ["pg-west"], errors: [] });
+  site.regionLossMs = 5000;
+}
+
+/** A planned move after which the former home region can be switched off. */
+async function moveVotes(site: LayoutSite): Promise<void> {
+  const remote = site.host("east");
+  const endpoints = ["spec", "store", "etcd", "endpoints"];
+  const endpoint = `https://${addresses.east}:2379`;
+  await site.underWrites("votes move", "east", 0, async () => {
+    await remote.run("holdfast switchover --to east --reason 'planned move'");
+    await apply(site, (named) => named("shop").addIn(endpoints, endpoint));
+    await remote.run("holdfast join");
+    await apply(site, (named) => {
+      named("east").deleteIn(["spec", "votes"]);
+      named("west").setIn(["spec", "votes"], false);
+      named("shop").setIn(endpoints, [endpoint]);
+    });
+    const tls = `--cacert ${secrets}/etcd-ca.pem --cert ${secrets}/etcd-cert.pem --key ${secrets}/etcd-key.pem`;
+    await within(90, async () =>
+      assert.equal(await remote.read(`etcdctl --endpoints ${endpoint} ${tls} member list | wc -l`), "1"),
+    );
+    await cutPowerAtHome(site);
+    await sleep(10_000);
+  });
+  await bootHome(site);
+}
+
+/** Edits the documents of the running topology, and applies them. */
+async function apply(
+  site: LayoutSite,
+  edit: (named: (name: string) => Document, all: Document[]) => void,
+): Promise<void> {
+  const host = site.host("east");
+  const all: Document[] = parseAllDocuments(await host.read("holdfast config apply --print"));
+  edit((name) => all.find((one) => one.getIn(["metadata", "name"]) === name) ?? assert.fail(name), all);
+  writeFileSync("share/next.yaml", all.map((one) => one.toString({ directives: true })).join(""));
+  await host.run("holdfast config apply /share/next.yaml");
+}
