@@ -1,10 +1,10 @@
-/** A question at the terminal, and how a person ends it. */
+/** Terminal prompts, and how a user cancels them. */
 import assert from "node:assert/strict";
 import { PassThrough } from "node:stream";
 import { test } from "node:test";
 import { promptUser } from "../../src/cli/input/prompt.ts";
 
-test("Ctrl-C and Ctrl-D end a question, and are no answer", async () => {
+test("Ctrl-C and Ctrl-D cancel a prompt without an answer", async () => {
   for (const [typed, answer] of [
     [" y \r", "y"],
     ["\r", ""],

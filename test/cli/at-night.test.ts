@@ -1,4 +1,4 @@
-/** What the command line tells a person who was woken, of a status that an agent gives. */
+/** What the CLI prints for an on-call operator, given an agent's status. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -35,7 +35,7 @@ async function said(command: string, view: StatusView): Promise<string> {
   }
 }
 
-test("a service is not said to be served from where it is down, nor to be down by a region that may be cut off", async () => {
+test("status lists no down region as serving, and a possibly isolated region reports others only as unreachable", async () => {
   const view = { ...whole, region: "east", services: [shop] };
   assert.match(await said("status", view), /shop +rw, from east; down in west \(reported by east\)/);
   assert.match(
@@ -44,7 +44,7 @@ test("a service is not said to be served from where it is down, nor to be down b
   );
 });
 
-test("who acknowledges an alarm second hears who was first", async () => {
+test("a second acknowledgement names the user who acknowledged first", async () => {
   const withAlarm = (acknowledgedBy: string | null) => ({
     ...whole,
     alarm: { id: "a", openedAt: 1, acknowledgedBy },

@@ -1,4 +1,4 @@
-/** How "holdfast init" waits for what it has started: not in silence, and not for ever. */
+/** `holdfast init` waits for the components that it started, with progress messages and a timeout. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,7 +10,7 @@ const stateDir = mkdtempSync(join(tmpdir(), "await-"));
 after(() => rmSync(stateDir, { recursive: true, force: true }));
 const host = { configDir: join(stateDir, "etc"), stateDir };
 
-test("one bound holds for all parts, and the end names the one that did not come and its log", async (t) => {
+test("one timeout covers all components, and its error names the missing component and its log", async (t) => {
   const said: string[] = [];
   const log = join(stateDir, "holdfast.log");
   writeFileSync(log, "cannot run the agent of west: its port is taken\n");
@@ -38,7 +38,7 @@ test("one bound holds for all parts, and the end names the one that did not come
   assert.deepEqual(said, ["the agent does not answer yet; waiting at most 1 s more"]);
 });
 
-test("what is there at once is not worth a word", async () => {
+test("prints nothing if the component is already up", async () => {
   const awaitPart = awaitComponents({ withinMs: 1000, host, report: (text) => assert.fail(text) });
   assert.equal(await awaitPart("the agent", async () => 7), 7);
 });

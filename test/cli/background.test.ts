@@ -1,4 +1,4 @@
-/** `holdfast run` ends when it is asked to, whatever has become of it. */
+/** `holdfast run` can be stopped in any process state. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";

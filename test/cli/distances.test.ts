@@ -1,9 +1,9 @@
-/** Regions by their distance from here. */
+/** Ranking regions by their round trip from this host. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nearRule, sortDistances } from "../../src/cli/distances.ts";
 
-test("the nearest region comes first, and one that does not answer is in no rule", () => {
+test("regions are sorted nearest first, and the generated rule omits an unresponsive one", () => {
   const distances = sortDistances([
     { region: "west", roundTripMs: 30 },
     { region: "north", roundTripMs: null },

@@ -1,4 +1,4 @@
-/** What `doctor dns` says of the mistakes that people make with domains: each finding names its mend. */
+/** The findings of `doctor dns` for common DNS mistakes, each with its fix. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

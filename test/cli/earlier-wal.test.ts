@@ -1,4 +1,4 @@
-/** What a witness finds of an earlier installation when it joins. */
+/** WAL from an earlier installation on a witness that joins. */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { setEarlierWalAside } from "../../src/cli/setup/previous-installation.ts";
 
-test("WALCOPY-4: a host that joins sets the WAL aside that it kept before, and no other host does", (t) => {
+test("WALCOPY-4: a joining witness sets its earlier WAL aside, and other hosts do nothing", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-earlier-"));
   t.after(() => rmSync(folder, { recursive: true }));
   mkdirSync(join(folder, "shop-db"));

@@ -1,11 +1,11 @@
-/** Errors as a person reads them at the command line. */
+/** How the CLI prints errors. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { exit } from "../../src/cli/exit.ts";
 import { describeFailure } from "../../src/cli/failure.ts";
 import { type ErrorCode, errorCodes, HoldfastError } from "../../src/core/model/error-code.ts";
 
-test("a refusal begins with its reason, and silence with the address", () => {
+test("a rejection starts with its reason, and a connection failure with the address", () => {
   const tried = "PUT https://10.1.0.5:7400/v1/drains/wst: ";
   const told = (code: ErrorCode, detail: string) =>
     describeFailure(new HoldfastError(code, `${tried}${detail}. ${errorCodes[code].advice}`));
@@ -18,7 +18,7 @@ test("a refusal begins with its reason, and silence with the address", () => {
   assert.match(told("HOLDFAST_AGENT_UNREACHABLE", "connect ECONNREFUSED")?.text ?? "", /: PUT https:/);
 });
 
-test("what several agents say alike is advised once", () => {
+test("identical advice from several agents is printed once", () => {
   const { advice } = errorCodes.HOLDFAST_REQUEST_OUTCOME_UNKNOWN;
   const each = ["west", "east"].map((region) => `${region}: no answer. ${advice}`).join("\n  ");
   const { text } = describeFailure(new HoldfastError("HOLDFAST_REQUEST_OUTCOME_UNKNOWN", each)) ?? {

@@ -1,4 +1,4 @@
-/** Until when `init` and `join` wait. */
+/** What `init` and `join` wait for. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { absentAgents, isProtected } from "../../src/cli/setup/follow.ts";
 import { awaitedBy } from "../../src/cli/setup/join-progress.ts";
 import { led, member, region, regions, unprotected } from "../core/review/worlds.ts";
 
-test("the last host waits for a successor, also one that a person has to approve", () => {
+test("the last host waits for a successor, including one that needs an operator's approval", () => {
   const approved = { region: "north", needs: "approval", text: "" } as const;
   assert.equal(isProtected({ regions, dataStores: [led] }), true);
   assert.equal(isProtected({ regions, dataStores: [{ ...led, takeover: approved }] }), true);
@@ -14,7 +14,7 @@ test("the last host waits for a successor, also one that a person has to approve
   assert.equal(isProtected({ regions, dataStores: [led, { ...led, primary: null }] }), false);
 });
 
-test("nobody waits for a standby that the topology does not have", () => {
+test("setup does not wait for a standby that the topology lacks", () => {
   const alone = { ...led, members: led.members.slice(0, 1), takeover: unprotected };
   const goesOn = { region: "north", needs: "nothing", text: "north goes on taking writes" } as const;
   for (const dataStores of [[], [alone], [{ ...alone, partOf: "carts", takeover: goesOn }]])
@@ -23,7 +23,7 @@ test("nobody waits for a standby that the topology does not have", () => {
   assert.equal(isProtected({ regions: silent, dataStores: [] }), false);
 });
 
-test("nobody waits for the agent of a region that has none", () => {
+test("setup does not wait for the agent of a region that has none", () => {
   const all = [...regions, region("south", { agentAlive: false, hasAgent: false })];
   assert.deepEqual(absentAgents({ regions: all }), []);
   assert.equal(isProtected({ regions: all, dataStores: [] }), true);

@@ -1,4 +1,4 @@
-/** A real identity provider on this machine, and a person with a browser who logs in there. */
+/** A real local identity provider, and a simulated browser user who logs in to it. */
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { Provider } from "oidc-provider";

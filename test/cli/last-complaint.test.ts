@@ -1,9 +1,9 @@
-/** What a command repeats of the log of a host whose processes do not answer. */
+/** Which log line a command quotes when a host's processes do not respond. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { lastErrorIn } from "../../src/cli/setup/last-log-error.ts";
 
-test("the sentence of a process that cannot start counts, else the last warning", () => {
+test("a startup failure is quoted if there is one, and otherwise the last warning", () => {
   const etcd = '{"level":"fatal","msg":"discovery failed","error":"cannot fetch cluster info"}';
   const ours = '{"level":"info","text":"welcome"}';
   assert.equal(lastErrorIn([etcd, ours, ""]), "discovery failed: cannot fetch cluster info");

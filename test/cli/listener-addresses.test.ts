@@ -1,4 +1,7 @@
-/** From outside only public addresses lead in: `probe` must not take a private one, or its own host, for a region that is down. */
+/**
+ * From outside, only public addresses are reachable: `probe` must not report a region as down because of a
+ * private or local address.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -40,7 +43,7 @@ function places(http: string, agent: string): readonly string[] {
   ].map(({ host, port }) => `${host} ${port}`);
 }
 
-test("an edge is tried at its own address, and at those at which people enter its region", () => {
+test("an edge is probed at its own address, and at its region's public addresses", () => {
   const entered = ["203.0.113.8 80", "2001:db8:1::8 80"];
   const asked = ["203.0.113.8 53"];
   assert.deepEqual(places("10.1.0.8:80", "10.1.0.8:7401"), ["10.1.0.8 80", ...entered, ...asked]);
@@ -49,7 +52,7 @@ test("an edge is tried at its own address, and at those at which people enter it
   assert.deepEqual(places("127.0.0.1:80", "10.1.0.8:7401"), [...entered, ...asked]);
 });
 
-test("one place that answers is enough, and the first one says why none does", async () => {
+test("one responding address suffices, and otherwise the first address's error is reported", async () => {
   const look =
     (...good: readonly string[]) =>
     async ({ host }: Address) => ({ ok: good.includes(host), tookMs: 1, problem: host });
@@ -58,7 +61,7 @@ test("one place that answers is enough, and the first one says why none does", a
   assert.deepEqual(await probeAddresses(both, look()), { ok: false, tookMs: 1, problem: "a" });
 });
 
-test("a place is inside once a private address has answered, however late", async () => {
+test("a probe location counts as internal once any private address has responded", async () => {
   const answers: Record<string, boolean> = { "203.0.113.8": true, "10.1.0.8": false, "10.2.0.8": false };
   const surroundings = new NetworkLocation();
   const look = surroundings.listen(async ({ host }) => {

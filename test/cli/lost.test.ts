@@ -1,4 +1,4 @@
-/** Versions of rows that lost, and what becomes of them where a region does not answer. */
+/** Settling row versions that lost a conflict, including when a region does not respond. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { AgentClient } from "../../src/adapters/client.ts";
@@ -34,7 +34,7 @@ function regions(t: TestContext, ...fails: readonly boolean[]) {
   return { said, settled, connection: { askEach } };
 }
 
-test("a version is written again in one region, and settled in the others", async (t) => {
+test("a lost version is rewritten in one region, and settled in the others", async (t) => {
   const { said, settled, connection } = regions(t, false, false, false);
   await decide(connection, "v1", true);
   assert.deepEqual(settled, ["bring-back", "leave", "leave"]);
@@ -42,7 +42,7 @@ test("a version is written again in one region, and settled in the others", asyn
   assert.deepEqual(said, ["v1 is written again\n"]);
 });
 
-test("one that could not be written again stays open, and nobody hears otherwise", async (t) => {
+test("a version that could not be rewritten stays unsettled in every region", async (t) => {
   const { said, settled, connection } = regions(t, true, false);
   await decide(connection, "v1", true);
   t.mock.restoreAll();

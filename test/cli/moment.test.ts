@@ -1,9 +1,9 @@
-/** Moments as people type them, and as PostgreSQL and other programs print them. */
+/** Parsing timestamps as users type them, and as PostgreSQL and other programs print them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { parseMoment } from "../../src/cli/input/moment.ts";
 
-test("a moment is taken with its zone as psql, PostgreSQL's log, date and git print it", () => {
+test("timestamps with a zone are parsed in the formats of psql, PostgreSQL's log, date and git", () => {
   for (const text of [
     "2026-12-23 14:03:20.250091+00",
     "2026-12-23 09:03:20.25-05",
@@ -16,7 +16,7 @@ test("a moment is taken with its zone as psql, PostgreSQL's log, date and git pr
     assert.equal(parseMoment(text), Date.UTC(2026, 11, 23, 14, 3, 20, 250), text);
 });
 
-test("the name of a zone, which may mean several, is refused with the way to write it", () => {
+test("an ambiguous zone abbreviation is rejected with an example of an offset", () => {
   assert.throws(() => parseMoment("2026-12-23 14:03:20 IST"), /14:03:20\+01/);
 });
 

@@ -1,4 +1,7 @@
-/** What `holdfast init` says last: nobody who types it from the top gets an empty database in place of their own. */
+/**
+ * The next steps that `holdfast init` prints: following them in order never replaces existing data with an
+ * empty database.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { emptyStore, nextSteps } from "../../src/cli/setup/next-steps.ts";
@@ -12,7 +15,7 @@ const said = {
   until: "12:00 UTC",
 };
 
-test("the command that keeps the data of this host comes before those with which others join", () => {
+test("the adopt command is printed before the join commands", () => {
   assert.match(
     nextSteps(said),
     /shop-db is created empty[\s\S]* run this first:[\s\S]*holdfast adopt shop-db --no-wait --data-dir \/var\/lib\/postgresql\/15\/main\n[\s\S]*holdfast join/,
@@ -24,7 +27,7 @@ test("the command that keeps the data of this host comes before those with which
   assert.doesNotMatch(nextSteps({ ...said, store: null }), /empty|adopt/);
 });
 
-test("a host that only has its files must start before it answers the others", () => {
+test("a host that was not started is told to start before the others join", () => {
   assert.match(nextSteps({ ...said, isStarted: false }), /^\nStart this host first[\s\S]*holdfast join/);
   assert.doesNotMatch(nextSteps(said), /--no-start/);
 });

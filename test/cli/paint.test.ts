@@ -1,9 +1,9 @@
-/** When a terminal is shown colours, and when it is not. */
+/** When output is coloured. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { paintFor } from "../../src/cli/output/paint.ts";
 
-test("colour is for terminals, and NO_COLOR is heard", (t) => {
+test("colour is used only on terminals, and NO_COLOR disables it", (t) => {
   const before = { ...process.env };
   t.after(() => {
     process.env = before;

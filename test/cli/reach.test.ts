@@ -1,4 +1,4 @@
-/** Before a host joins, it names the ports at which the others do not answer it. */
+/** Before a host joins, it lists the ports at which it cannot reach the other hosts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { closedPorts, unreachableStoreProblem } from "../../src/cli/setup/reachability.ts";
@@ -29,7 +29,7 @@ function told(region: string, problems: Readonly<Record<string, string>>): Promi
   });
 }
 
-test("closed ports are named together, for each host that is there", async () => {
+test("closed ports are listed together for each host that is up", async () => {
   assert.deepEqual(await told("east", {}), []);
   const [first = "", ...more] = await told("east", {
     "10.1.0.5:2380": "no answer",
@@ -43,17 +43,17 @@ test("closed ports are named together, for each host that is there", async () =>
   assert.match((await told("east", { "10.1.0.5": "no answer" })).join(), /TCP 2379, 2380, 7400, 7433, 7434:/);
 });
 
-test("a witness needs a way to the WAL of the members, and none to their gates", async () => {
+test("a witness needs the members' replication ports, but not their gates", async () => {
   assert.deepEqual(await told("north", { "10.2.0.5:7433": "no answer" }), []);
   assert.match((await told("north", { "10.1.0.5:7434": "no answer" })).join(), /10\.1\.0\.5 on TCP 7434:/);
 });
 
-test("a name that means nothing here is named in the error", async () => {
+test("an unresolvable host name appears in the error", async () => {
   const [unknown = ""] = await told("north", { "10.2.0.5": "getaddrinfo ENOTFOUND" });
   assert.match(unknown, /cannot resolve the address of 10\.2\.0\.5: .*\/etc\/hosts/);
 });
 
-test("an etcd of yours must answer at one endpoint at least", async () => {
+test("an external etcd must respond on at least one endpoint", async () => {
   const only = (open: string) => async (address: { readonly host: string }) =>
     address.host === open ? "" : "connect ECONNREFUSED";
   assert.equal(await unreachableStoreProblem(topology, only("10.2.0.5")), null);

@@ -1,4 +1,4 @@
-/** docs/reference/cli.md is made from the commands, and has all of them. */
+/** docs/reference/cli.md is generated from the commands, and covers all of them. */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { before, test } from "node:test";
@@ -45,7 +45,7 @@ before(() => {
   }
 });
 
-test("the reference page is what the commands say (UPDATE=1 writes it anew)", () => {
+test("the reference page matches the commands (UPDATE=1 regenerates it)", () => {
   assert.equal(page, commandReference(program));
 });
 
@@ -67,7 +67,7 @@ test("every command has a section, and every section a command", () => {
   );
 });
 
-test("every argument and option has a row, and every row is one", () => {
+test("the reference has exactly one row for each argument and option", () => {
   for (const [name, command] of commands) {
     if (!documented.has(name)) continue;
     const terms = [
@@ -78,7 +78,7 @@ test("every argument and option has a row, and every row is one", () => {
   }
 });
 
-test("a row tells the choices, the default, the variable, and that an option is required", () => {
+test("an option's row gives its choices, default and environment variable, and whether it is required", () => {
   for (const [name, command] of commands)
     for (const option of command.options) {
       const row = documented.get(name)?.get(option.flags) ?? "";

@@ -1,4 +1,4 @@
-/** Addresses of hosts as people give them to `holdfast init`, and those that no other host could reach. */
+/** Host addresses given to `holdfast init`, including those that other hosts could not reach. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { describeUnreachable, unreachableNames } from "../../src/agent/process/addresses.ts";
@@ -9,7 +9,7 @@ import {
   parseRegion,
 } from "../../src/cli/setup/questions.ts";
 
-test("a host is taken as URLs have it, and what is more or less than a host is refused", () => {
+test("a host is parsed as in a URL, and anything other than a bare host is rejected", () => {
   for (const [given, host] of [
     ["10.1.0.5", "10.1.0.5"],
     ["DB1.Example.", "db1.example"],
@@ -26,7 +26,7 @@ test("a host is taken as URLs have it, and what is more or less than a host is r
   assert.throws(() => parseRegion("eu-west=10.1.0.5:7400", false), /without scheme and port/);
 });
 
-test("an address that means another host everywhere is refused among others, and taken for a trial on one machine", () => {
+test("a local-only address is rejected among remote hosts, and accepted for a single-machine trial", () => {
   const among = (...hosts: readonly string[]) =>
     incompatibleRegionsReason(hosts.map((host, at) => parseRegion(`r${at}=${host}`, false)));
   assert.match(
@@ -38,7 +38,7 @@ test("an address that means another host everywhere is refused among others, and
   assert.equal(among("10.1.0.5", "b.example", "2001:db8::7"), null);
 });
 
-test("two regions on one host, or with one name, are told in a sentence", () => {
+test("two regions with the same host or name are rejected with an explanation", () => {
   const among = (...given: readonly string[]) =>
     incompatibleRegionsReason(given.map((one) => parseRegion(one, false)));
   assert.equal(
@@ -51,7 +51,7 @@ test("two regions on one host, or with one name, are told in a sentence", () => 
   );
 });
 
-test("a host's own name that means its loopback interface is told", async () => {
+test("a host name that resolves to loopback is reported", async () => {
   const hosts: Readonly<Record<string, readonly string[]>> = {
     "db1.example": ["127.0.1.1"],
     "db2.example": ["10.1.0.6"],
@@ -69,7 +69,7 @@ test("a host's own name that means its loopback interface is told", async () => 
   );
 });
 
-test("members of etcd are taken as etcdctl lists them, and none without its scheme", () => {
+test("etcd endpoints are parsed as etcdctl lists them, and need a scheme", () => {
   assert.deepEqual(parseEndpoints("http://a:2379/, https://b:2379"), ["http://a:2379", "https://b:2379"]);
   assert.throws(() => parseEndpoints("etcd1:2379"), /such as http:/);
 });

@@ -1,4 +1,7 @@
-/** Runs a command in this process: a process of its own takes most of a second, and much more on a busy machine. */
+/**
+ * Runs a command in this process, because a separate process takes most of a second, and much longer on a
+ * busy machine.
+ */
 import { Command } from "commander";
 import { orReportError } from "../../src/cli/failure.ts";
 import type { Run } from "./run.ts";

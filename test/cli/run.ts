@@ -1,4 +1,4 @@
-/** Runs the command line as a user does: a process of its own, its output and its exit code. */
+/** Runs the CLI in a separate process as a user does, and returns its output and exit code. */
 import { spawn } from "node:child_process";
 import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";

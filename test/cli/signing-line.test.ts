@@ -1,4 +1,4 @@
-/** Keys and DS records in each state of a change of keys, and in those that people get into. */
+/** DNSSEC keys and DS records in each stage of a key rollover, and in common misconfigurations. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";

@@ -1,9 +1,9 @@
-/** How long, on the command line. */
+/** Parsing durations on the command line. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { parseRpo, parseSpan, parseSpanWithin } from "../../src/cli/input/span.ts";
 
-test("a span is above 0, in any way that people write it", () => {
+test("a duration must be above 0, in any accepted notation", () => {
   for (const [text, ms] of [
     ["8s", 8000],
     ["5min", 300_000],
@@ -20,12 +20,12 @@ test("a span is above 0, in any way that people write it", () => {
     assert.throws(() => parseSpan(text), { message: because });
 });
 
-test("no loss at all is said as 0, as version 0.1.0 took it", () => {
+test("an RPO may be 0, as in version 0.1.0", () => {
   assert.deepEqual(["0s", "2s"].map(parseRpo), [0, 2000]);
   assert.throws(() => parseRpo("soon"), /a duration, such as/);
 });
 
-test("the bounds of a span are written as people write spans", () => {
+test("the bounds of a duration are printed in duration notation", () => {
   const parse = parseSpanWithin(60_000, 4 * 3_600_000);
   assert.deepEqual(["1m", "4h"].map(parse), [60_000, 14_400_000]);
   for (const text of ["59s", "9h"]) assert.throws(() => parse(text), { message: "must be from 1m to 4h" });

@@ -1,4 +1,7 @@
-/** `holdfast status` in an outage: it asks who knows most, and with `--watch` goes on while nobody answers. */
+/**
+ * `holdfast status` during an outage: it asks the best-informed agent, and `--watch` continues while no agent
+ * responds.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -14,7 +17,7 @@ import { runHere } from "./run-here.ts";
 
 const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
 
-test("a watched status goes on while no agent answers", { timeout: 60_000 }, async () => {
+test("status --watch continues while no agent responds", { timeout: 60_000 }, async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-watch-"));
   const ports = await findFreePorts(3);
   const text = exampleText("three-regions.yaml").replace(/740(\d)$/gm, (_, at) => String(ports[at - 1]));
@@ -35,7 +38,7 @@ test("a watched status goes on while no agent answers", { timeout: 60_000 }, asy
   }
 });
 
-test("an agent that has lost the control store speaks only if it is asked by name, or no other knows more", async (t) => {
+test("an agent without the control store is used only if it is named, or no other agent has the store", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-watch-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const ports = await findFreePorts(3);

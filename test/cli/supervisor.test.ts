@@ -1,9 +1,9 @@
-/** A process that is started again gets the settings that its file has by then. */
+/** A restarted process gets the current settings from its file. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { supervise } from "../../src/cli/setup/supervisor.ts";
 
-test("settings are read for each start, and one that cannot read them is tried again", async () => {
+test("settings are read at each start, and a failed read is retried", async () => {
   const said: string[] = [];
   const stopping = new AbortController();
   let starts = 0;

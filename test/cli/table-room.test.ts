@@ -1,4 +1,4 @@
-/** How much room the control store has left for a topology's routing table. */
+/** How much of the control store's size limit a topology's routing table uses. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { test } from "node:test";
@@ -12,7 +12,7 @@ function noise(length: number): string {
   return text.slice(0, length);
 }
 
-test("a page that leaves little room is warned of, and one that leaves none is refused", () => {
+test("a static page near the table size limit raises a warning, and one beyond it an error", () => {
   const three = exampleText("three-regions.yaml");
   const doubtsWith = (bytes: number) => {
     const levels = `  levels: { steps: [{ name: closed, mode: static }], page: { body: "${noise(bytes)}" } }\n`;

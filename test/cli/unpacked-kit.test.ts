@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { unpackKit } from "../../src/cli/setup/kit.ts";
 
-test("keys outside of the secrets folder come back for whoever runs the agents, and files that are there stay", (t) => {
+test("keys outside the secrets directory are restored for the agents' user, and existing files are kept", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-kit-"));
   t.after(() => rmSync(folder, { recursive: true }));
   const [uid = 0, gid = 0] = [process.getuid?.(), process.getgid?.()];

@@ -66,7 +66,7 @@ function plan(versions: readonly string[], view: StatusView = viewOf(), beside: 
   return planUpgrade(view, answers, "0.2.0");
 }
 
-test("UPGRADE-1: those that lead nothing come first, the leading region last, and then it is done", () => {
+test("UPGRADE-1: regions without a primary are upgraded first, and the primary's region last", () => {
   assert.equal(plan(["0.1.0", "0.1.0", "0.1.0"]).next, "central");
   assert.equal(plan(["0.1.0", "0.2.0", "0.1.0"]).next, "north");
   const last = plan(["0.1.0", "0.2.0", "0.2.0"]);
@@ -74,12 +74,12 @@ test("UPGRADE-1: those that lead nothing come first, the leading region last, an
   assert.equal(plan(["0.2.0", "0.2.0", "0.2.0"]).next, null);
 });
 
-test("a region where a process was forgotten is finished before the next one", () => {
+test("a partly upgraded region is finished before the next one", () => {
   const half = plan(["0.2.0", "0.2.0", "0.1.0"], viewOf(), { "edge edge-west": "0.1.0" });
   assert.deepEqual([half.next, half.regions[0]?.state], ["west", "half"]);
 });
 
-test("UPGRADE-2: the next region waits for copies and agents of the others, and not for what the topology lacks", () => {
+test("UPGRADE-2: the next region waits for the others' standbys and agents, but not for those that the topology lacks", () => {
   const members = [member("west"), member("central"), member("north", { streaming: false })];
   const waiting = plan(["0.1.0", "0.1.0", "0.1.0"], viewOf({}, members));
   assert.deepEqual([waiting.next, waiting.waitsFor], ["central", ["orders-db would have no standby"]]);

@@ -1,4 +1,4 @@
-/** How a half-done upgrade is told. */
+/** How a partial upgrade is described. */
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -33,7 +33,7 @@ for (const [regions, told] of [
     assert.equal(describePartialUpgrade(regions), told);
   });
 
-test("the doctor reads them in the control store, and an agent that names none is of 0.1.0", async () => {
+test("doctor reads versions from the control store, and treats an agent without one as 0.1.0", async () => {
   using home = folder();
   const plain = threeRegions();
   const topology = { ...plain, store: { kind: "embedded", path: join(home.path, "store.db") } } as const;

@@ -1,4 +1,4 @@
-/** Help on a terminal of 80 columns: no word is cut, and examples stay as one types them. */
+/** Help text on an 80-column terminal: no word is split, and examples are not wrapped. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { wrapProse } from "../../src/cli/help/wrap.ts";

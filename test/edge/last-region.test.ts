@@ -64,7 +64,7 @@ const orders: Readonly<Record<string, Order>> = {
   }),
 };
 
-describe("the last region", { concurrency: true }, () => {
+describe("orders that depend on the last other region", { concurrency: true }, () => {
   for (const [name, order] of Object.entries(orders))
     test(`DRAIN-5: ${name} yields when the other region is gone, and no request fails`, async () => {
       await using world = await startWorld(order);

@@ -1,4 +1,4 @@
-/** The signature of requests for Route 53, by the figures that Amazon publishes. */
+/** AWS request signatures for Route 53, checked against Amazon's published examples. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sha256, signForAws } from "../../src/host/network/aws-signature.ts";
@@ -14,7 +14,7 @@ const request = {
 };
 const key = { id: "AKIDEXAMPLE", secret: "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY", sessionToken: "" };
 
-test("the example in Amazon's documentation gets the signature that stands there", () => {
+test("the example in Amazon's documentation produces the documented signature", () => {
   const { authorization, "x-amz-date": at } = signForAws(request, key);
   assert.equal(at, "20150830T123600Z");
   assert.equal(

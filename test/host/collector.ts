@@ -1,6 +1,6 @@
 /**
- * A collector on loopback that takes OTLP over HTTP as JSON, and checks it against the official protocol buffers: what they do not know,
- * or know in another form, is a problem.
+ * An OTLP collector on loopback that accepts JSON over HTTP, and reports any field that is unknown to the
+ * official protocol buffers or has another type there.
  */
 import { deepStrictEqual } from "node:assert/strict";
 import { once } from "node:events";

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { linesTo } from "../../src/host/telemetry/log-lines.ts";
 
-test("a reader that stands still costs lines, which are counted, and never the writer's time", async () => {
+test("a stalled reader causes dropped lines, which are counted, and never blocks the writer", async () => {
   const chunks: string[] = [];
   let release = () => {};
   const lines = linesTo((chunk, done) => {
@@ -44,7 +44,7 @@ function startTalker(flushMs: number) {
   });
 }
 
-test("a reader that is late gets every line, whole", async () => {
+test("a slow reader gets every line intact", async () => {
   const talker = startTalker(60_000);
   // Nothing is read before, so that what is between them fills up.
   await Promise.race([once(talker, "exit"), sleep(500)]);
@@ -53,7 +53,9 @@ test("a reader that is late gets every line, whole", async () => {
   assert.deepEqual([...new Set(all)].toSorted(), ["", "1".repeat(2000), "2".repeat(2000)]);
 });
 
-test("a reader that never reads does not keep a process from its end", { timeout: 30_000 }, async (t) => {
+test("a reader that never reads does not prevent the process from exiting", {
+  timeout: 30_000,
+}, async (t) => {
   const talker = startTalker(100);
   t.after(() => talker.kill("SIGKILL"));
   assert.deepEqual(await once(talker, "exit"), [3, null]);

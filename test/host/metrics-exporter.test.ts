@@ -1,4 +1,4 @@
-/** Metrics as a collector gets them: by the names and with the values of `/metrics`. */
+/** Exported OTLP metrics have the names and values of `/metrics`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Metrics } from "../../src/edge/telemetry/metrics.ts";
@@ -16,7 +16,7 @@ function counted(): Metrics {
   return metrics;
 }
 
-test("counters, gauges and histograms arrive as such, and the official protocol buffers know every field", async () => {
+test("counters, gauges and histograms keep their types, and match the official protocol buffers", async () => {
   using collector = await Collector.start();
   const metrics = counted();
   const exporter = new MetricsExporter({
@@ -47,7 +47,7 @@ test("counters, gauges and histograms arrive as such, and the official protocol 
   );
 });
 
-test("a collector that never answers holds up nobody, and gets one message at a time", async (context) => {
+test("an unresponsive collector blocks nothing, and gets one export at a time", async (context) => {
   context.mock.timers.enable({ apis: ["setInterval"] });
   let reads = 0;
   const exporter = new MetricsExporter({

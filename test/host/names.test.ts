@@ -1,4 +1,4 @@
-/** Addresses of names are kept, whatever the resolver does afterwards. */
+/** The DNS cache keeps resolved addresses through resolver failures. */
 import assert from "node:assert/strict";
 import dns, { type LookupAddress } from "node:dns";
 import { once } from "node:events";
@@ -12,7 +12,7 @@ import { temporaryFolder } from "../adapters/system/temporary-folder.ts";
 const west = [{ address: "10.1.0.7", family: 4 }];
 const both = [...west, { address: "fd00::7", family: 6 }];
 
-test("who is known is given at once, and asked for behind it", async () => {
+test("a cached name resolves immediately, and is refreshed in the background", async () => {
   const resolver = new Resolver();
   const names = new DnsCache(null, resolver.resolve);
   resolver.says = both;
@@ -30,7 +30,7 @@ test("who is known is given at once, and asked for behind it", async () => {
   assert.deepEqual(await lookUp(names, "west.test", {}), "10.1.0.8");
 });
 
-test("a command takes the address that the agent of its host keeps while name servers are silent", async (t) => {
+test("a command uses the local agent's cached address while DNS servers are unresponsive", async (t) => {
   const file = join(temporaryFolder(t), "names.json");
   writeFileSync(file, JSON.stringify({ "west.test": west }));
   const own = dns.lookup;
@@ -45,7 +45,7 @@ test("a command takes the address that the agent of its host keeps while name se
   assert.deepEqual(found, west);
 });
 
-test("a resolver that finds nothing takes nothing away", async () => {
+test("a failed lookup does not remove a cached address", async () => {
   const resolver = new Resolver();
   const names = new DnsCache(null, resolver.resolve);
   resolver.says = west;
@@ -60,7 +60,7 @@ test("a resolver that finds nothing takes nothing away", async () => {
   await assert.rejects(lookUp(names, "west.test", { family: 6 }), /no address of west\.test/);
 });
 
-test("a resolver that hangs is waited for by nobody who knows, and asked once", async () => {
+test("a hung resolver delays no cached lookup, and is queried only once", async () => {
   const resolver = new Resolver();
   const names = new DnsCache(null, resolver.resolve);
   resolver.says = west;
@@ -74,7 +74,7 @@ test("a resolver that hangs is waited for by nobody who knows, and asked once", 
   assert.deepEqual(await lookUp(names, "west.test", { all: true }), both);
 });
 
-test("two questions at a time: whoever is asked for third waits for them, unless it is known", async () => {
+test("at most two lookups run at a time, and a third waits unless it is cached", async () => {
   const resolver = new Resolver();
   const names = new DnsCache(null, resolver.resolve);
   resolver.says = west;
@@ -98,7 +98,7 @@ test("an address needs no resolver", async () => {
   assert.equal(resolver.asked, 0);
 });
 
-test("what is known is on disk for whoever starts while names are lost; a torn file is as good as none", async (t) => {
+test("the cache persists for processes that start during a DNS outage, and a corrupt file is ignored", async (t) => {
   const file = join(temporaryFolder(t), "names.json");
   const resolver = new Resolver();
   resolver.says = both;
@@ -117,7 +117,7 @@ test("what is known is on disk for whoever starts while names are lost; a torn f
   }
 });
 
-test("a turned order of the same addresses is no reason to write", async (t) => {
+test("reordered addresses do not rewrite the cache file", async (t) => {
   const file = join(temporaryFolder(t), "names.json");
   const resolver = new Resolver();
   const names = new DnsCache(file, resolver.resolve);
@@ -131,7 +131,7 @@ test("a turned order of the same addresses is no reason to write", async (t) => 
   assert.equal(readFileSync(file, "utf8"), before);
 });
 
-test("whoever connects in this process goes by them", async (t) => {
+test("every connection in the process uses the installed cache", async (t) => {
   const own = dns.lookup;
   t.after(() => {
     dns.lookup = own;

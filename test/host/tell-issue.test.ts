@@ -1,4 +1,4 @@
-/** What people are told of a value that does not fit, instead of the words of the schema library. */
+/** Readable messages for invalid values, in place of the schema library's own. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
@@ -32,7 +32,7 @@ const rows: readonly (readonly [given: unknown, told: string])[] = [
   [[], "file: takes an object in { }"],
 ];
 
-test("a value that does not fit is told with its place and with what fits", () => {
+test("an invalid value is reported with its path and the expected form", () => {
   for (const [given, told] of rows) {
     const { error } = schema.safeParse(given, { error: describeIssue });
     assert.deepEqual(

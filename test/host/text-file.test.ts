@@ -1,4 +1,4 @@
-/** Whatever an editor or a shell saves a text in, the text is the same; what cannot be read is named without its content. */
+/** Text files decode the same in any editor's or shell's encoding, and errors do not reveal their content. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -26,7 +26,7 @@ test("UTF-8 and UTF-16 with and without a byte-order mark are the same text", ()
   assert.deepEqual(decodeText(Buffer.from("x")), { kind: "text", text: "x" });
 });
 
-test("keys of other services are read from files of Windows", (t) => {
+test("third-party key and environment files are read in Windows encodings", (t) => {
   const folder = temporaryFolder(t);
   const file = (name: string, content: string) => {
     const path = join(folder, name);
@@ -49,7 +49,7 @@ test("keys of other services are read from files of Windows", (t) => {
   );
 });
 
-test("another code page is named with its line, and nothing of what stands there", () => {
+test("an unsupported encoding is reported with its line, without the content", () => {
   const decoded = decodeText(Buffer.from("password: hush\nname: Köln\n", "latin1"));
   assert.equal(decoded.kind, "undecodable");
   assert.match(decoded.because, /^line 2, column 8 is not UTF-8: .*save it as UTF-8$/);
@@ -58,7 +58,7 @@ test("another code page is named with its line, and nothing of what stands there
   assert.ok(wide.kind === "undecodable" && wide.because.includes("UTF-32"));
 });
 
-test("a file that cannot be read is named", (t) => {
+test("an unreadable file is named in the error", (t) => {
   const path = join(temporaryFolder(t), "secret");
   assert.throws(() => readTextFile(path), { code: "HOLDFAST_FILE_UNREADABLE", message: /secret/ });
   writeFileSync(path, Buffer.from("h\xFCsh", "latin1"));

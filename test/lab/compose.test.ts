@@ -1,4 +1,4 @@
-/** A topology text that is composed by a program compiles to what was asked for. */
+/** A generated topology text compiles to the requested topology. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -24,7 +24,7 @@ function region(name: string, index: number): ComposedRegion {
   };
 }
 
-test("what is composed for the demo compiles to what was asked for", () => {
+test("the demo's generated topology compiles to the requested settings", () => {
   fc.assert(
     fc.property(
       fc.constantFrom("fast", "balanced", "cautious"),

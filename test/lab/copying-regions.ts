@@ -1,4 +1,7 @@
-/** Two regions with real agents, fencers and edges, whose members copy or adopt a cluster that others run; if wanted, a third that votes. */
+/**
+ * Two regions with real agents, fencers and edges, whose members replicate from or adopt an external cluster;
+ * optionally with a third, voting region.
+ */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";

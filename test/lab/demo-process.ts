@@ -1,4 +1,4 @@
-/** A demo as a user starts it: a process of its own, what it wrote down, and the proof that nothing of it is left. */
+/** A demo process as a user starts it, its state file, and a check that it leaves nothing behind. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-/** What an edge says that it has answered, as Prometheus reads it. */
+/** Parsing an edge's request counts from its Prometheus metrics. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { countsIn } from "../../../src/adapters/edge/counts.ts";

@@ -1,6 +1,7 @@
 /**
- * A TCP relay that can stall: connections stay open or are accepted, nothing passes in either direction, and what was
- * on its way arrives afterwards, as TCP repeats it: no network delivers a stream with a hole. And one that is slow.
+ * TCP relays that stall or delay traffic. During a stall, connections are accepted and stay open, but nothing
+ * passes in either direction. Data in flight arrives afterwards, because TCP retransmits it and never
+ * delivers a stream with a gap.
  */
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";

@@ -1,4 +1,4 @@
-/** A real etcd cluster on loopback, for tests: members that can be stopped, killed, started again and asked. */
+/** A real etcd cluster on loopback, whose members tests can stop, kill, restart and query. */
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";

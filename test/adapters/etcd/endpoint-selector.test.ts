@@ -1,11 +1,11 @@
-/** Which endpoint of etcd is asked, without any etcd. */
+/** Selecting an etcd endpoint, without a real etcd. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EndpointSelector, rotatedFrom } from "../../../src/adapters/etcd/endpoint-selector.ts";
 
 const roundTrips = (...each: [string, number | null][]) => new Map(each);
 
-void test("each region begins with another of those that are alike, and has all of them", () => {
+void test("each region starts at a different one of equally near endpoints, and keeps all of them", () => {
   const urls = ["a", "b", "c"];
   assert.deepEqual(
     [0, 1, 2, 3].map((index) => rotatedFrom(urls, index).join("")),
@@ -17,7 +17,7 @@ void test("each region begins with another of those that are alike, and has all 
   assert.equal(choice.url, "b");
 });
 
-void test("until they are measured the first that was given is asked", () => {
+void test("the first listed endpoint is used until round trips are measured", () => {
   const choice = new EndpointSelector(["a", "b"]);
   assert.equal(choice.url, "a");
   assert.deepEqual(choice.preferredUrls, []);
@@ -25,7 +25,7 @@ void test("until they are measured the first that was given is asked", () => {
   assert.equal(choice.roundTripMs("b"), 0);
 });
 
-void test("the nearest is asked, of neighbours the first that was given; who is farther has longer to answer", () => {
+void test("the nearest endpoint is preferred, ties go to the first listed, and distant ones get more time", () => {
   const choice = new EndpointSelector(["far", "near", "beside"]);
   choice.measured(roundTrips(["far", 83], ["near", 3.2], ["beside", 0.4]));
   assert.equal(choice.url, "far");
@@ -37,7 +37,7 @@ void test("the nearest is asked, of neighbours the first that was given; who is 
   assert.equal(choice.isBetterThan("near"), false);
 });
 
-void test("of what is measured the quickest counts: a machine that is busy makes nobody far", () => {
+void test("the fastest sample counts, so a busy machine makes no endpoint look distant", () => {
   const choice = new EndpointSelector(["own", "other"]);
   choice.measured(roundTrips(["own", 28], ["other", 4]));
   assert.deepEqual(choice.preferredUrls, ["other"]);
@@ -48,7 +48,7 @@ void test("of what is measured the quickest counts: a machine that is busy makes
   assert.deepEqual(choice.preferredUrls, ["own"]);
 });
 
-void test("who could not be measured is the farthest, gets no longer for it, and is measured again", () => {
+void test("an unmeasured endpoint ranks last, gets no extra time, and is measured again", () => {
   const choice = new EndpointSelector(["down", "far"]);
   choice.measured(roundTrips(["down", null], ["far", 83]));
   assert.deepEqual(choice.unmeasured, ["down"]);
@@ -61,7 +61,7 @@ void test("who could not be measured is the farthest, gets no longer for it, and
   assert.deepEqual(choice.preferredUrls, ["down"]);
 });
 
-void test("who falls silent is left for the nearest that is not; when all are, for the one that was left first", () => {
+void test("an unresponsive endpoint is replaced by the nearest responsive one, or else by the one that failed first", () => {
   const choice = new EndpointSelector(["a", "b", "c"]);
   choice.measured(roundTrips(["a", 0], ["b", 40], ["c", 80]));
   choice.leave("a", 1);
@@ -79,7 +79,7 @@ void test("who falls silent is left for the nearest that is not; when all are, f
   assert.equal(choice.url, "b");
 });
 
-void test("one that is silent is better than nobody", () => {
+void test("an unresponsive endpoint is not preferred until it responds again", () => {
   const choice = new EndpointSelector(["near", "far"]);
   choice.measured(roundTrips(["near", 0], ["far", 80]));
   choice.leave("near", 1);
@@ -89,7 +89,7 @@ void test("one that is silent is better than nobody", () => {
   assert.equal(choice.isBetterThan("far"), true);
 });
 
-void test("who was left for one slow answer is forgiven, who was left again soon after is not", () => {
+void test("failback to an endpoint is allowed after one slow response, but not after two in quick succession", () => {
   const choice = new EndpointSelector(["near", "far"]);
   choice.measured(roundTrips(["near", 0], ["far", 80]));
   const leave = (at: number) => {

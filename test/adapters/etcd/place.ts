@@ -1,4 +1,4 @@
-/** A topology of its own in a shared etcd cluster, for the contract suite. */
+/** A separate topology in a shared etcd cluster, for the contract suite. */
 import { type EtcdStoreOptions, openEtcdStore } from "../../../src/adapters/etcd/etcd.ts";
 import type { Store } from "../../../src/ports/store.ts";
 import type { StorePlace } from "../../contract/store-place.ts";

@@ -1,4 +1,4 @@
-/** The fencer's client against fencers that are gone, silent, or come back. */
+/** The fencer client against fencers that are absent, unresponsive or restarted. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, type Server, type Socket } from "node:net";

@@ -1,4 +1,4 @@
-/** The lock of a router's folder, as a power cut, a restarted container or a killed process leaves it. */
+/** The lock on a router's directory, after a power cut, a container restart or a killed process. */
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, rmSync, utimesSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { withLock } from "../../../src/adapters/haproxy/lock.ts";
 
-test("a lock is taken over from whoever is no more, and from nobody else", async (t) => {
+test("a lock is taken over only if its holder is dead", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-lock-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const path = join(folder, "router.lock");
@@ -27,7 +27,7 @@ test("a lock is taken over from whoever is no more, and from nobody else", async
   assert.equal(await take(), "done");
 });
 
-test("tasks of one process take turns", async (t) => {
+test("tasks of one process hold the lock one at a time", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-lock-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   let inside = 0;

@@ -1,4 +1,4 @@
-/** A real HAProxy for tests: started as its generated configuration says, killed at the end. */
+/** A real HAProxy for tests, started from its generated configuration and killed afterwards. */
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-/** Prober, peers and the command line's client against real servers, also ones that misbehave. */
+/** The prober, the peer client and the CLI's client against real servers, including misbehaving ones. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -68,7 +68,7 @@ async function unreachable(t: TestContext): Promise<number> {
   return port;
 }
 
-test("a deadline is kept, too, where not even a connection is made", { timeout: 30_000 }, async (t) => {
+test("a deadline applies even if the connection is never established", { timeout: 30_000 }, async (t) => {
   const port = await unreachable(t);
   const prober = new HttpProber();
   const peers = new PeersClient({ agents: { west: { host, port } }, token: "t" });
@@ -88,7 +88,7 @@ test("a deadline is kept, too, where not even a connection is made", { timeout: 
   }
 });
 
-test("a probe is good exactly when the whole answer comes in time with 200 to 399, each on a new connection", async (t) => {
+test("a probe passes only with a complete, timely response of status 200 to 399, on a new connection each time", async (t) => {
   const prober = new HttpProber();
   t.after(() => prober.close());
   const { base, connections } = await serve(t, (request, response) => {
@@ -120,7 +120,7 @@ test("a probe is good exactly when the whole answer comes in time with 200 to 39
   await check(`http://${host}:${free}/`, 2000, /no process listens there/);
 });
 
-test("a journey does its steps in order, stops at the first that fails, and has one deadline for all", async (t) => {
+test("a synthetic check runs its steps in order, stops at the first failure, and has one overall deadline", async (t) => {
   const prober = new HttpProber();
   t.after(() => prober.close());
   const seen: string[] = [];
@@ -152,7 +152,7 @@ test("a journey does its steps in order, stops at the first that fails, and has 
   assert.match(slow.problem, /^step \d of 3: .*no answer within 150 ms/);
 });
 
-test("a peer's promise arrives, and whatever is not one to the letter is an error", async (t) => {
+test("a peer's promise is returned, and any other response is an error", async (t) => {
   const handlers = fakeHandlers();
   const api = createApi({ clock: systemClock, handlers, token: "t0", logger: () => {} });
   const { port } = await api.listen({ host, port: 0 });
@@ -196,7 +196,7 @@ test("a peer's promise arrives, and whatever is not one to the letter is an erro
   assert.ok(performance.now() - began < 2000);
 });
 
-test("what is told goes over a connection that is kept, and who is not there is not waited for", async (t) => {
+test("notices to peers use a persistent connection, and do not wait for an absent peer", async (t) => {
   const handlers = fakeHandlers();
   const api = createApi({ clock: systemClock, handlers, token: "t0", logger: () => {} });
   const { port } = await api.listen({ host, port: 0 });
@@ -217,7 +217,7 @@ test("what is told goes over a connection that is kept, and who is not there is 
   assert.equal(handlers.notices.length, 1);
 });
 
-test("a peer that is silent does not keep a round from its end", { timeout: 5000 }, async (t) => {
+test("an unresponsive peer does not block a keep-warm round", { timeout: 5000 }, async (t) => {
   const peers = new PeersClient({ agents: { mute: { host, port: await silent(t) } }, token: "t0" });
   t.after(() => peers.close());
   const limit = new AbortController();
@@ -238,7 +238,7 @@ const sealedReport = {
   streaming: false,
 } as const;
 
-test("a problem of the agent becomes an error that says what was tried, what is known, and what to do", async (t) => {
+test("an agent's problem response becomes an error with the attempt, the known outcome and the next step", async (t) => {
   const api = createApi({ clock: systemClock, handlers: fakeHandlers(), token: "t0", logger: () => {} });
   const { port } = await api.listen({ host, port: 0 });
   const client = new AgentClient({ address: { host, port }, token: "t0", timeoutMs: 2000 });
@@ -288,7 +288,7 @@ test("a problem of the agent becomes an error that says what was tried, what is 
   });
 });
 
-test("a message to a slow mail server is waited for, and a silent agent is not", async (t) => {
+test("a test notification waits for a slow mail server, while other calls time out quickly", async (t) => {
   const { port } = await serve(t, (_, response) => setTimeout(() => response.writeHead(204).end(), 400));
   const client = new AgentClient({ address: { host, port }, token: "t", timeoutMs: 150 });
   t.after(() => client.close());

@@ -1,4 +1,4 @@
-/** Two control stores with the records of a small topology in one of them, and what an interruption does to a store. */
+/** Two control stores, one with the records of a small topology, and simulated interruptions of a store. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

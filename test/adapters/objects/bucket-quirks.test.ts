@@ -88,7 +88,7 @@ test("a listing that cannot be continued, or that lists buckets, is an error", a
   await assert.rejects(place.list("", signal), refused);
 });
 
-test("a long job outlasts ten minutes of each passing error, and gives up on an outage that does not end", async () => {
+test("a long job retries transient errors for ten minutes, and gives up on a longer outage", async () => {
   using s3 = await startFakeS3();
   let pausedMs = 0;
   const place = new BucketObjects(s3.bucket, "db", {

@@ -1,4 +1,4 @@
-/** What every place of an archive must do, behind `PackedObjects`. */
+/** The contract that every archive destination must keep behind `PackedObjects`. */
 import assert from "node:assert/strict";
 import type { Objects } from "../../../src/ports/objects.ts";
 

@@ -1,4 +1,4 @@
-/** A real server that speaks S3, with a bucket, and a way to it that can be disturbed. */
+/** A real S3 server with a bucket, behind a connection that tests can disrupt. */
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, request, type ServerResponse } from "node:http";

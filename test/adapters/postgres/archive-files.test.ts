@@ -1,4 +1,4 @@
-/** What an archive makes of files alone, without a server: WAL that was made by hand, and places that do not behave. */
+/** The archive's file handling without a server, using generated WAL and misbehaving destinations. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -116,7 +116,7 @@ async function addWal(
 
 const id = "7-00000001-a";
 
-test("a restore goes on behind a crash of the primary within a record", async () => {
+test("a restore continues past a record that a crash of the primary left incomplete", async () => {
   const place = placeIn();
   const wal = new MadeWal();
   wal.commit(noon + 2000);
@@ -132,7 +132,7 @@ test("a restore goes on behind a crash of the primary within a record", async ()
   assert.equal((await planRestore(place, noon + 3500, within())).stop.isIncluded, false);
 });
 
-test("WAL that cannot be read ends no restore silently", async () => {
+test("unreadable WAL fails a restore instead of silently shortening it", async () => {
   const place = placeIn();
   const wal = new MadeWal();
   wal.commit(noon + 2000);
@@ -149,7 +149,7 @@ test("WAL that cannot be read ends no restore silently", async () => {
   );
 });
 
-test("the moment of a restore is found by reading a few segments of many", async () => {
+test("a restore target is found by reading only a few of many segments", async () => {
   const place = placeIn();
   const wal = new MadeWal();
   wal.fill(100);
@@ -175,7 +175,7 @@ test("the moment of a restore is found by reading a few segments of many", async
   }
 });
 
-test("a recovery gets the segment of its first checkpoint, however far that is from its beginning", async () => {
+test("a recovery gets the segment of its first checkpoint, however far it is from the start", async () => {
   const segmentBytes = 2 ** 24;
   const segments = Array.from({ length: 18 }, (_, n) => {
     const begin = n * segmentBytes;
@@ -197,7 +197,7 @@ test("a recovery gets the segment of its first checkpoint, however far that is f
   await fed;
 });
 
-test("pieces of a base backup that was interrupted are removed, and those of one that is being taken stay", async () => {
+test("pruning removes the pieces of an interrupted base backup, but not of a running one", async () => {
   const place = placeIn();
   await place.put("base/20261201T120000Z/base.tar.000001", Buffer.from("piece"), within());
   await pruneArchive(place, hour, Date.now(), within());
@@ -206,7 +206,7 @@ test("pieces of a base backup that was interrupted are removed, and those of one
   assert.deepEqual(await place.list("base/", within()), []);
 });
 
-test("a gap costs the moments behind it, and none before it", async () => {
+test("a WAL gap prevents restores after it, but not before it", async () => {
   const place = placeIn();
   const wal = new MadeWal();
   wal.fill(100);
@@ -226,7 +226,7 @@ test("a gap costs the moments behind it, and none before it", async () => {
     );
 });
 
-test("a data store that began anew keeps its WAL, although the backups of the former one have later positions", async () => {
+test("a recreated data store keeps its WAL, although the former one's backups have later positions", async () => {
   const place = placeIn();
   const wal = new MadeWal();
   wal.fill(4 * segment);
@@ -254,14 +254,14 @@ test("a data store that began anew keeps its WAL, although the backups of the fo
   assert.equal((await readCatalogue(place, within())).backups.length, 1);
 });
 
-test("the newest timeline is the one that none has followed, whatever the clocks of its hosts said", async () => {
+test("the newest timeline is the one without a successor, regardless of host clocks", async () => {
   const place = placeIn();
   await addTimeline(place, id);
   await addTimeline(place, "7-00000002-b", { timeline: 2, parent: id, startedAt: noon - hour });
   assert.equal([...(await readCatalogue(place, within())).timelines.keys()].at(-1), "7-00000002-b");
 });
 
-test("a restore to a moment before a failover stays on the timeline of that moment", async () => {
+test("a restore to a time before a failover stays on that time's timeline", async () => {
   const place = placeIn();
   const wal = new MadeWal();
   wal.fill(100);
@@ -284,7 +284,7 @@ test("a restore to a moment before a failover stays on the timeline of that mome
   assert.deepEqual([latest.timeline, latest.segments.length], [2, 4]);
 });
 
-test("a restore stays on the timeline of its moment also if a failover follows in the same segment", async () => {
+test("a restore stays on its target's timeline even if a failover follows in the same segment", async () => {
   const place = placeIn();
   const wal = new MadeWal();
   wal.fill(100);
@@ -318,7 +318,7 @@ async function restoredInPlace(place: Objects): Promise<void> {
   await addWal(place, "7-00000002-b", restored, [], 2);
 }
 
-test("RESTORE-7: a moment is restored from the history that led then", async () => {
+test("RESTORE-7: a time is restored from the history that was primary then", async () => {
   const place = placeIn();
   await restoredInPlace(place);
   const found = [];
@@ -377,7 +377,7 @@ test("HISTORY-2: of two branches that were written at the same time, the served 
   assert.deepEqual([named.branch, named.isAbandoned], ["7-00000002-c", true]);
 });
 
-test("RESTORE-7: a place that has missed a timeline refuses the moments at which it may have led", async () => {
+test("RESTORE-7: a destination that missed a timeline rejects times at which that timeline may have been primary", async () => {
   const place = placeIn();
   const wal = new MadeWal();
   wal.fill(100);
@@ -396,7 +396,7 @@ test("RESTORE-7: a place that has missed a timeline refuses the moments at which
   for (const at of [2500, 3001, 15_000, 30_000]) await planRestore(place, noon + at, within());
 });
 
-test("RESTORE-7: the WAL of a history that a restore has left is verified too", async () => {
+test("RESTORE-7: verification covers the WAL of a history that a restore abandoned", async () => {
   const folder = mkdtempSync(join(root, "place-"));
   const place = new PackedObjects(new DirectoryObjects(folder, "orders-db"));
   await restoredInPlace(place);
@@ -427,7 +427,7 @@ function memberWith(wal: MadeWal, others: readonly object[] = []): Server {
 
 const writer = { member: "pg-a", incarnation: "a", epoch: 1 };
 
-test("a place that overwrites what is there keeps the record of its timeline when an agent starts again", async () => {
+test("a destination that overwrites objects keeps its timeline record across an agent restart", async () => {
   const kept = new Map<string, Buffer>();
   const place: Objects = {
     title: "bucket",
@@ -455,7 +455,7 @@ test("a place that overwrites what is there keeps the record of its timeline whe
   assert.equal(kept.size, 0);
 });
 
-test("an archive whose record was lost says from where on it has WAL, so that no base backup begins before it", async () => {
+test("an archive whose record was lost reports where its WAL starts, so that no base backup starts earlier", async () => {
   const place = placeIn();
   const wal = new MadeWal();
   wal.fill(segment);
@@ -467,7 +467,7 @@ test("an archive whose record was lost says from where on it has WAL, so that no
   assert.deepEqual([begins, upTo.timeline, upTo.position], [first.begins, id, first.upTo.position]);
 });
 
-test("a timeline with the number of another one is left", async () => {
+test("a timeline that reuses another timeline's number is abandoned", async () => {
   const place = placeIn();
   const wal = new MadeWal();
   wal.fill(3 * segment);
@@ -500,7 +500,7 @@ test("a timeline with the number of another one is left", async () => {
   );
 });
 
-test("SHIP-4: data that returns to a history goes on with the WAL that the place has of it, and no member", async () => {
+test("SHIP-4: a return to an earlier history continues from WAL that only the destination has", async () => {
   const place = placeIn();
   const wal = new MadeWal();
   wal.fill(5 * segment);
@@ -532,7 +532,7 @@ test("SHIP-4: data that returns to a history goes on with the WAL that the place
   assert.deepEqual([timelines.size, timelines.get(upTo.timeline)?.parent], [4, "7-00000002-b"]);
 });
 
-test("parts are removed once their segment is whole, whoever stored them, and nothing else is", async () => {
+test("parts are removed once their segment is complete, whichever agent stored them, and nothing else is", async () => {
   const place = placeIn();
   const wal = new MadeWal();
   wal.fill(100);
@@ -554,7 +554,7 @@ test("parts are removed once their segment is whole, whoever stored them, and no
   assert.equal(stored[0], `${walName(1, segment, 2 * segment, segment)}.zst`);
 });
 
-test("a restore that was planned with the parts of a segment goes on when they have become a whole one", async () => {
+test("a restore planned with a segment's parts continues after the whole segment replaces them", async () => {
   const place = placeIn();
   const wal = new MadeWal();
   wal.fill(100);
@@ -585,7 +585,7 @@ test("the first segment of a timeline is not archived before a standby has recei
   assert.deepEqual(await place.list("wal/", within()), []);
 });
 
-test("WAL that only a lost member had becomes a gap after a while, and the archive goes on", async () => {
+test("WAL that only a lost member had becomes a gap after a delay, and archiving continues", async () => {
   const lost = createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
   await once(lost, "listening");
   const { port } = lost.address() as AddressInfo;
@@ -610,7 +610,7 @@ test("WAL that only a lost member had becomes a gap after a while, and the archi
   }
 });
 
-test("a disk that is unmounted while an agent runs is noticed, and gets nothing", async () => {
+test("a disk that is unmounted while an agent runs is detected, and nothing is written to its path", async () => {
   const base = mkdtempSync(join(root, "disk-"));
   const place = new PackedObjects(new DirectoryObjects(base, "orders-db"));
   const wal = new MadeWal();
@@ -629,7 +629,7 @@ test("a disk that is unmounted while an agent runs is noticed, and gets nothing"
   assert.equal((await shipper.ship({ ...request, upTo }, within())).isComplete, true);
 });
 
-test("a restore ends and changes nothing in a folder that it has not made", async () => {
+test("a restore stops and changes nothing in a directory that it did not create", async () => {
   const folder = mkdtempSync(join(root, "theirs-"));
   mkdirSync(join(folder, "data"));
   const request = { folder, plan: {} } as unknown as Parameters<typeof restoreFromArchive>[0];

@@ -1,4 +1,4 @@
-/** What stays on a shelf of backups, and what a manifest is read as. */
+/** Backup retention, and the parsing of backup manifests. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -29,7 +29,7 @@ function shelf(states: readonly (readonly [State, testedAt: number])[]): readonl
   );
 }
 
-test("names are in the order of time", () => {
+test("backup names sort chronologically", () => {
   assert.equal(backupName(Date.parse("2026-11-22T02:30:00.999Z")), "20261122T023000Z");
   fc.assert(
     fc.property(fc.integer({ min: 0, max: 4e12 }), fc.integer({ min: 0, max: 4e12 }), (a, b) => {
@@ -38,7 +38,7 @@ test("names are in the order of time", () => {
   );
 });
 
-test("the newest stay, the last that passed and the last that was tested too, and what cannot be read is left to people (SHELF-3)", () => {
+test("retention keeps the newest, the last passing, the last tested and any unreadable backups (SHELF-3)", () => {
   const states = fc.tuple(
     fc.constantFrom<State>("passed", "failed", "untested", "unreadable"),
     fc.integer({ min: 1, max: 20 }),
@@ -61,7 +61,7 @@ test("the newest stay, the last that passed and the last that was tested too, an
   );
 });
 
-test("a backup goes, and what people have put beside it stays", async (t) => {
+test("removing a backup preserves files that an operator added to it", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-shelf-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const name = "20261122T023000Z";
@@ -80,7 +80,7 @@ function manifest(files: string, change: (text: string) => string = (text) => te
   return Buffer.from(`${lines}"Manifest-Checksum": "${createHash("sha256").update(lines).digest("hex")}"}\n`);
 }
 
-test("a manifest of PostgreSQL is read, names that are no text included", () => {
+test("a PostgreSQL manifest is parsed, including encoded file names", () => {
   const { files, wal } = readManifest(
     manifest(
       '{ "Path": "base/1/2", "Size": 5, "Checksum-Algorithm": "CRC32C", "Checksum": "0a1b2c3d" },\n{ "Encoded-Path": "78", "Size": 0 }\n',
@@ -93,7 +93,7 @@ test("a manifest of PostgreSQL is read, names that are no text included", () => 
   assert.deepEqual(wal, [{ timeline: 2, begin: 0x2000028, end: 0x2000100 }]);
 });
 
-test("a manifest of another kind is refused, and says why", () => {
+test("an unsupported manifest is rejected with the reason", () => {
   const files = '{ "Path": "x", "Size": 5, "Checksum-Algorithm": "MD5", "Checksum": "00" }\n';
   assert.throws(() => readManifest(manifest(files)), /unknown kind of checksum: MD5/);
   assert.throws(
@@ -102,7 +102,7 @@ test("a manifest of another kind is refused, and says why", () => {
   );
 });
 
-test("whatever is altered in a manifest, or cut off it, is found", () => {
+test("any alteration or truncation of a manifest is detected", () => {
   const good = manifest('{ "Path": "x", "Size": 5, "Checksum-Algorithm": "SHA256", "Checksum": "00" }\n');
   const closing = '"}\n'.length;
   const place = fc.integer({ min: 0, max: good.length - closing - 1 });
@@ -116,7 +116,7 @@ test("whatever is altered in a manifest, or cut off it, is found", () => {
   );
 });
 
-test("checksums are those of the manifest's notation, in whatever pieces a file is read", () => {
+test("file checksums use the manifest's notation, however the file is chunked", () => {
   // RFC 3720 appendix B.4 gives 0xE3069283 for "123456789"; a manifest tells its bytes as they lie in memory.
   const sum = new FileChecksum("CRC32C");
   sum.update(Buffer.from("1234"));

@@ -1,6 +1,6 @@
 /**
- * The data of a cluster, kept for all tests of a run that begin with one: to make it takes initdb and two base backups, three
- * seconds of a processor. A copy of it has paths and ports of its own, and is a cluster like any other.
+ * Cluster data that is cached for all tests of a run, because creating it takes initdb and two base backups,
+ * three seconds of CPU. Each copy gets its own paths and ports, and is an ordinary cluster.
  */
 import { execFile } from "node:child_process";
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";

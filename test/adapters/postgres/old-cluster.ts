@@ -1,4 +1,7 @@
-/** A PostgreSQL cluster that Holdfast did not make: Debian's where this is root on Debian, else one by initdb and pg_ctl. */
+/**
+ * A PostgreSQL cluster that Holdfast did not create: a Debian cluster when run as root on Debian, otherwise
+ * one from initdb and pg_ctl.
+ */
 import { execFileSync } from "node:child_process";
 import {
   chmodSync,

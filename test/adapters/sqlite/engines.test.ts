@@ -1,4 +1,4 @@
-/** Node's own SQLite and libsql: one file, at the same time, and the same words for what is wrong. */
+/** Node's built-in SQLite and libsql share one file concurrently, and report the same errors. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -27,7 +27,7 @@ test("processes with either engine share a store, and no write is lost or done t
   await place.remove();
 });
 
-test("either engine tells the same of a file that cannot be used", async () => {
+test("both engines return the same error codes for an unusable file", async () => {
   const place = await newSqlitePlace();
   const garbage = join(dirname(place.path), "garbage.db");
   writeFileSync(garbage, "no database ".repeat(1000));

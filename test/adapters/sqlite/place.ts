@@ -1,4 +1,4 @@
-/** A SQLite control store in a folder of its own, for the contract suite. */
+/** A SQLite control store in its own directory, for the contract suite. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";

@@ -1,4 +1,4 @@
-/** A region's copy of the audit on disk: whole after a crash, and bounded. */
+/** A region's audit file: consistent after a crash, and bounded in size. */
 import assert from "node:assert/strict";
 import { appendFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { temporaryFolder } from "./temporary-folder.ts";
 
 const line = (n: number) => `{"schema":1,"n":${n},"why":"${"x".repeat(80)}"}`;
 
-test("half a line of a crash is gone, and the next one follows the last whole one", async (t) => {
+test("a partial line left by a crash is discarded, and appending continues after the last complete line", async (t) => {
   const path = join(temporaryFolder(t), "audit.jsonl");
   await new FileAuditCopy(path).append([line(1), line(2)]);
   appendFileSync(path, line(3).slice(0, 40));
@@ -18,7 +18,7 @@ test("half a line of a crash is gone, and the next one follows the last whole on
   assert.deepEqual(await again.read(1, 10), [line(2), line(3)]);
 });
 
-test("the oldest entries go first, pages follow one another, and a damaged line keeps its place", async (t) => {
+test("the oldest entries are pruned first, pages are contiguous, and a damaged line keeps its position", async (t) => {
   const folder = temporaryFolder(t);
   const path = join(folder, "audit.jsonl");
   // Sixteen files of 250 bytes: three lines each.

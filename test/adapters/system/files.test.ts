@@ -1,4 +1,4 @@
-/** What the agent keeps on its disk: replaced files, keys, tokens. */
+/** The agent's files on disk: atomic replacement, keys and tokens. */
 import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -24,7 +24,7 @@ test("a replaced file has the new text, and a failed replacement leaves the old 
   assert.deepEqual(readdirSync(join(folder, "deep")).sort(), ["file", "taken"]);
 });
 
-test("of two who make a file at the same moment both have what the first one made", (t) => {
+test("two concurrent creators of a file both get the first one's content", (t) => {
   const folder = temporaryFolder(t);
   const path = join(folder, "file");
   const second = readOrMakeFile(path, () => {
@@ -39,7 +39,7 @@ test("of two who make a file at the same moment both have what the first one mad
   assert.deepEqual(readdirSync(folder), ["file"]);
 });
 
-test("a signature counts only for its text, its key and those who know the key", (t) => {
+test("a signature verifies only with its text and a known key", (t) => {
   const folder = temporaryFolder(t);
   const key = loadOrMakeSigningKey(folder);
   const again = loadOrMakeSigningKey(folder);
@@ -60,7 +60,7 @@ test("a signature counts only for its text, its key and those who know the key",
   assert.throws(() => loadOrMakeSigningKey(folder), { code: "HOLDFAST_FILE_UNREADABLE" });
 });
 
-test("a token is made once, for its user alone, and only it is the same", (t) => {
+test("a token is created once, is readable only by its owner, and matches only itself", (t) => {
   const path = join(temporaryFolder(t), "agent", "token");
   const token = loadOrMakeToken(path);
   assert.equal(loadOrMakeToken(path), token);

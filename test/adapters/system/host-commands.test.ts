@@ -1,4 +1,6 @@
-/** Commands that a host allows by name: which file counts, as whom they run, and how they end. */
+/**
+ * Commands that a host allows by name: which file is trusted, which user runs them, and how they are killed.
+ */
 import assert from "node:assert/strict";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -22,7 +24,7 @@ function allowed(text: string, mode = 0o644) {
 
 const soon = () => AbortSignal.timeout(20_000);
 
-test("a command runs by its name, without a shell, never as root, and is told its key", async () => {
+test("a command runs by name, without a shell, never as root, and receives its idempotency key", async () => {
   const out = join(folder, "out");
   const text = `note:\n  run: [/bin/sh, -c, 'echo "$HOLDFAST_KEY $(id -u) $1" > ${out}', x, "a; b $(c)"]${as}\nfail:\n  run: [/bin/sh, -c, "echo no space >&2; exit 3"]${as}\n`;
   const commands = allowed(text);
@@ -40,7 +42,7 @@ test("a command runs by its name, without a shell, never as root, and is told it
   });
 });
 
-test("what takes too long is ended with all that it has started", async () => {
+test("a command that times out is killed with all of its children", async () => {
   const commands = allowed(`slow:\n  run: [/bin/sh, -c, "sleep 300 & sleep 300"]${as}\n`);
   const began = performance.now();
   const outcome = await commands.run("slow", {}, AbortSignal.timeout(300));
@@ -48,7 +50,7 @@ test("what takes too long is ended with all that it has started", async () => {
   assert.ok(performance.now() - began < 10_000);
 });
 
-test("a name that is not there, a file that others can write to, and root are refused with the reason", () => {
+test("an unknown name, a file writable by others, and the root user are rejected with the reason", () => {
   const refusals: readonly (readonly [string, RegExp, number?])[] = [
     [`other:\n  run: [/bin/true]${as}\n`, /has no command note/],
     [`note:\n  run: [/bin/true]${as}\n`, /no other user can write to it/, 0o666],

@@ -1,4 +1,4 @@
-/** The journal on real files: order, bounds, a disk that is full. */
+/** The journal on real files: order, size limits and a full disk. */
 import assert from "node:assert/strict";
 import { existsSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +7,7 @@ import { gunzipSync } from "node:zlib";
 import { FileJournal } from "../../../src/adapters/system/journal.ts";
 import { temporaryFolder } from "./temporary-folder.ts";
 
-test("lines stand in the order in which they were given, over all files, the oldest gone", async (t) => {
+test("lines keep their order across rotated files, and the oldest are removed", async (t) => {
   const path = join(temporaryFolder(t), "journal");
   const journal = new FileJournal({ path, fileBytesMax: 1000, filesMax: 3 });
   const all: Promise<void>[] = [];
@@ -32,7 +32,7 @@ test("lines stand in the order in which they were given, over all files, the old
   assert.ok(text.length < 3 * 1200);
 });
 
-test("a full disk rejects nothing, is counted, and leaves a line that says how many are missing", async (t) => {
+test("on a full disk, lines are dropped without an error, and a gap line records their number", async (t) => {
   const path = join(temporaryFolder(t), "journal");
   symlinkSync("/dev/full", path);
   const journal = new FileJournal({ path });
@@ -48,7 +48,7 @@ test("a full disk rejects nothing, is counted, and leaves a line that says how m
   assert.deepEqual(lines, [`{"kind":"journal-gap","dropped":3}`, `{"kind":"beat"}`]);
 });
 
-test("what the life before wrote half stays a line of its own", async (t) => {
+test("a partial line from the previous process stays a separate line", async (t) => {
   const folder = temporaryFolder(t);
   const path = join(folder, "journal");
   writeFileSync(path, `{"n":1}\n{"n":`);
@@ -61,14 +61,14 @@ test("what the life before wrote half stays a line of its own", async (t) => {
   assert.deepEqual(readdirSync(folder), ["journal"]);
 });
 
-test("what waits for the disk is bounded", async (t) => {
+test("the queue of unwritten lines is bounded", async (t) => {
   const journal = new FileJournal({ path: join(temporaryFolder(t), "journal"), waitingMax: 10 });
   await Promise.all(Array.from({ length: 25 }, () => journal.append("{}")));
   assert.equal(journal.dropped, 15);
   await journal.close();
 });
 
-test("what was turned over is packed, whole and in order, and many times as much is kept in the same room", async (t) => {
+test("rotated files are compressed, complete and in order, so the same space holds many times more", async (t) => {
   const folder = temporaryFolder(t);
   const path = join(folder, "journal");
   const journal = new FileJournal({ path, fileBytesMax: 10_000, filesMax: 3, packed: true, gatherMs: 0 });

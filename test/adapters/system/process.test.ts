@@ -26,7 +26,7 @@ test("free ports are different and can be bound", async () => {
   await new Promise((done) => server.close(done));
 });
 
-test("a log whose reader stands still neither blocks nor grows, and says how much was lost", async () => {
+test("a log with a stalled reader neither blocks nor grows, and reports the dropped lines", async () => {
   const chunks: string[] = [];
   let release = () => {};
   const logger = createLogger({

@@ -1,4 +1,4 @@
-/** The guide's commands for certificates that a person's own client renews, run as they stand there. */
+/** Runs the guide's commands for certificates that an operator's own ACME client renews. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -12,7 +12,7 @@ import { agentOf } from "../../../src/host/trust/identity.ts";
 const root = mkdtempSync(join(tmpdir(), "hf-renewal-"));
 after(() => rmSync(root, { recursive: true }));
 
-test("a running agent shows the certificate that a client of ACME has renewed", async () => {
+test("a running agent serves the certificate that an ACME client has renewed", async () => {
   const page = readFileSync(new URL("../../../docs/guide/tls.md", import.meta.url), "utf8");
   const [, commands] = /renewal\.test\.ts\. -->\n```sh\n([\s\S]+?)```/.exec(page) ?? [];
   assert.ok(commands);

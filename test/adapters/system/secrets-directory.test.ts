@@ -1,4 +1,4 @@
-/** One folder for each region: what is changed in one comes to the others, readable by nobody else. */
+/** One secrets directory per region: changes propagate to the others, and only they can decrypt them. */
 import assert from "node:assert/strict";
 import { cpSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -33,7 +33,7 @@ async function rotated(folder: SecretsDirectory, number: number): Promise<Secret
   return change.record;
 }
 
-test("a change that is taken is in use in every region, and on its disk", async () => {
+test("an applied change is in use and on disk in every region, and its record is encrypted", async () => {
   const [west, north] = regions("taken");
   const before = west.postgres;
   const record = await rotated(west, 1);
@@ -54,7 +54,7 @@ test("a change that is taken is in use in every region, and on its disk", async 
   assert.equal(Buffer.from(record.sealed, "base64").includes(app_b), false);
 });
 
-test("a region with another signing key is told to copy the folder, and keeps what it has", async () => {
+test("a region with a different signing key is told to copy the directory, and keeps its secrets", async () => {
   const [west] = regions("other-key");
   const stranger = new SecretsDirectory(join(root, "stranger"));
   const before = stranger.postgres;
@@ -69,7 +69,7 @@ test("an older change cannot be passed off as a newer one", async () => {
   await assert.rejects(north.apply({ ...record, number: 9 }), { code: "HOLDFAST_SECRET_INVALID" });
 });
 
-test("what a person changes by hand is in use with the next look, and fields of others stay", async () => {
+test("manual edits take effect at the next reload, and unknown fields are preserved", async () => {
   const [west] = regions("by-hand");
   const path = join(west.directory, "postgres.json");
   writeFileSync(path, JSON.stringify({ ...west.postgres, app: "by hand", later: "kept" }));
@@ -84,7 +84,7 @@ test("what a person changes by hand is in use with the next look, and fields of 
   assert.equal(JSON.parse(readFileSync(path, "utf8")).later, "kept");
 });
 
-test("a region that was interrupted while it took a new signing key takes the rest with the next try", async () => {
+test("a region interrupted while applying a new signing key completes the change on the next attempt", async () => {
   const [west, north] = regions("interrupted");
   const step = async (number: number) => {
     const ask = { act: "rotate", name: "signing-key" } as const;
@@ -111,7 +111,7 @@ test("a region that was interrupted while it took a new signing key takes the re
   assert.deepEqual([...again.verifyingKeys].sort(), [...west.verifyingKeys].sort());
 });
 
-test("the authority comes to the other regions, and the next one is believed before it issues", async () => {
+test("the CA propagates to other regions, and the next CA is trusted before it issues certificates", async () => {
   const [west, north] = regions("authority");
   const step = async (number: number) => {
     const ask = { act: "rotate", name: "authority" } as const;
@@ -140,7 +140,7 @@ test("the authority comes to the other regions, and the next one is believed bef
   assert.equal(used.issuer?.certificate, used.believed[0]);
 });
 
-test("all hosts have the same account for certificates of clients, also those that make it themselves", async () => {
+test("all hosts share one ACME account, including those that create it themselves", async () => {
   const [west, north] = regions("acme");
   const account = ({ directory }: SecretsDirectory) => readFileSync(join(directory, "acme.key"), "utf8");
   const before = account(west);

@@ -1,4 +1,7 @@
-/** Secrets that people write: read in any encoding of an editor, and no message repeats them. */
+/**
+ * Secret files that operators write: any editor's encoding is read, and no error message reveals their
+ * content.
+ */
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -28,7 +31,7 @@ const faults: readonly (readonly [text: string, told: RegExp])[] = [
   ["", /:1:1: the file is empty$/],
 ];
 
-test("a fault in JSON is told by its place, and nothing of the text is repeated", () => {
+test("a JSON syntax error gives its position, and quotes none of the text", () => {
   for (const [text, told] of faults)
     assert.throws(
       () => parseJson(text, "/secrets/x.json"),
@@ -41,7 +44,7 @@ test("a fault in JSON is told by its place, and nothing of the text is repeated"
     );
 });
 
-test("whatever JSON refuses has a place within the text", () => {
+test("every JSON syntax error has a position within the text", () => {
   const sound = '{"a": [1, -2.5e3, "x\\u00e9\\n", {"b": null}, []], "c": {}, "d": true}';
   for (let at = 0; at < sound.length; at++)
     for (const put of ["", ",", '"', "}", "\\", "\n", "x"]) {
@@ -62,7 +65,7 @@ test("whatever JSON refuses has a place within the text", () => {
     }
 });
 
-test("secrets are read with a byte-order mark, and a wrong one is told by file and place, never by content", async (t) => {
+test("secrets with a byte-order mark are read, and an invalid one is reported by file and position, never by content", async (t) => {
   const folder = temporaryFolder(t);
   const write = (name: string, text: string | Buffer) => writeFileSync(join(folder, name), text);
   mkdirSync(folder, { recursive: true });

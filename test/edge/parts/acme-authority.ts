@@ -1,4 +1,7 @@
-/** A real authority that speaks ACME, on this machine: Caddy's own. It asks at port 80 of whatever its names lead to. */
+/**
+ * A real local ACME CA, provided by Caddy. It validates a name on port 80 of the address that the name points
+ * to.
+ */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";

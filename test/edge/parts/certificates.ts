@@ -1,4 +1,4 @@
-/** Certificates for tests, made by openssl: each signed by itself, so that it is its own authority. */
+/** Self-signed test certificates from openssl; each is its own CA. */
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

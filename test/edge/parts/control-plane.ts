@@ -1,4 +1,7 @@
-/** A control plane for tests: takes a signed table on standard input, hands it to an edge for ever, says when it was taken. */
+/**
+ * A control plane for tests: reads a signed table from standard input, keeps sending it to an edge, and
+ * prints when it is accepted.
+ */
 import { text } from "node:stream/consumers";
 import { setTimeout as pause } from "node:timers/promises";
 import { adminToken } from "./tables.ts";

@@ -1,4 +1,7 @@
-/** Requests that readers are known to disagree about, each with what an edge does: refuse it, or pass it on as exactly one. */
+/**
+ * Requests that HTTP parsers are known to disagree about, each with the expected result: rejected, or
+ * forwarded as exactly one request.
+ */
 
 type Verdict = "refused" | "passed";
 export type Case = readonly [name: string, bytes: string, verdict: Verdict];

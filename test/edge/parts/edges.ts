@@ -1,4 +1,4 @@
-/** Edges for tests: in this process, or as the real process that `src/edge/main.ts` is. */
+/** Edges for tests: in this process, or as a real `src/edge/main.ts` process. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** A client of HTTP/2 that writes frames itself, and so can write what no library would. */
+/** An HTTP/2 client that writes raw frames, including those that no library would send. */
 import { once } from "node:events";
 import { connect } from "node:net";
 import type { TestEdge } from "./edges.ts";

@@ -1,4 +1,4 @@
-/** What an edge in this process says of itself, line by line. */
+/** Captures the log of an in-process edge, line by line. */
 import { writeLogTo } from "../../../src/edge/telemetry/process-log.ts";
 import type { Send } from "../../../src/host/telemetry/log-lines.ts";
 

@@ -1,4 +1,4 @@
-/** An origin that writes down all bytes that it is sent, connection by connection, and answers each whole request once. */
+/** An origin that records all bytes of each connection, and responds once to each complete request. */
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 

@@ -1,4 +1,6 @@
-/** Malformed requests without end, from a seed: sound ones with something broken in them, and what breaks a reader's heart. */
+/**
+ * An endless, seeded stream of malformed requests: corrupted valid ones, and inputs that are hard on parsers.
+ */
 import { corpus } from "./doubtful-requests.ts";
 
 /** What one client does on one connection. */

@@ -1,4 +1,7 @@
-/** A service as a process of its own: answers every request with its name and the method, and prints its port. `/events` and WebSockets stay open. */
+/**
+ * A service in a separate process: prints its port, and responds to every request with its name and the
+ * method. `/events` and WebSockets stay open.
+ */
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { acceptOf } from "./websockets.ts";

@@ -1,4 +1,4 @@
-/** One real PostgreSQL for tests of the gate: made, started, and gone with its folder afterwards. */
+/** One real PostgreSQL for gate tests: created, started, and removed with its directory afterwards. */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { chownSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";

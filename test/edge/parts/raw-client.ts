@@ -1,4 +1,4 @@
-/** A client that says what it is told to, byte for byte, and keeps what it hears. */
+/** A client that sends exact bytes, and records what it receives. */
 import { connect, type Socket } from "node:net";
 
 export interface RawClient extends Disposable {

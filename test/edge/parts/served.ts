@@ -1,4 +1,4 @@
-/** One service behind one edge, for tests of its clients; and services that say nothing, or never stop. */
+/** One service behind one edge, for client tests; and services that never respond, or never finish. */
 import type { EdgeConfig } from "../../../src/edge/config.ts";
 import { edgeConfig, startHere, type TestEdge } from "./edges.ts";
 import { type Listener, startOrigin } from "./origins.ts";

@@ -1,4 +1,7 @@
-/** In a network of its own: one client reads nothing for a while, then the network goes down under both. Tells who was ended when. */
+/**
+ * Runs in its own network namespace: one client stops reading for a while, and then the network fails for
+ * both. Prints when each was disconnected.
+ */
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";

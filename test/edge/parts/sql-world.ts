@@ -1,4 +1,4 @@
-/** Two members of a data store, played by one PostgreSQL behind two gates, each with epochs of its own. */
+/** Two members of a data store, simulated by one PostgreSQL behind two gates with separate epochs. */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import type { Client } from "pg";

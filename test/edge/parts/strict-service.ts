@@ -1,4 +1,4 @@
-/** A service that answers everything, and writes down what its strict reader (Node's) could not read. */
+/** A service that responds to everything, and records what Node's strict parser rejected. */
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";

@@ -1,4 +1,4 @@
-/** A service that takes WebSockets and gives every byte back, and clients that ask an edge for one. */
+/** A WebSocket echo service, and clients that open a WebSocket through an edge. */
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { createServer } from "node:http";

@@ -1,4 +1,4 @@
-/** A server that speaks just enough of PostgreSQL's protocol, and answers when the test says so. */
+/** A minimal PostgreSQL protocol server that responds when the test tells it to. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { until } from "./edges.ts";

@@ -1,4 +1,7 @@
-/** A gate's side alone before a PostgreSQL that tells what its sessions hold: nothing, or what the test says. */
+/**
+ * A gate alone, in front of a fake PostgreSQL whose sessions report no state, or the state that the test
+ * sets.
+ */
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
 import { Duplex } from "node:stream";

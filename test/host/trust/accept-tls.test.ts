@@ -1,4 +1,4 @@
-/** What a listener that takes half-open connections keeps of handshakes that never end. */
+/** Unfinished TLS handshakes at a listener that allows half-open connections. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";

@@ -1,11 +1,11 @@
-/** The variables that lead a service to its database, in the forms in which people write them. */
+/** Environment variables that point a service to its database, in their common forms. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { namesIn, otherEngineIn, redirectVariables } from "../../../src/lab/dev/database-variables.ts";
 
 const login = { host: "127.0.0.1", port: 6001, role: "shop", password: "p@ss", database: "shop_dev" };
 
-test("each form of an address leads to the new database, and keeps what else it says", () => {
+test("each form of database address is redirected, and keeps its other parameters", () => {
   const cases = [
     [
       "DATABASE_URL",
@@ -48,7 +48,7 @@ test("each form of an address leads to the new database, and keeps what else it 
     assert.deepEqual(redirectVariables(login, { [name]: before }), { [name]: after });
 });
 
-test("what leads elsewhere is left as it is", () => {
+test("variables for other services or engines are unchanged", () => {
   const others = {
     REDIS_URL: "redis://localhost:6379",
     REDIS_HOST: "localhost",
@@ -63,7 +63,7 @@ test("what leads elsewhere is left as it is", () => {
   assert.equal(otherEngineIn({ DATABASE_URL: "postgres://db/old" }), null);
 });
 
-test("the names that a service expects are found in each form, and unfilled ones are not taken for names", () => {
+test("role and database names are found in each form, and unexpanded placeholders are ignored", () => {
   const wanted = { role: "a", password: "b@", database: "old" };
   assert.deepEqual(namesIn({ DATABASE_URL: "postgres://a:b%40@localhost:5432/old" }), wanted);
   assert.deepEqual(namesIn({ DSN: "host=db user=a password=b@ dbname=old" }), wanted);

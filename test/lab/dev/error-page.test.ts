@@ -1,4 +1,4 @@
-/** An error is found in what an answer says, and a page that only mentions errors has none. */
+/** Detecting errors in response bodies, without flagging pages that only mention errors. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { errorInPage } from "../../../src/lab/dev/error-page.ts";

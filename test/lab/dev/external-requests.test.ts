@@ -1,4 +1,4 @@
-/** Requests that others send through the edge in front are read from its access log. */
+/** External requests are read from the access log of the front edge. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
 import { externalRequestsSince } from "../../../src/lab/dev/external-requests.ts";
 
-test("a browser counts, and neither our own visitors nor what ended before", (t) => {
+test("browser requests count, but the drill's own requests and earlier ones do not", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-guests-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const [now, clock] = [Date.now(), monotonicNow()];

@@ -1,4 +1,4 @@
-/** A door notices that its service no longer listens. */
+/** A service proxy detects that its service has stopped listening. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { isListening, listenersOf } from "../../../src/lab/dev/listeners.ts";
 import { markedEnvironment } from "../../../src/lab/marked-processes.ts";
 
-test("a process that has closed its server is not listening, although it lives", async (context) => {
+test("a running process that has closed its server is not listening", async (context) => {
   const mark = `listening-${process.pid}`;
   const program = `const server = require("node:net").createServer().listen(0, "127.0.0.1", () => console.log());
     process.stdin.on("data", () => server.close(() => console.log()));`;

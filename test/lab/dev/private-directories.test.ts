@@ -1,4 +1,4 @@
-/** Instances of a server that locks its folder run beside each other, on the same code. */
+/** Instances of a server that locks its directory can run side by side on the same code. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -8,7 +8,7 @@ import { test } from "node:test";
 import { lockedDirectories, privateDirectories } from "../../../src/lab/dev/private-directories.ts";
 import { userNamespaceProblem } from "../../../src/lab/net/user-namespace.ts";
 
-test("an instance finds the folder that another one has locked empty, and writes into its own", (t) => {
+test("an instance gets an empty private copy of a directory that another has locked", (t) => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-folder-"));
   t.after(() => rmSync(root, { recursive: true, force: true }));
   const folder = join(root, "code");

@@ -16,13 +16,13 @@ function folderWith(t: TestContext, files: Readonly<Record<string, string>>): st
   return folder;
 }
 
-test("a folder without files says nothing, and a damaged one names what it is", (t) => {
+test("an empty directory yields nothing, and an invalid file is named", (t) => {
   assert.deepEqual(inspectProject(folderWith(t, {})), { variables: {}, names: {}, dumps: [], notes: [] });
   const [note = ""] = inspectProject(folderWith(t, { "docker-compose.yml": "services: [}" })).notes;
   assert.match(note, /^cannot read docker-compose\.yml: /);
 });
 
-test("docker-compose.yml tells the names, the variables and the dumps of the database, and what else has to run", (t) => {
+test("docker-compose.yml supplies the database's names, variables and dumps, and lists other required services", (t) => {
   const folder = folderWith(t, {
     ".env": "SECRET=1\nDB_PASS=from-env\n",
     "db/1.sql": "select 1;",
@@ -51,12 +51,12 @@ services:
   ]);
 });
 
-test("another kind of database is named, since nothing of it survives", (t) => {
+test("another database engine is reported, because it is not replicated", (t) => {
   const [note = ""] = inspectProject(folderWith(t, { ".env": 'DATABASE_URL="file:./dev.db"\n' })).notes;
   assert.match(note, /^DATABASE_URL names sqlite, and Holdfast replicates only PostgreSQL/);
 });
 
-test("of several compose files, the one with PostgreSQL tells its address", (t) => {
+test("among several compose files, the one with PostgreSQL supplies the address", (t) => {
   const folder = folderWith(t, {
     "docker-compose.yml": "services: { web: { build: . } }",
     "docker-compose.mysql.yml":

@@ -1,4 +1,4 @@
-/** The requests of a drill: as people name them, and as pages and OpenAPI documents show them. */
+/** The requests of a drill: given by the user, or discovered in pages and OpenAPI documents. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { formsIn, hiddenFieldsIn, linksIn, linksInJson, templateOf } from "../../../src/lab/dev/html-page.ts";
@@ -10,7 +10,7 @@ import {
   variantsOf,
 } from "../../../src/lab/dev/request-template.ts";
 
-test("a request is read as people write it, and a mistake says what fits", () => {
+test("a request is parsed from the user's notation, and a mistake shows the expected form", () => {
   assert.deepEqual(parseRequest("/todos?x=1"), {
     method: "GET",
     path: "/todos?x=1",
@@ -28,7 +28,7 @@ test("a request is read as people write it, and a mistake says what fits", () =>
   assert.match(mistake, /^"todos" is not a valid request: use a form such as GET \/todos/);
 });
 
-test("the most texts are marked first, and what means something stays", () => {
+test("variants that mark the most strings come first, and meaningful values are kept", () => {
   const json = parseRequest(
     'POST /u {"name":"tea","mail":"a@b.c","at":"2030-01-01","n":1}',
   ) as RequestTemplate;
@@ -52,7 +52,7 @@ test("the most texts are marked first, and what means something stays", () => {
   assert.deepEqual(variantsOf(given), [given]);
 });
 
-test("ids do not make a route of their own", () => {
+test("IDs in a path do not create separate routes", () => {
   assert.equal(routeOf("GET", "/todos/17?x=1"), "GET /todos/:id");
   assert.equal(routeOf("PUT", "/a/0b0f1c9e-1c1e-4b3a-9a5e-3d1f2b6c7d8e/b"), "PUT /a/:id/b");
 });
@@ -65,7 +65,7 @@ const page = `<a href="/todos?done=1&amp;x=2">x</a> <a href='other'>y</a> <a hre
   <form method="post" action="/account/delete"><input name="why"></form>
   <form method="post" action="/photos"><input type="file" name="photo"></form>`;
 
-test("links stay on the service, and forms are filled in but for those that delete, pay or take files", () => {
+test("only same-service links are followed, and forms are filled in unless they delete, pay or upload", () => {
   assert.deepEqual(linksIn(page, "/"), ["/todos?done=1&x=2", "/other"]);
   const shapes = formsIn(page, "/").map((form) => templateOf(form, "/"));
   assert.deepEqual(
@@ -75,7 +75,7 @@ test("links stay on the service, and forms are filled in but for those that dele
   assert.deepEqual(hiddenFieldsIn(page, "/", "/todos"), [["csrf", "t&1"]]);
 });
 
-test("the entry of an API leads to what it names, on the same service and without ids", () => {
+test("an API's root document yields its same-service links, without templated IDs", () => {
   const entry = {
     todos: "http://localhost:8080/todos?page=1",
     one: "http://localhost:8080/todos/{id}",
@@ -85,7 +85,7 @@ test("the entry of an API leads to what it names, on the same service and withou
   assert.deepEqual(linksInJson(JSON.stringify(entry), "/"), ["/todos?page=1", "/users"]);
 });
 
-test("an OpenAPI document gives requests with all that is required", () => {
+test("an OpenAPI document yields requests with all required fields", () => {
   const document = {
     openapi: "3.1.0",
     servers: [{ url: "https://shop.example/api" }],

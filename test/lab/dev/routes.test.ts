@@ -1,4 +1,4 @@
-/** What a service can be asked is found by its links, also where it streams or waits on purpose. */
+/** Route discovery follows a service's links, including event streams and long polls. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
@@ -9,7 +9,7 @@ import { parseRequest, type RequestTemplate } from "../../../src/lab/dev/request
 import { findRoutes } from "../../../src/lab/dev/routes.ts";
 import { Visitor } from "../../../src/lab/dev/visitor.ts";
 
-test("an event stream is known by its first second, and a long poll is named although it never answers", async (t) => {
+test("an event stream is recognized within a second, and a long poll is listed although it never responds", async (t) => {
   const page =
     '<a href="/items">all</a> <a href="/events">news</a> <a href="/poll">more</a> <a href="/gone">old</a>';
   const server = createServer((request, response) => {
@@ -38,7 +38,7 @@ test("an event stream is known by its first second, and a long poll is named alt
   assert.deepEqual(refused, ["GET /poll: no answer in time"]);
 });
 
-test("named requests to one path all stay, and a write that is refused with status 200 is no route", async (t) => {
+test("several named requests to one path are kept, and a write rejected with status 200 is not a route", async (t) => {
   const server = serving((_request, body, response) => {
     const { method } = JSON.parse(body) as { method: string };
     const answer = ["add", "list"].includes(method)

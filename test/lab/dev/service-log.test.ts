@@ -1,4 +1,4 @@
-/** The output of a service: whole lines, and the one that says why it has ended. */
+/** A service's output: complete lines, and the line that explains its exit. */
 import assert from "node:assert/strict";
 import { appendFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { adviceOn } from "../../../src/lab/dev/advice.ts";
 import { ServiceLog } from "../../../src/lab/dev/service-log.ts";
 
-test("lines are shown whole, a drill shows its troubles alone, and the last words name the reason", (t) => {
+test("output is shown in complete lines, only errors during a drill, and the last lines give the exit reason", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-log-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const file = join(folder, "service.log");
@@ -39,7 +39,7 @@ test("lines are shown whole, a drill shows its troubles alone, and the last word
   assert.equal(adviceOn("bye", "npm start"), "");
 });
 
-test("the trouble of a drill is the first error of the database, whatever a framework prints around it", (t) => {
+test("a drill reports the first database error, whatever a framework prints around it", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-log-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const file = join(folder, "service.log");

@@ -1,4 +1,4 @@
-/** The doors of a region find a service wherever it listens, and carry its bytes as they are. */
+/** A region's service proxy finds the service on any port, and forwards bytes unchanged. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -121,14 +121,14 @@ test("during the fault region-errors requests fail, also on an open connection, 
   assert.equal(await statusOf("/"), 200);
 });
 
-test("while no service is there, the door tells the edge that nothing was done", async (t) => {
+test("without a service, the proxy tells the edge that nothing was executed", async (t) => {
   const { door } = await place(t, "west");
   const answer = await fetch(door.url, { method: "POST", body: "x" });
   assert.deepEqual([answer.status, answer.headers.get("x-holdfast-retry")], [503, "nothing-done"]);
   assert.equal((await fetch(`${door.url}/.own/health`)).status, 503);
 });
 
-test("two instances share a port if the second has a network of its own, and it reaches what runs beside it, and the world through a proxy", async (t) => {
+test("a second instance in its own network namespace shares the port, and reaches local and remote services", async (t) => {
   // With one of this machine, that one would be asked.
   for (const name of Object.keys(process.env)) if (/^https?_proxy$/i.test(name)) delete process.env[name];
   const [west, north] = await Promise.all([place(t, "west"), place(t, "north")]);
@@ -163,7 +163,7 @@ test("addresses of /proc are read in both families", () => {
   assert.equal(hostOf("0000000000000000FFFF00000100007F"), "127.0.0.1");
 });
 
-test("each answer of PostgreSQL counts once, however its bytes arrive", () => {
+test("each PostgreSQL response counts once, however it is chunked", () => {
   const ready = Buffer.from([0x5a, 0, 0, 0, 5, 0x49]);
   const row = Buffer.from([0x44, 0, 0, 0, 6, 0x5a, 0x5a]);
   const said = Buffer.concat([Buffer.from("N"), row, ready, row, ready]);

@@ -1,9 +1,9 @@
-/** Dumps are taken apart as psql does it. */
+/** SQL dumps are split into statements as psql splits them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { splitDump } from "../../../src/lab/dev/sql-text.ts";
 
-test("semicolons end a statement only where they stand alone, and rows belong to their COPY", () => {
+test("only unquoted semicolons finish a statement, and data rows belong to their COPY", () => {
   const dump = `-- a dump; with remarks
 \\restrict abc
 SET client_encoding = 'UTF8';

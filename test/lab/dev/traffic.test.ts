@@ -1,4 +1,4 @@
-/** What a drill sends, and to whom it attributes an answer. */
+/** What a drill sends, and which component it attributes each response to. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
@@ -52,7 +52,7 @@ test("every visitor sends every route", async (t) => {
   assert.equal(asked.size, 6 * routes.length);
 });
 
-test("a refusal of the SDK is the service's answer, and one without a region is the edge's", async (t) => {
+test("an SDK rejection is attributed to the service, and one without a region to the edge", async (t) => {
   const { status, headers, body } = writerChanging("unknown", "the database is away");
   const visits = await visitsOf(t, [route("POST /sdk"), route("GET /edge")], 3, ({ url }, response) => {
     if (url === "/sdk") response.setHeader("x-holdfast-region", "eu-west");
@@ -64,7 +64,7 @@ test("a refusal of the SDK is the service's answer, and one without a region is 
   });
 });
 
-test("the page of a form counts as a request, and its form is sent only if it came", async (t) => {
+test("a form's page counts as a request, and the form is submitted only if the page loaded", async (t) => {
   const routes = [route("POST /a", { page: "/well" }), route("POST /b", { page: "/broken" })];
   const visits = await visitsOf(t, routes, 6, ({ url }, response) =>
     response.writeHead(url === "/broken" ? 500 : 200).end(),

@@ -1,4 +1,4 @@
-/** The verdict on a service names the route that is to blame, and only that one. */
+/** The verdict on a service names exactly the routes that failed. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Route } from "../../../src/lab/dev/routes.ts";
@@ -69,7 +69,7 @@ test("a service whose requests wait and succeed has survived", () => {
   );
 });
 
-test("without a request meanwhile nothing is proved", () => {
+test("a drill without requests during the fault is inconclusive", () => {
   const verdict = judge(story([]));
   assert.deepEqual(
     [verdict.survived, verdict.headline],
@@ -77,7 +77,7 @@ test("without a request meanwhile nothing is proved", () => {
   );
 });
 
-test("a request that is as slow as its route always is has not waited", () => {
+test("a request with its route's usual latency does not count as held", () => {
   const slow = story([visit("GET /todos", 1100, { ms: 900 })], {
     routes: [route("GET /todos", { firstMs: 800 })],
   });
@@ -89,7 +89,7 @@ test("a verdict without a write says so", () => {
   assert.match(first?.text ?? "", /^no write was sent, so this result covers reads only/);
 });
 
-test("each way to fail is told apart, with its route", () => {
+test("each kind of failure is reported separately, with its route", () => {
   const cases: readonly (readonly [Partial<Visit>, RegExp])[] = [
     [
       { status: 500 },
@@ -113,7 +113,7 @@ test("each way to fail is told apart, with its route", () => {
   }
 });
 
-test("a page that tells of an error with status 200 is no good answer, and its write was not lost", () => {
+test("an error page with status 200 counts as a failure, but not as a lost write", () => {
   const apology = "An error occurred.";
   const visits = [
     visit("POST /todos", 1100, { word: "w1", complaint: apology, region: "eu-north" }),
@@ -164,7 +164,7 @@ test("a write that gets a 503 by the contract is a note, and a read is not", () 
   );
 });
 
-test("acknowledged writes without a row are lost, and with two they were done twice", () => {
+test("an acknowledged write without a row is lost, and one with two rows is duplicated", () => {
   const written = (word: string) => visit("POST /todos", 1100, { status: 201, word });
   const found = hurts(story([written("w1"), written("w2")], { rows: new Map([...rows, ["w2", 2]]) }));
   assert.deepEqual(found, [
@@ -176,7 +176,7 @@ test("acknowledged writes without a row are lost, and with two they were done tw
   ]);
 });
 
-test("injected errors are not held against the service, but traffic that stays is", () => {
+test("injected errors do not fail the verdict, but a missing evacuation does", () => {
   const visits = [
     visit("GET /todos", 1100, { status: 500 }),
     visit("GET /todos", 9000, { region: "eu-north" }),
@@ -186,7 +186,7 @@ test("injected errors are not held against the service, but traffic that stays i
   assert.deepEqual([survived(6000), survived(null)], [true, false]);
 });
 
-test("over a slow link, a route that asks its database again and again is named with the number of times", () => {
+test("over a slow link, a route with many sequential queries is reported with their number", () => {
   const far = { region: "eu-north" };
   const visits = [visit("GET /todos", 300, far), visit("GET /todos", 1100, { ...far, ms: 810 })];
   const { survived, findings } = judge(story(visits, { fault: "link-slow", change: null, roundTripMs: 80 }));
@@ -197,7 +197,7 @@ test("over a slow link, a route that asks its database again and again is named 
   );
 });
 
-test("a request of a guest counts too, with what is usual for it", () => {
+test("an external request counts too, compared with its usual status", () => {
   const guest = visit("GET /cart", 1100, { status: 500 });
   assert.deepEqual(
     hurts(story([guest])).map(([name]) => name),

@@ -1,4 +1,4 @@
-/** What may happen must not be called a fault: each known-good history is accepted, those with open questions as well. */
+/** The checker accepts every known-good history, including those with unknown outcomes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { checkHistory } from "../../../src/lab/history/history.ts";
@@ -182,7 +182,7 @@ test("a history without an acknowledged write is unknown, not valid", () => {
   }
 });
 
-test("a write that nobody looked for afterwards is unknown, not valid", () => {
+test("a write that no later read checks gives the verdict unknown", () => {
   const verdict = checkHistory(historyOf("a 0-10 append l 1 : ok\nb 5-20 list l : 1"));
   assert.equal(verdict.verdict, "unknown");
   assert.match(verdict.problems.join(), /no read followed the last acknowledged write of l/);

@@ -1,4 +1,4 @@
-/** A history on disk: what is written is read back, and what is wrong is told with its line. */
+/** History files round-trip, and errors give their line. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -35,13 +35,13 @@ async function written(history: History): Promise<{ readonly path: string; reado
   return { path, history: await recorder.end() };
 }
 
-test("what was recorded is read back as it was", async () => {
+test("a recorded history is read back unchanged", async () => {
   const { path, history } = await written(sample);
   assert.deepEqual(history, sample);
   assert.deepEqual(readHistoryFile(path), sample);
 });
 
-test("what was sent and never answered is of unknown outcome: the recorder may have died", async () => {
+test("a request without a recorded response has an unknown outcome", async () => {
   const { path } = await written(sample);
   const lines = readFileSync(path, "utf8").split("\n");
   const without = lines.filter(
@@ -115,7 +115,7 @@ test("a file that ends in the middle of a line is refused, and the error names t
   assert.throws(() => readHistoryFile(path), /torn\.jsonl, line 2: the history is truncated/);
 });
 
-test("a file that cannot be written fails the run that wanted it", async () => {
+test("an unwritable history file fails the run", async () => {
   const recorder = new HistoryRecorder(join(folder, "no", "such", "folder"), { run: "r", bank: sample.bank });
   await assert.rejects(recorder.end(), /ENOENT/);
 });

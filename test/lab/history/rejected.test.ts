@@ -1,4 +1,4 @@
-/** The checker must be hard to please: each known-bad history is rejected, for the right reason. */
+/** The checker rejects every known-bad history, for the right reason. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { FindingKind } from "../../../src/lab/history/finding.ts";

@@ -1,4 +1,7 @@
-/** The search against truth: histories that are right by construction, the same made wrong, and every order tried one by one. */
+/**
+ * Tests the search against histories that are correct by construction, mutations of them, and exhaustive
+ * enumeration.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -72,7 +75,7 @@ const objects = {
 };
 
 for (const [name, { ask, check }] of Object.entries(objects))
-  test(`a ${name} that is what it should be is always accepted, whatever was answered`, () => {
+  test(`a correct ${name} history is always accepted, whichever responses were lost`, () => {
     fc.assert(
       fc.property(wishesOf(ask, 60), (wishes) => {
         const operations = simulate(wishes);
@@ -120,7 +123,7 @@ function staleReads(operations: readonly Operation[]): readonly (readonly Operat
   });
 }
 
-test("a list is rejected when a read forgets an acknowledged element, or two change places", () => {
+test("a list is rejected when a read omits an acknowledged element, or swaps two", () => {
   let mutated = 0;
   fc.assert(
     fc.property(wishesOf(listAsk, 40), fc.nat(), fc.boolean(), (wishes, choice, isSwap) => {
@@ -242,18 +245,18 @@ function explains<State>(model: Model<State>, state: State, left: readonly Opera
   });
 }
 
-test("the search of a register says what trying every order says", () => {
+test("the register search agrees with exhaustive enumeration", () => {
   const told = fc.integer({ min: -1, max: 3 });
   agrees(registerModel, (some) => searchRegister(some, stepsMax).kind, registerAsk, told);
   agrees(registerModel, (some) => linearize(registerModel, some, stepsMax).kind, registerAsk, told);
 });
 
-test("the search of a bank says what trying every order says", () => {
+test("the bank search agrees with exhaustive enumeration", () => {
   const model = bankModel(rules);
   agrees(model, (some) => searchBank(some, rules, stepsMax).kind, bankAsk, fc.nat(3));
 });
 
-test("what is called a witness is bad by itself, and nothing in it could be weakened", () => {
+test("a reported witness is invalid by itself, and minimal", () => {
   let shrunk = 0;
   fc.assert(
     fc.property(

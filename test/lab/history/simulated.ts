@@ -1,4 +1,6 @@
-/** Histories of objects that are what they should be: made by carrying out each operation at one instant between its ends. */
+/**
+ * Generates correct histories by executing each operation at one instant between its start and its finish.
+ */
 import type { Model } from "../../../src/lab/history/linearize.ts";
 import { bankModel, registerModel } from "../../../src/lab/history/models.ts";
 import type {

@@ -1,4 +1,7 @@
-/** Runs in a place as its agent would: sends and hears beacons, and prints which links are bad whenever that changes. */
+/**
+ * Runs in a network namespace in place of its agent: sends and receives beacons, and prints the bad links
+ * whenever they change.
+ */
 import { systemClock } from "../../../src/adapters/adapters.ts";
 import { Beacons } from "../../../src/agent/checks/beacons.ts";
 import type { Address } from "../../../src/core/model/topology.ts";

@@ -1,4 +1,4 @@
-/** The comparison of two regions asks for a few thousand rows at a time, however different they are. */
+/** The comparison of two regions reads a few thousand rows at a time, however much they differ. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Comparison } from "../../../../src/adapters/postgres/active-active/compare.ts";

@@ -1,4 +1,4 @@
-/** A table whose rows do not travel raises an urgent alert, and a short interruption does not. */
+/** A table whose rows do not replicate raises an urgent alert, and a short interruption does not. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { sharingDiagnostics } from "../../../../src/adapters/postgres/active-active/diagnostics.ts";
@@ -20,7 +20,7 @@ const alerts = (stream: Partial<StreamView>, tables: SharingView["tables"] = [])
     ({ key, urgency }) => `${key}: ${urgency}`,
   );
 
-test("a region or table from which no rows come is urgent", () => {
+test("a region or table that replicates no rows raises an urgent alert", () => {
   assert.deepEqual(alerts({}), []);
   assert.deepEqual(alerts({ because: "silent", behindMs: 14_000 }), []);
   assert.deepEqual(alerts({ because: "silent", behindMs: 16_000 }), ["from east: page"]);
@@ -36,7 +36,7 @@ test("a region or table from which no rows come is urgent", () => {
   ]);
 });
 
-test("a definition that differs is urgent if it decides who reads rows", () => {
+test("a differing definition is urgent if it controls access to rows", () => {
   for (const isAccess of [true, false]) {
     const differences = [{ part: "policy own", found: "only here", isAccess }] as const;
     assert.deepEqual(alerts({ differing: [{ name: "notes", because: "", differences }] }), [

@@ -1,6 +1,7 @@
 /**
- * Plays the histories of the core through the SQL of production, many rows at a time, and compares each row of each region with what the core
- * says. `node test/adapters/postgres/active-active/replay.ts 1000` plays a thousand for each rule.
+ * Replays the core's histories through the production SQL, many rows at a time, and compares every row in
+ * every region with the core's result. `node test/adapters/postgres/active-active/replay.ts 1000` replays a
+ * thousand for each rule.
  */
 import assert from "node:assert/strict";
 import type { SentRow } from "../../../../src/adapters/postgres/active-active/changes.ts";

@@ -1,4 +1,4 @@
-/** Databases of several regions that share tables as agents let them. */
+/** Databases of several regions that replicate tables as agents configure them. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";

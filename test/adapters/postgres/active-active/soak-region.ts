@@ -1,4 +1,7 @@
-/** The servers of one region in `soak.test.ts`: what kills them, what leaves them, and who waited in them. */
+/**
+ * The servers of one region in `soak.test.ts`: killing and stopping them, and finding sessions that waited in
+ * them.
+ */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { findPostmaster } from "../../../../src/adapters/postgres/server/process/postmaster.ts";

@@ -1,4 +1,7 @@
-/** Takes a marked cluster over, or gives it back, in a process of its own that can be killed: `node adopting-process.ts WHAT JSON`. */
+/**
+ * Adopts or releases a marked cluster in a separate process that can be killed: `node adopting-process.ts
+ * WHAT JSON`.
+ */
 import { releaseCluster } from "../../../../src/adapters/postgres/adopt/release.ts";
 import { openMember } from "../../../../src/adapters/postgres/open.ts";
 import type { OpenRequest } from "../../../../src/adapters/postgres/open-request.ts";

@@ -1,4 +1,6 @@
-/** Rules of an old pg_hba.conf, as they hold behind a gate: nobody is let in who had to prove more before. */
+/**
+ * Converting an existing pg_hba.conf for use behind a gate, without weakening any client's authentication.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { convertRulesForGate, type HbaRule } from "../../../../src/adapters/postgres/adopt/hba.ts";
@@ -21,7 +23,7 @@ const forMd5 = (...rules: readonly Partial<HbaRule>[]) =>
 const kept = (...rules: readonly Partial<HbaRule>[]) =>
   convertRulesForGate(rules.map(rule)).flatMap(({ becomes }) => (becomes === null ? [] : [becomes]));
 
-test("who logged in with a password from an address does so through the gate", () => {
+test("a password rule for an address applies to connections through the gate", () => {
   assert.deepEqual(
     kept({ type: "hostssl", databases: ["shop"], users: ["clerk", "+staff"], address: "10.0.0.0" }),
     ['host "shop" "clerk",+staff samehost scram-sha-256'],
@@ -29,27 +31,27 @@ test("who logged in with a password from an address does so through the gate", (
   assert.deepEqual(kept({ method: "md5" }), ["host all all samehost md5"]);
 });
 
-test("an address that was proof enough is none behind a gate, where everybody comes from one", () => {
+test("trust and ident rules require a password behind a gate, where all clients share one address", () => {
   for (const method of ["trust", "ident"])
     assert.deepEqual(kept({ method }), ["host all all samehost scram-sha-256"]);
   assert.deepEqual(kept({ method: "cert" }), []);
 });
 
-test("a rule that keeps out one network does not come to keep out everybody", () => {
+test("a rule that rejects one network does not reject all clients after conversion", () => {
   assert.deepEqual(kept({ method: "reject", address: "10.0.0.0" }), []);
   assert.deepEqual(kept({ method: "reject", address: "all", users: ["old"] }), [
     'host all "old" samehost reject',
   ]);
 });
 
-test("a rule against connections without TLS does not come to keep out the gate", () => {
+test("a rule that rejects connections by their encryption does not reject the gate", () => {
   for (const type of ["hostnossl", "hostssl", "hostgssenc", "hostnogssenc"])
     assert.deepEqual(kept({ type, method: "reject", address: "all" }, {}), [
       "host all all samehost scram-sha-256",
     ]);
 });
 
-test("roles with an MD5 password still log in where a rule let them in", () => {
+test("roles with an MD5 password can still log in where a rule admitted them", () => {
   assert.deepEqual(forMd5({ method: "trust" }, { method: "md5", address: "10.0.0.0" }), [
     "host all all samehost md5",
   ]);
@@ -67,7 +69,7 @@ test("an option keeps the quotes that it needs", () => {
   ]);
 });
 
-test("a rule is shown as people write it", () => {
+test("an original rule is shown in pg_hba.conf syntax", () => {
   const shown = convertRulesForGate([rule({}), rule({ address: "fd00::", netmask: "ffff:ff00::" })]).map(
     ({ was }) => was,
   );
@@ -77,7 +79,7 @@ test("a rule is shown as people write it", () => {
   ]);
 });
 
-test("rules of replication are Holdfast's, those of the socket stay, and none stands twice", () => {
+test("replication rules are dropped, socket rules are kept, and duplicates are removed", () => {
   assert.deepEqual(
     kept(
       { databases: ["replication"] },

@@ -1,4 +1,4 @@
-/** Runs `adopting-process.ts` until it has done a step, and kills it then. */
+/** Runs `adopting-process.ts` until it completes a given step, and then kills it. */
 import { spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";

@@ -1,4 +1,4 @@
-/** The address of an old primary, as people write it. */
+/** Parsing the connection URL of an external primary. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -6,7 +6,7 @@ import { addressesOf, parseOldPrimary, tlsOf } from "../../../../src/adapters/po
 
 const none = {};
 
-test("an address names hosts, a user, a password and TLS, and what it leaves out is libpq's default", () => {
+test("a URL gives hosts, user, password and TLS settings, with libpq's defaults for the rest", () => {
   const plain = parseOldPrimary("postgres://10.1.0.7", none);
   assert.deepEqual(plain, {
     addresses: [{ host: "10.1.0.7", port: 5432 }],
@@ -25,7 +25,7 @@ test("an address names hosts, a user, a password and TLS, and what it leaves out
   assert.deepEqual(checked.tls, { sslmode: "verify-ca", sslrootcert: join(process.cwd(), "ca.pem") });
 });
 
-test("an address that cannot be meant is refused with an example", () => {
+test("an invalid URL is rejected with an example", () => {
   for (const [url, said] of [
     ["10.1.0.7:5432", /such as postgres:/],
     ["postgres://db:0", /not a host with a port/],
@@ -36,7 +36,7 @@ test("an address that cannot be meant is refused with an example", () => {
     assert.throws(() => parseOldPrimary(url, none), said, url);
 });
 
-test("a certificate is verified only if that is asked for", () => {
+test("the server certificate is verified only with verify-ca or verify-full", () => {
   assert.equal(tlsOf({ tls: { sslmode: "disable" } }), false);
   const verifies = (sslmode: string) => {
     const tls = tlsOf({ tls: { sslmode } });

@@ -1,4 +1,4 @@
-/** A primary that others run, with a load of writes, for tests of its handover. */
+/** An external primary under write load, for handover tests. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client } from "pg";
 import type { OldPrimary } from "../../../../src/adapters/postgres/server/storage/handover.ts";

@@ -1,4 +1,4 @@
-/** A cluster that does not let Holdfast in: the command says how it would, and leaves no connection open. */
+/** When a cluster rejects Holdfast's login, the command explains the fix and leaves no connection open. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";
@@ -19,7 +19,7 @@ for (const [what, answer, advice] of [
   ],
   ["a login that the client gives up", message("R", "\0\0\0\x0aUNKNOWN\0\0"), /cannot log in as postgres/],
 ] as const)
-  test(`${what} is told, and its connection ends`, { timeout: 20_000 }, async (t) => {
+  test(`${what} is reported, and its connection is closed`, { timeout: 20_000 }, async (t) => {
     const server = createServer((socket) =>
       socket.on("error", () => undefined).once("data", () => socket.write(answer)),
     );

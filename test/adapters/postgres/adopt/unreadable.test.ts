@@ -1,4 +1,4 @@
-/** Files in a cluster's folder at which every copy of it would fail. */
+/** Unreadable files in a cluster's directory, which would make every base backup fail. */
 import assert from "node:assert/strict";
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { findUnreadable } from "../../../../src/adapters/postgres/adopt/cluster-obstacles.ts";
 
-test("files that PostgreSQL's user may not read are obstacles, and links to such files are none", (t) => {
+test("files that PostgreSQL's user cannot read are obstacles, but links to such files are not", (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), "holdfast-unreadable-"));
   t.after(() => rmSync(dataDir, { recursive: true }));
   mkdirSync(join(dataDir, "log"));

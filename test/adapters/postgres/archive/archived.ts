@@ -1,4 +1,4 @@
-/** A member of its own with an archive, for tests and benches that do what an agent would. */
+/** A standalone member with an archive, for tests and benchmarks that take the agent's role. */
 import assert from "node:assert/strict";
 import { mkdtempSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** What a restore has set aside, where a member could not begin with it again. */
+/** Data that a restore set aside, when a member fails to start with it again. */
 import assert from "node:assert/strict";
 import {
   existsSync,
@@ -56,7 +56,7 @@ function interrupted(t: TestContext, phase: string, wal: boolean) {
 }
 
 for (const wal of [false, true])
-  test(`RESTORE-6: data that was to come back is set aside again as a whole${wal ? ", with WAL on a disk of its own" : ""}`, async (t) => {
+  test(`RESTORE-6: data that failed to return is set aside again in full${wal ? ", with WAL on a disk of its own" : ""}`, async (t) => {
     const { member, dataDir, stateDir, data } = interrupted(t, "in", wal);
     await moveIntoDataDir(data, dataDir);
     assert.ok(existsSync(join(dataDir, "PG_VERSION")));
@@ -79,7 +79,7 @@ test("RESTORE-6: data is set aside also if the first attempt was interrupted", a
   assert.ok(existsSync(join(folder, "PG_VERSION")));
 });
 
-test("what an earlier restore has set aside does not undo the last one, which another member carried out", async (t) => {
+test("data set aside by an earlier restore cannot undo a later restore on another member", async (t) => {
   const { member, stateDir, data } = interrupted(t, "in", false);
   rmSync(join(stateDir, "restored.json"));
   writeFileSync(join(data, beforeRestoreMarker), JSON.stringify({ request: "earlier", epoch: 17 }));
@@ -106,7 +106,7 @@ test("what an earlier restore has set aside does not undo the last one, which an
   await assert.rejects(back(17), /\/no\/programs/, "it is taken, and would be started");
 });
 
-test("data that comes back has the histories of the timelines that it has missed, for standbys that ask for them", async (t) => {
+test("returning data gets the history files of the timelines that it missed, for its standbys", async (t) => {
   const { member, dataDir, data } = interrupted(t, "in", false);
   const histories = (...numbers: readonly number[]) => numbers.map((n) => `pg_wal/0000000${n}.history`);
   write(dataDir, histories(2, 3, 5));

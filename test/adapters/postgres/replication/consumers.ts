@@ -1,4 +1,4 @@
-/** Consumers of logical replication slots, for tests of what becomes of them when the primary changes. */
+/** Consumers of logical replication slots, for tests of their behaviour when the primary changes. */
 import assert from "node:assert/strict";
 import type { Client } from "pg";
 import { until } from "../../../../src/adapters/postgres/until.ts";

@@ -1,4 +1,4 @@
-/** How long an answer is as good as new (RFC 9111 section 4). */
+/** Freshness of cached responses (RFC 9111 section 4). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -25,7 +25,7 @@ const facts = (cacheControl: string, more: Partial<FreshnessFacts> = {}): Freshn
   ...more,
 });
 
-test("how long an answer lives is said by s-maxage, max-age, Expires, and last by what is usual", () => {
+test("the freshness lifetime comes from s-maxage, max-age, Expires or the heuristic, in that order", () => {
   const rows: readonly (readonly [string, Partial<FreshnessFacts>, number | null])[] = [
     ["max-age=60", {}, 60],
     ["max-age=60, s-maxage=10", {}, 10],
@@ -60,7 +60,7 @@ test("how long an answer lives is said by s-maxage, max-age, Expires, and last b
     );
 });
 
-test("an answer is as old as those before us say, and one whose age cannot be read is old for ever", () => {
+test("a response's age follows its Age and Date headers, and an invalid Age makes it stale", () => {
   const ageOf = (more: Partial<FreshnessFacts>) => freshnessOf(facts("max-age=60", more), now, hour)?.ageMs;
   assert.equal(ageOf({}), 0);
   assert.equal(ageOf({ age: ["5"] }), 5000);
@@ -70,7 +70,7 @@ test("an answer is as old as those before us say, and one whose age cannot be re
     assert.equal(ageOf({ age }), Number.POSITIVE_INFINITY, String(age));
 });
 
-test("what the client asks for counts, and what the service forbids counts more", () => {
+test("request directives apply, and the response's restrictions override them", () => {
   const rows = [
     ["max-age=60", "", 59, "use"],
     ["max-age=60", "", 60, "validate"],
@@ -99,7 +99,7 @@ test("what the client asks for counts, and what the service forbids counts more"
     );
 });
 
-test("dates are read in the three forms of HTTP, and in no other", () => {
+test("only the three HTTP date formats are parsed", () => {
   const expected = Date.UTC(1994, 10, 6, 8, 49, 37);
   for (const text of [
     "Sun, 06 Nov 1994 08:49:37 GMT",

@@ -1,4 +1,4 @@
-/** What may be kept, and when it may be served old (RFC 9111, RFC 5861). */
+/** Which responses may be stored, and when they may be served stale (RFC 9111, RFC 5861). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { mayServe, parseCacheControl, stalePolicyOf } from "../../../../src/core/traffic/cache/stale.ts";
@@ -13,7 +13,7 @@ const facts = (cacheControl: string, more: Partial<Parameters<typeof stalePolicy
   ...more,
 });
 
-test("what is one person's, what is forbidden and what nobody allowed is not kept", () => {
+test("private, uncacheable and unmarked responses are not stored", () => {
   const rows = [
     ["max-age=60", {}, true],
     ["public", {}, true],
@@ -45,7 +45,7 @@ test("what is one person's, what is forbidden and what nobody allowed is not kep
   assert.equal(stalePolicyOf(facts("max-age=60"), 0), null);
 });
 
-test("it is served as long as the rules, the response and the client allow", () => {
+test("a stale response is served only while the rules, the response and the client allow it", () => {
   const keeping = stalePolicyOf(facts("max-age=10, stale-if-error=30"), minute);
   assert.deepEqual(keeping, { freshForMs: 10_000, ageMs: 0, staleForMs: 30_000 });
   const serve = (now: number, asked = "", staleMaxMs = minute) =>
@@ -64,7 +64,7 @@ test("it is served as long as the rules, the response and the client allow", () 
   assert.equal(stalePolicyOf(facts("max-age=10"), minute)?.staleForMs, minute);
 });
 
-test("directives are read with quotes, blanks and in any case", () => {
+test("Cache-Control directives are parsed with quotes, whitespace and any letter case", () => {
   const read = [...parseCacheControl('Max-Age = 5 , private="set-cookie, x", no-store').entries()];
   assert.deepEqual(read, [
     ["max-age", "5"],

@@ -1,4 +1,7 @@
-/** A process that brings each table of its standard input to all edges, as an agent does, and prints what they say: `7 applied`. */
+/**
+ * A process that applies each table from its standard input to all edges, as an agent does, and prints the
+ * results, such as `7 applied`.
+ */
 import { createInterface } from "node:readline";
 import type { SignedTable } from "../../../../src/core/model/routing.ts";
 

@@ -1,4 +1,4 @@
-/** A client that asks one server over UDP or TCP, many questions at once. */
+/** A DNS client that sends many concurrent queries to one server, over UDP or TCP. */
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { connect } from "node:net";

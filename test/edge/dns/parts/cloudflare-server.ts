@@ -1,6 +1,6 @@
 /**
- * Cloudflare as its API reference describes it: a batch deletes, patches and posts in this order, as a whole or not at all, while its
- * name servers learn of each record by itself.
+ * A fake of Cloudflare's API, following its reference: a batch deletes, patches and posts in this order,
+ * atomically, but its DNS servers receive each record separately.
  */
 import { type ProviderServer, type Received, type Reply, startProvider } from "./provider-server.ts";
 

@@ -1,4 +1,4 @@
-/** Name servers and resolvers of others on loopback, each in a folder of its own, ended with SIGKILL. */
+/** Third-party DNS servers and resolvers on loopback, each in its own directory, stopped with SIGKILL. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";

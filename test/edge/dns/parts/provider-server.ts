@@ -1,4 +1,4 @@
-/** An HTTP server on this machine in the place of a DNS provider, which can hold a change back. */
+/** A local HTTP server that stands in for a DNS provider, and can delay a change. */
 import { once } from "node:events";
 import { createServer, type IncomingMessage } from "node:http";
 import type { AddressInfo } from "node:net";

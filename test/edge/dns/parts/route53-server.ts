@@ -1,7 +1,7 @@
 /**
- * Route 53 as its API reference describes it: a change batch happens as a whole, a DELETE must state the record set as it is, a CREATE
- * wants none there, one request has 1,000 values at most, and listings come in pages, ordered by the labels of names from the last to
- * the first.
+ * A fake of Route 53, following its API reference: a change batch is atomic, a DELETE must match the existing
+ * record set, a CREATE requires that none exists, a request has at most 1,000 values, and listings are
+ * paginated and ordered by reversed labels.
  */
 import { type ProviderServer, type Received, type Reply, startProvider } from "./provider-server.ts";
 

@@ -1,4 +1,4 @@
-/** A zone of two regions for tests, and the same as a plain zone file for servers of others. */
+/** A two-region zone for tests, also as a plain zone file for third-party servers. */
 import type { DnsConfig, ZoneConfig } from "../../../../src/edge/dns/dns-config.ts";
 import { service, table, target } from "../../parts/tables.ts";
 
