@@ -71,3 +71,35 @@ test("a silence covers the problems of its whole scope, and never break-glass ac
   assert.deepEqual(codesIn({ region: "west", code: "disk" }), ["disk"]);
   assert.equal(codesIn({}).length, problems.length - 1);
 });
+
+test("a silence tells apart a service, a data store and a host that have the same name", () => {
+  const view = seen({});
+  const name = view.dataStores[0]?.name ?? "";
+  const problems = ["service-failing", "writes-stopped", "sql-failing", "host-silent"];
+  const codesIn = (scope: SilenceScope) =>
+    problems.filter((code) => covers(scope, diagnostic(code, name, "error", ""), view));
+  assert.deepEqual(codesIn({ service: name }), ["service-failing"]);
+  assert.deepEqual(codesIn({ dataStore: name }), ["writes-stopped", "sql-failing"]);
+  assert.deepEqual(codesIn({ service: name, dataStore: name }), problems.slice(0, 3));
+});
+
+test("a silence of a region covers its member of the control store, and its edges", () => {
+  const healthy = seen({});
+  const regions = healthy.regions.map((one, at) => ({
+    ...one,
+    agent: `http://10.0.0.${at}:7070`,
+    silentPlanes: [`edge-${at}`],
+  }));
+  const region = regions[0]?.name ?? "";
+  const clientCertificates = [{ edge: "local-edge", file: "a.pem", endsAt: 0 }];
+  const view = { ...healthy, region, regions, clientCertificates };
+  for (const [code, subject] of [
+    ["store-member-silent", "10.0.0.0"],
+    ["plane-silent", "edge-0"],
+    ["client-certificate", "local-edge/a.pem"],
+  ] as const) {
+    const problem = diagnostic(code, subject, "error", "");
+    const covering = regions.filter(({ name }) => covers({ region: name }, problem, view));
+    assert.deepEqual(covering, regions.slice(0, 1), code);
+  }
+});

@@ -3,7 +3,7 @@ import type { RegionName, ServiceName, StoreName } from "../id.ts";
 import { describeSpan } from "../primitives/describe.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 
-/** A problem must match every field that is present, so an empty scope matches all. */
+/** A problem must match every field that is present, but only one of `service` and `dataStore`. An empty scope matches all. */
 export interface SilenceScope {
   readonly service?: ServiceName | undefined;
   readonly dataStore?: StoreName | undefined;
@@ -38,7 +38,7 @@ export const silenceMaxMs: SpanMs = 7 * 86_400_000;
 export function describeScope({ service, dataStore, region, code }: SilenceScope): string {
   const parts = [
     service && `of service ${service}`,
-    dataStore && `of data store ${dataStore}`,
+    dataStore && `${service ? "and " : ""}of data store ${dataStore}`,
     region && `in region ${region}`,
     code && `with code ${code}`,
   ].filter((part) => part);
