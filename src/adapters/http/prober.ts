@@ -6,6 +6,7 @@
 
 import type { ClientRequest } from "node:http";
 import { get as getByTls } from "node:https";
+import { describeWrongStatus } from "../../core/model/synthetic-check.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { SyntheticCheckStep } from "../../core/model/topology.ts";
 import type { RegionalGroup } from "../../core/model/traffic/instances.ts";
@@ -167,6 +168,6 @@ async function runStep(
     bytes += chunk.length;
     if (bodyBytesMax <= bytes) break;
   }
-  if (response.statusCode !== expectStatus) return `status ${response.statusCode}, expected ${expectStatus}`;
+  if (response.statusCode !== expectStatus) return describeWrongStatus(response.statusCode, expectStatus);
   return session.receive(step, response.headers, Buffer.concat(chunks).toString());
 }

@@ -33,6 +33,21 @@ export function isReadOnlyCheck({ steps }: SyntheticCheck): boolean {
   return steps.every(({ method }) => ["GET", "HEAD", "OPTIONS"].includes(method.toUpperCase()));
 }
 
+/** The problem of a step whose response has another status than expected. */
+export function describeWrongStatus(status: number, expected: number): string {
+  return `status ${status}, expected ${expected}`;
+}
+
+/** The status in a problem from `describeWrongStatus`, or null for any other. Agents exchange only that text. */
+export function wrongStatusIn(problem: string): number | null {
+  const status = /: status (\d{3}), expected \d+$/.exec(problem)?.[1];
+  return status === undefined ? null : Number(status);
+}
+
+export function isTimeout(problem: string): boolean {
+  return /: no answer within \d+ ms$/.test(problem);
+}
+
 /** Whether the topology needs the format `service-checks`. */
 export function hasServiceChecks({ services }: Pick<Topology, "services">): boolean {
   return services.some(

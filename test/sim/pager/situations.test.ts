@@ -46,12 +46,14 @@ const silence =
 const failsChecks = ({ services }: StatusView) => ({
   services: services.map((one) => ({ ...one, isDown: true })),
 });
-const failsSyntheticCheck = ({ outcomes }: StatusView, failingMs: number) => ({
-  outcomes: {
-    ...outcomes!,
-    checks: [{ service: "orders", name: "buy", region: "west", failingMs, problem: "status 503" }],
-  },
-});
+const checkGets =
+  (result: string) =>
+  ({ outcomes }: StatusView, failingMs: number) => {
+    const problem = `step 1 of 1: GET /: ${result}`;
+    const checks = [{ service: "orders", name: "buy", region: "west", failingMs, problem }];
+    return { outcomes: { ...outcomes!, checks } };
+  };
+const failsSyntheticCheck = checkGets("status 503, expected 200");
 const losesEast = ({ regions }: StatusView) => ({
   regions: regions.map((one) => (one.name === "east" ? { ...one, agentAlive: false } : one)),
 });
@@ -63,6 +65,15 @@ const paging: Readonly<Record<string, readonly [withinS: number, Situation]>> = 
   "every request fails, behind a proxy with one address": [
     45,
     { loads: [{ ...users, address: "10.1.1.1", after: fails }] },
+  ],
+  "every request fails behind a proxy, while a monitor gets its own page": [
+    45,
+    {
+      loads: [
+        { ...users, address: "10.1.1.1", after: fails },
+        { everyMs: 10_000, address: "10.2.2.2", path: "/ping" },
+      ],
+    },
   ],
   "every request of a quiet service fails": [70, { loads: [{ everyMs: 20_000, after: fails }] }],
   "a fifth of the requests fail": [200, { loads: [{ ...users, after: every(5, fails) }] }],
@@ -120,9 +131,28 @@ const paging: Readonly<Record<string, readonly [withinS: number, Situation]>> = 
   "requests that an ordered level allows fail": [45, { ...outage, service: withLevels, level: 1 }],
   "the health check fails, and there are no requests": [10, { loads: [], view: failsChecks }],
   "a synthetic check fails everywhere": [40, { loads: [], view: failsSyntheticCheck }],
+  "a synthetic check gets a server error at an ordered level": [
+    40,
+    { service: withLevels, level: 1, loads: [], view: checkGets("status 500, expected 200") },
+  ],
+  "a synthetic check times out at an ordered level that holds nothing": [
+    40,
+    { service: withLevels, level: 1, loads: [], view: checkGets("no answer within 5000 ms") },
+  ],
   "a region is lost": [10, { loads: [users], view: losesEast }],
   "an outage outlasts its silence": [105, { ...outage, view: silence({ service: "orders" }, 100_000) }],
   "another service is silenced": [45, { ...outage, view: silence({ service: "stock" }) }],
+  "a data store with the service's name is silenced": [
+    45,
+    { ...outage, view: silence({ dataStore: "orders" }) },
+  ],
+  "one of two failing regions is silenced": [
+    45,
+    {
+      loads: [...outage.loads, { ...users, region: "central", after: fails }],
+      view: silence({ region: "central" }),
+    },
+  ],
 };
 
 const quiet: Readonly<Record<string, Situation>> = {
@@ -178,6 +208,12 @@ const quiet: Readonly<Record<string, Situation>> = {
     loads: [users],
     view: (view, ms) => ({ ...failsChecks(view), ...failsSyntheticCheck(view, ms) }),
   },
+  "an ordered level refuses a step of a synthetic check": {
+    service: withLevels,
+    level: 1,
+    loads: [],
+    view: failsSyntheticCheck,
+  },
   "only the health check fails, and users are served": {
     loads: [users],
     view: (view) => ({
@@ -191,6 +227,14 @@ const quiet: Readonly<Record<string, Situation>> = {
     }),
   },
   "the failing service is silenced": { ...outage, view: silence({ service: "orders" }) },
+  "the failing service and its data store are silenced together": {
+    ...outage,
+    view: silence({ service: "orders", dataStore: "orders-db" }),
+  },
+  "requests fail for a minute in a silenced region": {
+    loads: [users, { ...users, region: "central", after: during(58_000, fails) }],
+    view: silence({ region: "central" }),
+  },
   "the lost region is silenced": {
     loads: [users],
     view: (view, ms) => ({ ...losesEast(view), ...silence({ region: "east" })(view, ms) }),

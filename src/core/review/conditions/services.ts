@@ -5,6 +5,7 @@ import type { RegionName } from "../../model/id.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { groupBy } from "../../model/primitives/group-by.ts";
 import { healthProblemOf, type ServiceView, type StatusView } from "../../model/status.ts";
+import { isTimeout, wrongStatusIn } from "../../model/synthetic-check.ts";
 import { isSilent, unlessPlanned } from "./condition.ts";
 
 /** More regions are counted. */
@@ -124,11 +125,8 @@ export function syntheticCheckConditions(view: StatusView): readonly Diagnostic[
     const check = `the synthetic check ${first.name} of ${first.service}`;
     const params = { causeKey: `service-failing/${first.service}` };
     const lastedMs = Math.min(...runs.map(({ failingMs }) => failingMs));
-    // An ordered level may refuse a step of the check. Users' requests still page.
-    const isDegraded = view.services.some(
-      ({ name, order, level }) => name === first.service && order && 0 < level,
-    );
-    if (isDegraded) return [];
+    const service = view.services.find(({ name }) => name === first.service);
+    if (service && failing.every(({ problem }) => isExplainedByOrder(service, problem))) return [];
     if (outcomes && 0 < lastedMs) {
       const severity = checkOutageMs <= lastedMs ? "error" : "warning";
       return diagnostic(
@@ -151,6 +149,15 @@ export function syntheticCheckConditions(view: StatusView): readonly Diagnostic[
       ),
     );
   });
+}
+
+/** An ordered level may refuse a step of a check with 503, hold a write that it forbids, or change a response. It explains no other server error. */
+function isExplainedByOrder(service: ServiceView, problem: string): boolean {
+  if (!service.order || service.level === 0) return false;
+  if (isInMaintenance(service)) return true;
+  if (isTimeout(problem)) return service.mode !== "rw";
+  const status = wrongStatusIn(problem);
+  return status === null || status < 500 || status === 503;
 }
 
 const dayMs = 86_400_000;
