@@ -100,7 +100,7 @@ export class Tries {
   }
 
   begin(upstream: Upstream, picker: TargetPicker): void {
-    const { backend, request } = this.#scope;
+    const { backend } = this.#scope;
     const afterMs = backend.rules.hedgePercentile === null ? 0 : backend.hedgeAfterMs;
     const isRetry = this.#nextIsRetry;
     const isResend = this.#nextIsResend;
@@ -110,7 +110,7 @@ export class Tries {
     this.#main = this.#createTry(upstream, isRetry, isResend);
     this.#watchFailover();
     this.#start(this.#main);
-    if (afterMs <= 0 || isRetry || !isPlainRead(request) || this.#main === null) return;
+    if (afterMs <= 0 || isRetry || !this.#mayHedge || this.#main === null) return;
     this.#hedgeTimer = setTimeout(() => this.#hedge(), afterMs);
   }
 
@@ -130,6 +130,11 @@ export class Tries {
       current.destroy();
     };
     context.outages.waitingReads.add(this.#onTable);
+  }
+
+  /** A long-running request always takes longer than usual, so each one would run twice. */
+  get #mayHedge(): boolean {
+    return isPlainRead(this.#scope.request) && !this.#scope.class.isLongRunning;
   }
 
   /** Starts a second try elsewhere if the first takes longer than usual and a target has spare capacity. */
@@ -202,7 +207,7 @@ export class Tries {
     const { hedgePercentile } = backend.rules;
     // For a hedged pair, measure the first try: its latency would have been at least this.
     const first = this.#main ?? current;
-    if (hedgePercentile !== null && isPlainRead(request) && !current.isLongPoll)
+    if (hedgePercentile !== null && this.#mayHedge && !current.isLongPoll)
       backend.hedgeAfterMs = updatePercentile(backend.hedgeAfterMs, first.elapsedMs, hedgePercentile);
     this.abandonOther(current);
     if (request.record !== null) request.record.upstreamMs = current.elapsedMs;

@@ -59,3 +59,24 @@ test("a response that breaks off counts as failed, unless it is an event stream"
     [[1, 2]],
   );
 });
+
+test("a long-running request is not hedged, because both instances could take a job for it", async () => {
+  using state = folder();
+  let polls = 0;
+  const listener: Parameters<typeof startOrigin>[0] = ({ url }, response) => {
+    const isPoll = url === "/jobs/next";
+    if (isPoll) polls++;
+    setTimeout(() => response.end(), isPoll ? 700 : 0);
+  };
+  await using west = await startOrigin(listener);
+  await using east = await startOrigin(listener);
+  await using edge = await startHere(edgeConfig(state.path));
+  const orders = service([target("west", west.port), target("east", east.port)], {
+    rules: patient,
+    traffic: { hedge: { after: 0.5 } },
+    classes: [{ name: "polls", priority: "standard", paths: ["/jobs/next"], isLongRunning: true }],
+  });
+  await edge.apply(signed(table(1, { services: { orders } })));
+  for (const path of ["/", "/", "/", "/jobs/next"]) await (await fetch(new URL(path, edge.http))).text();
+  assert.equal(polls, 1);
+});
