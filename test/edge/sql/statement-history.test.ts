@@ -207,12 +207,18 @@ test("only a process ID that may be stored, or compared with a stored one, count
     "update jobs set owner = pg_backend_pid() where owner not in (select pid from pg_stat_activity)",
     "select name from users where pid = pg_catalog.pg_backend_pid()",
     "select register(pg_backend_pid())",
+    "select name from pg_locks l, jobs where owner = pg_backend_pid()",
+    "select extract(epoch from (select started from jobs where owner = pg_backend_pid()))",
     "select set_config('app.id', pg_backend_pid()::text, false)",
     "do $$ begin perform register(pg_backend_pid()); end $$",
   ];
   const independent = [
     "select pg_backend_pid() as pid, current_setting('role')",
     "select count(*) from pg_catalog.pg_locks where pid = pg_backend_pid()",
+    "select pg_backend_pid(), version(), current_database(), inet_server_addr()",
+    "select extract(epoch from now() - xact_start) from pg_stat_activity where pid <> pg_backend_pid()",
+    "select state, count(*) from pg_stat_activity where pid is distinct from pg_backend_pid() group by state, usename",
+    "select pid from pg_stat_activity where state is distinct from 'idle' and pid <> pg_backend_pid() order by pid, state",
     "insert into notes values ('pg_backend_pid()')",
     sequenceValueQueries.currval,
   ];
