@@ -245,3 +245,30 @@ test("Range applies to GET and is ignored for HEAD", () => {
   assert.equal(applyConditions(answer, range, "GET")?.status, 206);
   assert.deepEqual(applyConditions(answer, range, "HEAD"), answer);
 });
+
+test("a small chunked response is stored, and replaces a chunked error and a lost service", async () => {
+  let status = 200;
+  await using run = await startService(false, ({ url }, response) => {
+    response.writeHead(status, { "cache-control": "max-age=60", "content-type": "application/json" });
+    response.write(String(status), () => response.end(url === "/large" ? " ".repeat(70_000) : ""));
+  });
+  for (const path of ["/", "/large"]) await run.ask(path);
+  status = 500;
+  assert.equal((await run.ask("/")).text, "200");
+  assert.equal((await run.ask("/large")).status, 500);
+  await run.lose();
+  assert.equal((await run.ask("/")).text, "200");
+});
+
+test("a chunked response to a background refresh ends the use of the old one", async () => {
+  let version = "old";
+  await using run = await startService(true, (_request, response) => {
+    const length = version === "old" ? { "content-length": 3 } : {};
+    response
+      .writeHead(200, { "cache-control": "max-age=0, stale-while-revalidate=60", ...length })
+      .end(version);
+  });
+  await run.ask("/");
+  version = "new";
+  await until(async () => (await run.ask("/")).text === "new", "the new version is served");
+});

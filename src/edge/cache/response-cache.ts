@@ -34,6 +34,8 @@ import {
 export const cacheBytesMax = 64 * 1024 * 1024;
 /** The largest immutable file. Few bundles of scripts are larger. */
 const streamedBytesMax = 4 * 1024 * 1024;
+/** The largest other response that is collected while it streams. The edge buffers as much of one with a length. */
+const chunkedBytesMax = 64 * 1024;
 /** Memory overhead of one entry beyond its strings, such as its map slot and objects. */
 const entryBytes = 512;
 /** Responses per path that vary by request headers. A response with more variants varies by too many values to be worth caching. */
@@ -151,11 +153,20 @@ export class ResponseCache {
     return directives.has("public") && directives.has("immutable");
   }
 
-  /** Whether a streamed response of this size may be collected. */
-  mayCollect(bytes: number): boolean {
-    return (
-      bytes <= Math.min(streamedBytesMax, this.#bytesMax / 4) && this.collectedBytes <= this.#bytesMax / 2
-    );
+  /** How much of a streamed response may be collected, or null if it would not be stored. */
+  collectLimitOf(
+    request: CacheRequest,
+    head: Omit<UpstreamResponse, "body">,
+    staleMaxMs: number,
+  ): number | null {
+    if (this.isImmutable(head)) return Math.min(streamedBytesMax, this.#bytesMax / 4);
+    const isStorable =
+      0 < staleMaxMs && this.#createEntry("", request, { ...head, body: null }, "", staleMaxMs) !== null;
+    return isStorable ? chunkedBytesMax : null;
+  }
+
+  get hasRoomToCollect(): boolean {
+    return this.collectedBytes <= this.#bytesMax / 2;
   }
 
   /** Stores the complete response to a GET, if the rules permit it. */

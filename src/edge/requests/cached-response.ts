@@ -12,8 +12,9 @@ export class CachedResponse {
   readonly #invalidationsAtStart: number;
   /** The cached response that the service is asked to revalidate. */
   #validating: CacheEntry | null = null;
-  /** The parts of a streamed immutable response so far. */
-  #stream: { head: ParsedHead; region: string; chunks: Buffer[]; bytes: number } | null = null;
+  /** The parts of a streamed response so far. */
+  #stream: { head: ParsedHead; region: string; chunks: Buffer[]; bytes: number; bytesMax: number } | null =
+    null;
 
   constructor(scope: ExchangeScope, outgoing: OutgoingRequest) {
     this.#scope = scope;
@@ -81,8 +82,15 @@ export class CachedResponse {
     if (!this.isCacheable) return;
     cache.supersede(this.request, head.status);
     if (head.contentLength === null && !head.chunked) return;
-    if (cache.isImmutable(head) && cache.mayCollect(head.contentLength ?? 0))
-      this.#stream = { head: { ...head, headers: [...head.headers] }, region, chunks: [], bytes: 0 };
+    const bytesMax = cache.collectLimitOf(this.request, head, this.#staleMaxMs);
+    if (bytesMax !== null && (head.contentLength ?? 0) <= bytesMax && cache.hasRoomToCollect)
+      this.#stream = {
+        head: { ...head, headers: [...head.headers] },
+        region,
+        chunks: [],
+        bytes: 0,
+        bytesMax,
+      };
   }
 
   addChunk(chunk: Buffer): void {
@@ -91,7 +99,7 @@ export class CachedResponse {
     this.#stream.chunks.push(Buffer.from(chunk));
     this.#stream.bytes += chunk.length;
     cache.collectedBytes += chunk.length;
-    if (!cache.mayCollect(this.#stream.bytes)) this.dropStream();
+    if (this.#stream.bytesMax < this.#stream.bytes || !cache.hasRoomToCollect) this.dropStream();
   }
 
   endStream(): void {

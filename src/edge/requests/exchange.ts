@@ -398,11 +398,8 @@ export class Exchange implements AttemptListener {
       this.#respondFromCache(revalidated);
       return;
     }
-    if (this.#cache.isCacheable) {
-      // RFC 5861 section 4: `stale-if-error` covers these statuses.
-      if (500 <= head.status && head.status <= 504 && this.#serveStale(`status ${head.status}`)) return;
-      this.#cache.store(head, body, attempt.upstream.region);
-    }
+    if (this.#replacesError(head)) return;
+    if (this.#cache.isCacheable) this.#cache.store(head, body, attempt.upstream.region);
     this.#recordResponse(attempt, head);
     this.#accounting.addBytes(body?.length ?? 0);
     this.#finish();
@@ -410,11 +407,19 @@ export class Exchange implements AttemptListener {
     else this.#responder.respondTrailersOnly?.(head.headers);
   }
 
+  /** Serves a stale response instead of a status that `stale-if-error` covers (RFC 5861 section 4), if there is one. */
+  #replacesError({ status }: ParsedHead): boolean {
+    if (!this.#cache.isCacheable || status < 500 || 504 < status) return false;
+    this.#measurement.responded(status);
+    return this.#serveStale(`status ${status}`);
+  }
+
   interim({ status, headers }: ParsedHead): void {
     this.#responder.interim(status, headers);
   }
 
   head(attempt: Attempt, head: ParsedHead): void {
+    if (this.#replacesError(head)) return;
     const current = this.#tries.of(attempt);
     if (current !== null && this.#request.call !== null && head.status === 200) {
       this.#streaming = { current, tookMs: current.elapsedMs };
@@ -431,12 +436,14 @@ export class Exchange implements AttemptListener {
   }
 
   chunk(_attempt: Attempt, chunk: Buffer): boolean {
+    if (this.#isFinished) return true;
     this.#accounting.addBytes(chunk.length);
     this.#cache.addChunk(chunk);
     return this.#responder.chunk(chunk);
   }
 
   finished(_attempt: Attempt, trailers?: readonly string[]): void {
+    if (this.#isFinished) return;
     if (this.#streaming !== null) this.#countCall(outcomeOf(valuesOf(trailers ?? [], "grpc-status")[0]));
     if (trailers === undefined) this.#cache.endStream();
     this.#finish();

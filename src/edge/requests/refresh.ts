@@ -37,9 +37,10 @@ export function refresh(
       if (head.status === 304) cache.storeRevalidated(entry, cacheRequest, head.headers, staleMaxMs);
       else cache.store(cacheRequest, { ...head, body }, upstream.region, staleMaxMs);
     },
-    // The response is too long for the cache.
-    head(attempt) {
+    // A streamed response is not collected here, so the next client's request fetches it.
+    head(attempt, head) {
       finish(false);
+      cache.supersede(cacheRequest, head.status);
       attempt.abandon();
     },
     chunk: () => true,
