@@ -2,7 +2,7 @@
 import { hostIn } from "../model/address.ts";
 import type { Diagnostic } from "../model/diagnostic.ts";
 import type { SilenceScope } from "../model/review/silence.ts";
-import { memberAndWalCopyViews, type StatusView } from "../model/status.ts";
+import { hostViews, memberAndWalCopyViews, type StatusView } from "../model/status.ts";
 
 /** A service, a data store and a host may have the same name, so only the code tells which of them a subject is. */
 const serviceCodes: readonly string[] = [
@@ -56,9 +56,7 @@ function isInRegion(region: string, { code, subject, params }: Diagnostic, view:
 }
 
 function partsOfRegion({ dataStores, regions, outcomes }: StatusView, name: string): readonly string[] {
-  const hosts = regions
-    .filter((region) => region.name === name)
-    .flatMap((region) => region.hosts ?? [region]);
+  const hosts = hostViews({ regions: regions.filter((region) => region.name === name) });
   const members = dataStores.flatMap(memberAndWalCopyViews).filter(({ region }) => region === name);
   const edges = (outcomes?.unmeasured ?? []).filter(({ region }) => region === name);
   return [
