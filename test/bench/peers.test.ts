@@ -1,4 +1,4 @@
-/** The figures of bench/peers.ts, from what clients were told. */
+/** The figures that bench/peers.ts computes from client acknowledgements. */
 import assert from "node:assert/strict";
 import test from "node:test";
 import { type Evidence, type Figures, figuresOf } from "../../bench/peers-parts/figures.ts";
@@ -17,12 +17,12 @@ test("the write gap runs from the last acknowledgement before the fault to the f
   assert.equal(figures({ outside: steady(old, 900, 990).concat(steady(next, 3000, 9000)) }).writeGapMs, 2010);
 });
 
-test("a silence before the fault, and one after it was taken back, are not the fault's", () => {
+test("gaps before the fault, and after its removal, are not attributed to it", () => {
   const outside = [ack(old, 100), ...steady(old, 900, 9000), ack(next, 30_000)];
   assert.equal(figures({ outside }).writeGapMs, 10);
 });
 
-test("writes that came back only when the fault was taken back have no gap", () => {
+test("writes that resume only after the fault is removed have no write gap figure", () => {
   assert.equal(figures({ outside: [ack(old, 990), ack(old, 9100)] }).writeGapMs, null);
   assert.equal(figures({ outside: [ack(old, 990)] }).writeGapMs, null);
   assert.equal(figures({ outside: [...steady(old, 990, 1500), ack(next, 20_000)] }).writeGapMs, null);
@@ -40,7 +40,7 @@ test("two writers are counted by writes that were sent after the later one's fir
   assert.equal(oldPrimaryAcksMs, 3501);
 });
 
-test("an acknowledged write that the last leader lacks is lost, and an unread table proves nothing", () => {
+test("an acknowledged write that the final primary lacks is lost, and an unread table is inconclusive", () => {
   const outside = steady(old, 900, 990);
   const inside = [ack(old, 990)];
   const stored = new Set([...outside.slice(1), ...inside].map(({ client, number }) => `${client} ${number}`));
@@ -50,19 +50,19 @@ test("an acknowledged write that the last leader lacks is lost, and an unread ta
   assert.match(unread.problems.join(), /could not be read/);
 });
 
-test("a run whose primary had changed before the fault proves nothing", () => {
+test("a run whose primary changed before the fault is inconclusive", () => {
   const outside = [...steady(next, 900, 940), ...steady(old, 950, 990)];
   assert.match(figures({ outside }).problems.join(), /changed before the fault/);
   assert.deepEqual(figures({ outside: steady(old, 900, 990) }).problems, []);
 });
 
-test("a run that did not come back is longer than any that did", () => {
+test("in the median, a run that never recovered counts as longer than any that did", () => {
   assert.equal(medianGap([3, 1, 2]), 2);
   assert.equal(medianGap([1, 2]), 1.5);
   assert.equal(medianGap([1, null, null]), null);
 });
 
-test("a target is met by the ratio of the medians, and by nothing that was not run", () => {
+test("a target is judged by the ratio of the medians, and is not met without a run", () => {
   const runs = [run("holdfast-fast-sync", 2000), run("pg_auto_failover-tuned-sync", 5000)];
   const met = (all: readonly Figures[]) => judgeTargets(summarize(all)).map((target) => target.met);
   assert.deepEqual(met(runs), [true, true], "2.5 times, and safe");

@@ -1,4 +1,4 @@
-/** What every adapter of the port `database` must do, told as facts about a data store of three members. */
+/** The contract of the `database` port, stated as facts about a data store of three members. */
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";

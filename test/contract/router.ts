@@ -1,4 +1,4 @@
-/** What every adapter of the port `router` must do: `routerContract(name, newPlace)` registers the cases. */
+/** The contract of the `router` port: `routerContract(name, newPlace)` registers the cases. */
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { suite, test } from "node:test";

@@ -1,4 +1,4 @@
-/** The port `store` as one would explain it: a map, a counter, and everything that ever happened. */
+/** A reference model of the `store` port: a map, a counter and the full history. */
 import type { Revision } from "../../src/core/model/id.ts";
 import type { CasOutcome, StoreChange, StoredRecord, WatchEvent } from "../../src/ports/store.ts";
 

@@ -1,4 +1,7 @@
-/** What the contract suite asks of a store adapter's test: a place with a store in it, and ways to trouble it. */
+/**
+ * What the contract suite needs from a store adapter's test: an environment with a store, and ways to disrupt
+ * it.
+ */
 import { type ChildProcessByStdio, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";

@@ -1,4 +1,4 @@
-/** A watch that is read all the time, and checked event by event. */
+/** A watch that is read continuously, and checked event by event. */
 import assert from "node:assert/strict";
 import type { Store, WatchEvent } from "../../src/ports/store.ts";
 import { StoreModel } from "./store-model.ts";

@@ -1,4 +1,4 @@
-/** The YAML that the docs show is read as it would be from a file: also a part of a document, wherever it may stand in one. */
+/** The YAML examples in the docs are parsed as files would be, including fragments of a document. */
 import assert from "node:assert/strict";
 import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -36,7 +36,7 @@ const examples: readonly Example[] = globSync("{README.md,docs/**/*.md}", { cwd:
 /** Files of other programs say in their first line what they are. */
 const isForeign = ({ text }: Example) => /^# \w+\.(yml|conf)\b/.test(text);
 
-test("each YAML example of the docs is one that Holdfast, or the program it is for, reads", () => {
+test("each YAML example in the docs is valid for Holdfast or its target program", () => {
   assert.ok(examples.length > 30);
   const wrong = examples.flatMap((example) => {
     const broken = parseAllDocuments(example.text).flatMap(({ errors }) => errors);
@@ -47,7 +47,7 @@ test("each YAML example of the docs is one that Holdfast, or the program it is f
   assert.deepEqual(wrong, []);
 });
 
-test("a part with a word that no place knows is found", () => {
+test("a fragment with an unknown field is detected", () => {
   assert.equal(problemsIn({ place: "here", text: "affinity: { cokie: { name: session } }" }).length, 1);
 });
 

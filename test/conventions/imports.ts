@@ -1,4 +1,4 @@
-/** Source text in, what it imports out; and the circles among all of that. */
+/** Extracts the imports of source text, and finds cycles among them. */
 import { dirname, join, normalize } from "node:path";
 
 export interface Import {

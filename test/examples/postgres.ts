@@ -1,4 +1,4 @@
-/** A real PostgreSQL in a temporary folder, with the epoch table as Holdfast keeps it: to test against, to kill. */
+/** A real PostgreSQL in a temporary directory, with Holdfast's epoch table, that tests can use and kill. */
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, chownSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";

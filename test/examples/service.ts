@@ -1,4 +1,4 @@
-/** The orders service as a process of its own, on a free port, ended with the test. */
+/** The orders service as a separate process on a free port, stopped when the test finishes. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";

@@ -1,4 +1,7 @@
-/** A process tree that looks like a PostgreSQL member: named postgres, at work in its data folder, with children. */
+/**
+ * A process tree that imitates a PostgreSQL member: named postgres, running in its data directory, with
+ * children.
+ */
 import { spawn } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-/** Starts a real fencer process for a test and reads what it says. */
+/** Starts a real fencer process for a test, and captures its output. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** While an agent of 0.1.0 runs beside this version, all that is written, asked and told is what 0.1.0 takes. */
+/** While a 0.1.0 agent runs alongside this version, every record and message is one that 0.1.0 accepts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -55,7 +55,7 @@ function check(command: Command, from: string): string | null {
   }
 }
 
-test("through failures and planned changes nothing is said that an agent of 0.1.0 would refuse", () => {
+test("failures and planned changes produce no record or message that a 0.1.0 agent would reject", () => {
   const seen = new Set<string | null>();
   for (const seed of [3, 4, 8, 15, 23]) {
     const plan = planFor(seed, false, seed === 15 ? "fitted" : undefined);
@@ -71,7 +71,7 @@ test("through failures and planned changes nothing is said that an agent of 0.1.
   for (const kind of ["lease", "agent", "incident", "routing", "notice"]) assert.ok(seen.has(kind), kind);
 });
 
-test("the table of any topology that 0.1.0 could write is one that its edges take", () => {
+test("0.1.0 edges accept the table of any topology that 0.1.0 supports", () => {
   fc.assert(
     fc.property(topologyArb, (some) => {
       const facts = { stores: {}, regions: {}, health: {}, modes: {} };

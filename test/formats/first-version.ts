@@ -1,6 +1,6 @@
 /**
- * What agents and edges of 0.1.0 take of others: their schemas as they were, never to be changed. What this version writes
- * while one of them runs beside it has to fit.
+ * The frozen schemas of what 0.1.0 agents and edges accept; never change them. This version's output must
+ * match them while one of those runs.
  */
 import { z } from "zod";
 import { parseNetwork } from "../../src/core/model/traffic/network.ts";

@@ -1,4 +1,4 @@
-/** The oracle must be hard to please: each known-bad history is rejected, for the right reason. */
+/** The oracle rejects every known-bad history, for the right reason. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -87,7 +87,7 @@ function judge(requests: readonly RequestRecord[], stored = storedFor(requests))
   return judgeRun(historyOf(requests), stored, [failover]);
 }
 
-test("a good history is found good, with its figures", () => {
+test("a correct history is accepted, with its figures", () => {
   const found = judge(good);
   assert.deepEqual(found.violations, []);
   assert.deepEqual(found.problems, []);
@@ -258,7 +258,7 @@ for (const { name, kind, spoil } of bad)
     assert.ok(found.violations.some((violation) => violation.kind === kind && violation.because !== ""));
   });
 
-test("a lost order is as old as it was when its member acknowledged for the last time", () => {
+test("a lost order's age is measured at its member's last acknowledgement", () => {
   const stored = storedFor(good);
   const ageWithout = (doneAt: readonly number[]) => {
     const gone = new Set(good.filter((one) => doneAt.includes(one.doneAt)).map(({ receipt }) => receipt?.id));
@@ -269,7 +269,7 @@ test("a lost order is as old as it was when its member acknowledged for the last
   assert.deepEqual([[910], [810, 910], [610], [610, 2510]].map(ageWithout), [0, 100, 300, 400]);
 });
 
-test("each figure counts what it says", () => {
+test("each figure has the expected value for a known history", () => {
   const lost = judge(good, { orders: [], keys: [] });
   assert.equal(lost.orders.lost, 26);
   assert.equal(lost.violations.length, 20, "examples are bounded");
@@ -298,7 +298,7 @@ test("a late response is no overlap only if its row proves a commit before the p
   assert.deepEqual(figures(judge(sentAfter)), { ...counted, proven: 240 });
 });
 
-test("a replay is the acknowledgement of whoever confirms it, not of whoever took the order", () => {
+test("a replayed acknowledgement is attributed to the member that confirms it, not to the original one", () => {
   const replay = order({ number: 50, sentAt: 905, doneAt: 1_700, by: "b@2" });
   const requests = [
     ...good,
@@ -307,7 +307,7 @@ test("a replay is the acknowledgement of whoever confirms it, not of whoever too
   assert.deepEqual(judge(requests).violations, []);
 });
 
-test("what clients gave up on is resolved from the database: applied or absent, once at most", () => {
+test("abandoned requests are resolved from the database as applied once or absent", () => {
   const applied = order({ number: 60, sentAt: 950, doneAt: 2_000, by: "", failure: "timeout" });
   const absent = order({ number: 61, sentAt: 950, doneAt: 2_000, by: "", failure: "reset", unsafe: true });
   const requests = [...good, applied, absent];
@@ -326,7 +326,7 @@ test("what clients gave up on is resolved from the database: applied or absent, 
   assert.equal(twice.orders.doubled, 1);
 });
 
-test("rows of other runs are none of its business", () => {
+test("rows from other runs are ignored", () => {
   const stored = storedFor(good);
   const foreign: OrderRow = { id: "f", key: "other-1", item: "other-1", epoch: 9, member: "z" };
   const namesake: OrderRow = { id: "n", key: "r-2-17", item: "r-2-17", epoch: 9, member: "z" };
@@ -358,7 +358,7 @@ test("the write gap is the largest that touches the window, from the last acknow
   check([10, 990, 1_200, 1_490, 2_000], 290, 490, { ...failover, until: 1_500 });
 });
 
-test("a run that could not have failed has not succeeded", () => {
+test("a run that could not have detected a failure is reported as a problem", () => {
   assert.match(judge([]).problems.join("; "), /no order was acknowledged/);
   const after = [order({ number: 0, sentAt: 1_100, doneAt: 1_110, by: "a@1" })];
   assert.match(judge(after).problems.join("; "), /before "region lost"/);
@@ -388,7 +388,7 @@ test("property: overlap is reported exactly when two closed intervals meet, what
   );
 });
 
-test("property: lost and doubled are exactly the rows taken away and added", () => {
+test("property: lost and doubled equal the numbers of removed and added rows", () => {
   const numbers = fc.uniqueArray(fc.integer({ min: 0, max: 25 }), { maxLength: 10 });
   fc.assert(
     fc.property(numbers, numbers, (gone, again) => {

@@ -1,4 +1,4 @@
-/** A lab in the shell of a person who works with databases. */
+/** Isolating the lab from the user's shell environment. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { proxyFor } from "../../src/host/network/proxy.ts";
@@ -8,14 +8,14 @@ import {
   reachRegionsDirectly,
 } from "../../src/lab/own-environment.ts";
 
-test("the lab's clients learn nothing of the databases that a shell names", () => {
+test("the lab removes the shell's PostgreSQL connection variables", () => {
   const kept = { PATH: "/bin", HOLDFAST_PG_BIN: "/opt/pg" };
   const environment = { ...kept, PGHOST: "db.example", PGSSLMODE: "require", PGOPTIONS: "-c x=y" };
   forgetPostgresVariables(environment);
   assert.deepEqual(environment, kept);
 });
 
-test("no proxy of the user stands between the lab's regions", () => {
+test("traffic between the lab's regions bypasses the user's proxy", () => {
   for (const NO_PROXY of [undefined, "shop.example"]) {
     const environment: Record<string, string | undefined> = {
       HTTP_PROXY: "http://proxy.example:3128",
@@ -27,7 +27,7 @@ test("no proxy of the user stands between the lab's regions", () => {
   }
 });
 
-test("PostgreSQL's user can enter the lab's folders, whatever the umask of root", (t) => {
+test("PostgreSQL's user can enter the lab's directories, whatever root's umask is", (t) => {
   const before = process.umask(0o077);
   t.after(() => process.umask(before));
   prepareEnvironment();

@@ -1,4 +1,7 @@
-/** Three regions that page somebody: real agents, fencers, edges and PostgreSQL, and a receiver that speaks as PagerDuty's Events API v2. */
+/**
+ * Three regions that send pages: real agents, fencers, edges and PostgreSQL, and a receiver that implements
+ * PagerDuty's Events API v2.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";

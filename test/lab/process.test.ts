@@ -1,4 +1,4 @@
-/** A process of the lab that is waited for: ready, dead by itself, or ended on purpose by a fault that came in between. */
+/** Waiting for a lab process that becomes ready, crashes, or is killed by a concurrent fault. */
 import assert from "node:assert/strict";
 import { chmodSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -19,7 +19,7 @@ function member(folder: string): LabProcess {
   });
 }
 
-test("one that is killed while it is waited for is left to whoever killed it, and comes back", {
+test("a process killed during the wait reports not ready, and can be restarted", {
   timeout: 30_000,
 }, async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-process-"));
@@ -39,7 +39,9 @@ test("one that is killed while it is waited for is left to whoever killed it, an
   }
 });
 
-test("one that two faults have ended comes back with the end of the later", { timeout: 30_000 }, async () => {
+test("a process stopped by two faults restarts only when the later one finishes", {
+  timeout: 30_000,
+}, async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-process-"));
   const one = member(folder);
   try {
@@ -57,7 +59,7 @@ test("one that two faults have ended comes back with the end of the later", { ti
   }
 });
 
-test("compiled code comes from no folder that somebody else could write to", () => {
+test("the compile cache is not used from a directory that others can write to", () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-process-"));
   const own = join(folder, "own");
   try {

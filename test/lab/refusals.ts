@@ -1,4 +1,4 @@
-/** Asks at each port where processes of Holdfast meet, with any certificate or none, and returns the answer. */
+/** Connects to each internal port of Holdfast, with any certificate or none, and returns the response. */
 import { connect as connectPlain } from "node:net";
 import { connect as connectByTls, createSecureContext, type SecureContext } from "node:tls";
 import { Client } from "pg";

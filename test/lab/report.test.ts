@@ -1,4 +1,4 @@
-/** The report: figures that follow from the findings, and a page that nothing put into it can take over. */
+/** The drill report: its figures follow from the findings, and its HTML page escapes all input. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -36,7 +36,7 @@ test("a good drill meets its objectives, with the figures of its findings", () =
   assert.deepEqual(JSON.parse(JSON.stringify(report)), report, "it survives JSON");
 });
 
-test("each objective can be missed on its own, and then the whole is", () => {
+test("missing any single objective fails the whole report", () => {
   const { findings } = request;
   const { orders, requests, writers, windows } = findings;
   const [fault, ...rest] = windows;
@@ -73,7 +73,7 @@ test("asynchronous data is judged by the age of what is lost, not by its count",
   assert.deepEqual([lost, all], [false, false]);
 });
 
-test("what was not measured was not met", () => {
+test("an objective without a measurement is not met", () => {
   const { t7: _, ...chronicle } = request.chronicle;
   const met = metOf({ chronicle });
   assert.deepEqual([met.recovery, met.all], [false, false]);
@@ -81,14 +81,14 @@ test("what was not measured was not met", () => {
   assert.deepEqual([noWindows["write-gap"], noWindows.all], [false, false]);
 });
 
-test("a fault that moved nobody is judged by what clients saw", () => {
+test("a fault without a change of primary is judged by what clients saw", () => {
   const still = { chronicle: {}, epoch: { before: 3, after: 3 } };
   assert.equal(metOf(still).recovery, true);
   assert.equal(metOf({ ...still, rtoMs: 1_900 }).recovery, false);
   assert.equal(metOf({ chronicle: {} }).recovery, false, "the epoch changed: somebody moved");
 });
 
-test("a planned failback that failed a request is told, and not part of the verdict on the fault", () => {
+test("a request that failed in the planned failback is reported, but does not affect the fault's verdict", () => {
   const windows = request.findings.windows.map((window) =>
     window.name === "failback" ? { ...window, unsafeFailed: 2 } : window,
   );
@@ -132,7 +132,7 @@ function poisoned(): DrillReport {
   };
 }
 
-test("hostile names are text: no element, no attribute, no script comes out of them", () => {
+test("hostile names are escaped, and create no element, attribute or script", () => {
   const page = renderReportPage(poisoned());
   assert.doesNotMatch(page, /<script|<img|onerror="/);
   assert.ok(!page.includes("\u0000") && !page.includes("\u202e"));
@@ -141,7 +141,7 @@ test("hostile names are text: no element, no attribute, no script comes out of t
   assert.ok(page.includes("&lt;script&gt;alert(1)&lt;/script&gt;"));
 });
 
-test("property: whatever is put in, the markup of the page stays the same", () => {
+test("property: no input changes the markup of the page", () => {
   const shape = (text: string) => {
     const spoken = html`<p class="${text}" title='${text}'>${text}</p>`.text;
     return spoken.replace(/[^<>"']/g, "");
@@ -149,7 +149,7 @@ test("property: whatever is put in, the markup of the page stays the same", () =
   fc.assert(fc.property(fc.string({ unit: "binary-ascii" }), (text) => shape(text) === shape("")));
 });
 
-test("the page asks nobody for anything and says no to scripts", () => {
+test("the page loads no external resources, and forbids scripts", () => {
   const page = renderReportPage(report);
   assert.doesNotMatch(page, /https?:|src=|@import|url\((?!#)|<link|<script/);
   assert.match(page, /Content-Security-Policy" content="default-src 'none'/);
@@ -158,7 +158,7 @@ test("the page asks nobody for anything and says no to scripts", () => {
   assert.ok(page.length < 200_000, `${page.length} characters`);
 });
 
-test("each chart has a title and a text for those who do not see it", () => {
+test("each chart has an accessible title and description", () => {
   const page = renderReportPage(report);
   const pictures = page.match(/<svg[^>]*role="img"[^>]*>/g) ?? [];
   assert.equal(pictures.length, 4);
@@ -169,7 +169,7 @@ test("each chart has a title and a text for those who do not see it", () => {
   }
 });
 
-test("a run without anything still makes a page: nothing sent, nothing reached, no machine's words", () => {
+test("an empty run still renders a page, without NaN, undefined or null", () => {
   const empty = composeReport({
     ...request,
     chronicle: {},
@@ -186,7 +186,7 @@ test("a run without anything still makes a page: nothing sent, nothing reached, 
   assert.ok(page.includes("not reached"));
 });
 
-test("durations read as people say them", () => {
+test("durations are formatted in readable units", () => {
   const cases: readonly [number | null, string][] = [
     [null, "not reached"],
     [0, "0 ms"],

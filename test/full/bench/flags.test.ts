@@ -23,7 +23,7 @@ test("without a name every benchmark is listed with a summary, and an unknown na
 });
 
 for (const name of benches)
-  test(`the benchmark ${name} tells what it takes, and refuses what it does not`, () => {
+  test(`the benchmark ${name} describes its flags, and rejects unknown ones`, () => {
     const help = bench(name, "--help");
     assert.equal(help.status, 0, help.stderr);
     assert.match(help.stdout, new RegExp(`^\`npm run bench -- ${name}\`: `));
@@ -34,7 +34,7 @@ for (const name of benches)
     assert.doesNotMatch(refused.stderr, / at /, "a stack is nothing to whoever mistyped a flag");
   });
 
-test("a number that is none, and a file that is not there, are told with the flag that brought them", () => {
+test("an invalid number or a missing file is reported with its flag", () => {
   for (const text of ["0.5", "-1", "abc", ""]) {
     const { status, stderr } = bench("continuity", `--runs=${text}`);
     assert.equal(status, 2, stderr);

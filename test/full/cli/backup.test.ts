@@ -1,4 +1,4 @@
-/** `holdfast backup` as people and timers run it: what is listed, what readiness is, and what nonsense is told. */
+/** `holdfast backup` as operators and timers run it: listings, readiness and errors. */
 import assert from "node:assert/strict";
 import {
   chmodSync,
@@ -62,7 +62,7 @@ test("readiness is red while there is no backup, and green with one that passed 
   assert.match(good.stdout, new RegExp(`${name} +\\d.* +2 MiB +pg-west \\(standby\\) +passed`));
 });
 
-test("readiness is red where the last test failed, for people and for programs", async () => {
+test("readiness is red after a failed test, in text and in JSON", async () => {
   const folder = join(root, "two");
   const damages = [{ file: "data/base/5/1259", because: "it is missing" }];
   lay(join(folder, "orders-db"), 60_000, { outcome: "failed", damages });
@@ -74,7 +74,7 @@ test("readiness is red where the last test failed, for people and for programs",
   assert.equal(dataStores[0].backups[0].test.outcome, "failed");
 });
 
-test("what root writes among backups belongs to their owner, who takes the next one", {
+test("files that root writes among backups belong to the backups' owner", {
   skip: process.getuid?.() !== 0 && "needs root",
 }, async () => {
   const shelf = join(root, "owned", "orders-db");
@@ -92,7 +92,7 @@ test("what root writes among backups belongs to their owner, who takes the next 
   assert.deepEqual(strangers, []);
 });
 
-test("the doctor of the region that keeps backups tells of them, and no other", async () => {
+test("doctor reports backups only in the region that stores them", async () => {
   const words = ["doctor", file, "--secrets-dir", root, "--for", "3s", "--json", "--region"];
   const linesIn = async (region: string) => {
     const { lines } = JSON.parse((await holdfast([...words, region], { timeoutMs: 60_000 })).stdout);
@@ -109,7 +109,7 @@ test("the doctor of the region that keeps backups tells of them, and no other", 
   rmSync(join(root, "backups"), { recursive: true });
 });
 
-test("a host of another region says nothing of backups that it cannot see", { timeout: 60_000 }, async () => {
+test("a host in another region warns that it cannot see the backups", { timeout: 60_000 }, async () => {
   const configDir = join(root, "central");
   mkdirSync(join(configDir, "secrets"), { recursive: true });
   writeFileSync(join(configDir, "region"), "REGION=eu-central\n");
@@ -161,7 +161,7 @@ test("a backup directory of earlier releases and an archive are listed together,
   assert.equal((await run(false, "verify", "--from", "elsewhere")).code, 3);
 });
 
-test("what lies beside backups, or is half made, is none", async () => {
+test("unrelated and partial directories are not listed as backups", async () => {
   const folder = join(root, "three");
   const shelf = join(folder, "orders-db");
   lay(shelf, 60_000, {});
@@ -173,7 +173,7 @@ test("what lies beside backups, or is half made, is none", async () => {
   assert.equal(readdirSync(shelf).length, 4);
 });
 
-test("a backup whose description was damaged fails its test with a code of its own", async () => {
+test("a backup with a damaged description fails its test with a distinct code", async () => {
   const shelf = join(root, "four", "orders-db");
   const name = lay(shelf, 60_000, null, null);
   const run = await holdfast(["backup", "test", join(shelf, name)]);
@@ -183,7 +183,7 @@ test("a backup whose description was damaged fails its test with a code of its o
   assert.equal(list.code, 7);
 });
 
-test("a member that does not answer is told, and nothing is left", async () => {
+test("an unreachable member is reported, and no partial backup is left", async () => {
   const folder = join(root, "five");
   writeFileSync(join(root, "postgres.json"), JSON.stringify({ admin: "a", replicator: "b", app: "c" }));
   const run = await holdfast([
@@ -212,13 +212,13 @@ const nonsense: readonly [what: string, words: readonly string[], code: number, 
   ["secrets that are not there", ["take", "--secrets-dir", "/nowhere"], 1, /nowhere\/postgres\.json/],
 ];
 for (const [what, words, code, says] of nonsense)
-  test(`${what} is told, with what to do`, async () => {
+  test(`${what} is reported with a remedy`, async () => {
     const run = await holdfast(["backup", ...words, "--topology", file]);
     assert.equal(run.code, code, run.stderr);
     assert.match(run.stderr, says);
   });
 
-test("a topology that asks for no backups says so, and takes a folder by hand", async () => {
+test("a topology without a backup policy says so, and accepts --folder", async () => {
   const bare = join(root, "bare.yaml");
   const run = await holdfast(["backup", "list", "--topology", bare]);
   assert.equal(run.code, 3);

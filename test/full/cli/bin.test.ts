@@ -1,4 +1,4 @@
-/** The program that is installed: it finds its Node, and keeps what it has compiled where only its user writes. */
+/** The installed launcher finds its Node, and caches compiled code only where its user alone can write. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { chownSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -16,7 +16,7 @@ function versionWith(environment: NodeJS.ProcessEnv): string {
   return execFileSync(process.execPath, [program, "--version"], { env, encoding: "utf8" }).trim();
 }
 
-test("it keeps compiled sources in its user's cache, and does without where there is none", () => {
+test("the launcher caches compiled sources in its user's cache, and runs without one", () => {
   const home = mkdtempSync(join(tmpdir(), "holdfast-home-"));
   try {
     assert.equal(versionWith({ HOME: home }), manifest.version);
@@ -35,7 +35,7 @@ test("it keeps compiled sources in its user's cache, and does without where ther
   }
 });
 
-test("an old Node reads the program to its end, and can say what is missing", async () => {
+test("an old Node can parse the launcher, and so report what is missing", async () => {
   const text = readFileSync(program, "utf8");
   const written = async (target: string) => (await transform(text, { target })).code;
   // Nothing in it has to be written otherwise for Node 12.

@@ -1,4 +1,4 @@
-/** An agent that is started beside a member whose disk is dead: its region has a vote, and the member when the disk answers. */
+/** An agent that starts with a dead member disk still votes, and opens the member once the disk responds. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -14,7 +14,7 @@ import { isLeftOut } from "../../lab/net/place-probe.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 
-test("an agent beside a dead disk starts without its member, and opens it when the disk answers", {
+test("an agent with a dead disk starts without its member, and opens it once the disk responds", {
   timeout: 120_000,
 }, async (context) => {
   if (isLeftOut(context)) return;

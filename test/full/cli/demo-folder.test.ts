@@ -1,4 +1,4 @@
-/** A demo begins nowhere where anybody's files are. */
+/** A demo never starts in a location that holds the user's files. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -9,7 +9,7 @@ import { test } from "node:test";
 import { holdfast } from "../../cli/run.ts";
 import { exampleText } from "../../core/config/text.ts";
 
-test("a folder or a state file that is somebody's is refused, and left as it is", async (t) => {
+test("a directory or state file that the demo did not create is rejected and left unchanged", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-demo-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const documents = join(folder, "documents");
@@ -58,7 +58,7 @@ test("a second demo in a folder names the first one, and leaves its state file a
   assert.equal(readFileSync(file, "utf8"), state);
 });
 
-test("the state file of a demo that was killed does not lead commands away from the topology", async (t) => {
+test("the state file of a killed demo does not divert commands from the topology", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-demo-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const gone = spawn(process.execPath, ["-e", "", "demo"], { stdio: "ignore" });

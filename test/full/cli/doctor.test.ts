@@ -1,4 +1,7 @@
-/** `holdfast doctor` against a real etcd, a real file and agents' answers: what it measures, and what it leaves behind. */
+/**
+ * `holdfast doctor` against a real etcd, a real store file and agent responses: what it measures, and that it
+ * leaves nothing behind.
+ */
 
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -47,7 +50,7 @@ function linesOf(run: Run): (what: string) => DoctorLine {
   };
 }
 
-test("on etcd it measures each endpoint, commits, the leader and elections, and leaves no record", {
+test("with etcd, doctor measures each endpoint, commits, the leader and elections, and leaves no record", {
   timeout: 120_000,
 }, async (context) => {
   if (!hasEtcd) return leaveOut(context);
@@ -89,7 +92,7 @@ test("on etcd it measures each endpoint, commits, the leader and elections, and 
   await store.close();
 });
 
-test("on one machine it measures the file, the disks, the agents and their clocks, and leaves no file", {
+test("on one machine, doctor measures the store file, disks, agents and clocks, and leaves no file", {
   timeout: 60_000,
 }, async () => {
   const { layout, file } = await newFile("embedded");
@@ -133,7 +136,9 @@ test("on one machine it measures the file, the disks, the agents and their clock
   }
 });
 
-test("a store that does not exist yet is no problem, and is not made", { timeout: 60_000 }, async () => {
+test("a store that does not exist yet is not a problem, and doctor does not create it", {
+  timeout: 60_000,
+}, async () => {
   const { layout, file } = await newFile("embedded");
   const run = await holdfast(["doctor", file, "--for", "3s"]);
   assert.match(run.stdout, /warning +control store +.* does not exist yet/);
@@ -145,7 +150,7 @@ test("a store that does not exist yet is no problem, and is not made", { timeout
   assert.throws(() => readdirSync(join(layout.root, "control")));
 });
 
-test("a region that is not there and a span that measures nothing are told", {
+test("an unknown region and a too short duration are rejected", {
   timeout: 60_000,
 }, async () => {
   const { file } = await newFile("embedded");
@@ -165,7 +170,7 @@ function listen(port: number, clock: () => number): Promise<Server> {
   });
 }
 
-test("the worst is told first, and a long name moves nothing to the side", () => {
+test("the worst finding is printed first, and a long name does not break the alignment", () => {
   const line = (subject: string, severity: Severity) => diagnostic("disk-sync", subject, severity, "10 ms");
   const disk = "disk: pg-west, pg-central, pg-north, edge-west";
   const lines = [line("store", "info"), line("agent: eu-west", "error"), line(disk, "warning")];

@@ -1,4 +1,4 @@
-/** A host's member of etcd and its data belong together: neither starts without the other, nor after the cluster has let it go. */
+/** A host's etcd member starts only with its data, and not after the cluster has removed it. */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";

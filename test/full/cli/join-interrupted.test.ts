@@ -1,4 +1,7 @@
-/** "holdfast join" is killed at each step, and the next run completes it: never has etcd a vote and could start without its data. */
+/**
+ * `holdfast join` is killed at each step, and the next run completes it. A voting etcd member can never start
+ * without its data.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-/** What chaos draws: the same from the same seed, every kind in time, and each with an end. */
+/** Random chaos rounds: deterministic per seed, covering every kind of fault, each with a finite duration. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { seededRandom } from "../../../src/core/model/primitives/random.ts";
@@ -17,7 +17,7 @@ test("the same seed draws the same rounds, another seed draws others", () => {
   assert.notDeepEqual(rounds(7, 50), rounds(8, 50));
 });
 
-test("every fault ends, some only after 40 s, and writes are given until after the last of them", () => {
+test("every fault has a finite duration, some of 40 s, and the allowed write gap covers the last one", () => {
   const drawn = rounds(1, 500);
   for (const { faults, expect } of drawn)
     for (const fault of faults) {
@@ -29,7 +29,7 @@ test("every fault ends, some only after 40 s, and writes are given until after t
   assert.ok(drawn.some(({ faults }) => faults.length === 3));
 });
 
-test("nothing is done to the leader of etcd while every member of it is dead", () => {
+test("no fault targets the etcd leader while all etcd members are down", () => {
   const together = rounds(25, 5000).filter(({ faults }) =>
     faults.some(({ fault }) => fault === "store-kill"),
   );
@@ -44,7 +44,7 @@ test("nothing is done to the leader of etcd while every member of it is dead", (
   );
 });
 
-test("of two faults of the network the second ends no earlier than the first, whose packets may be the same", () => {
+test("the second of two network faults finishes no earlier than the first, because they may affect the same packets", () => {
   const ofNetwork = [
     "blackhole",
     "cut-in",

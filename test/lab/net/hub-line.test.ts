@@ -1,4 +1,7 @@
-/** One direction of the hub: nothing overtakes, nothing leaves early, and what does not fit is lost. */
+/**
+ * One direction of a hub link: packets keep their order, never leave early, and are dropped when the buffer
+ * is full.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -7,7 +10,7 @@ import { bufferMaxBytes, enter, leave, newLine } from "../../../src/lab/net/hub-
 const plain = { delayMs: 0, jitterMs: 0, lossPercent: 0, rateMbit: 0 };
 const never = { loss: 0.999, jitter: 0.5 };
 
-test("packets leave in the order in which they entered, never before their delay is over", () => {
+test("packets leave in arrival order, and never before their delay has passed", () => {
   fc.assert(
     fc.property(
       fc.record({ delayMs: fc.nat(200), jitterMs: fc.nat(50), rateMbit: fc.constantFrom(0, 1, 100) }),
@@ -41,14 +44,14 @@ test("a line of 1 Mbit/s takes 12 ms for a packet of 1500 bytes, one after the o
   assert.equal(enter(line, quality, { bytes: 1500, now: 100 }, never), 122);
 });
 
-test("the chance of a loss is the one that was asked for", () => {
+test("the packet loss rate is the configured one", () => {
   const lost = Array.from({ length: 1000 }, (_, i) =>
     enter(newLine(), { ...plain, lossPercent: 5 }, { bytes: 100, now: 0 }, { loss: i / 1000, jitter: 0 }),
   ).filter((at) => at === null).length;
   assert.equal(lost, 50);
 });
 
-test("what does not fit is lost, and fits again when something has left", () => {
+test("a full buffer drops packets, and accepts them again once one has left", () => {
   const line = newLine();
   const whole = { bytes: bufferMaxBytes, now: 0 };
   assert.notEqual(enter(line, { ...plain, delayMs: 1 }, whole, never), null);

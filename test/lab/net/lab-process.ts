@@ -1,4 +1,4 @@
-/** A lab that a test has started as a process of its own: what it has written down, who watches over it, and what is left. */
+/** A lab that a test runs as a separate process: its state file, its supervisor, and its leftovers. */
 import assert from "node:assert/strict";
 import type { ChildProcess } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";

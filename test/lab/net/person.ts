@@ -1,4 +1,7 @@
-/** Somebody who is not root, with folders of their own: ourselves, or a user of every Debian when we are root. */
+/**
+ * A non-root user with private directories: the current user, or a standard Debian account when tests run as
+ * root.
+ */
 import assert from "node:assert/strict";
 import { type ChildProcess, type SpawnSyncReturns, spawn, spawnSync } from "node:child_process";
 import { chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** A probe in a place, asked from the tests; and the word about what is left out where there is no root. */
+/** Controls a probe in a network namespace, and reports what is skipped without root. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";

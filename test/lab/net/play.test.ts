@@ -1,4 +1,4 @@
-/** What becomes of the other faults of a play when one fails, or when it is told to stop; the world is made up. */
+/** What happens to a scenario's other faults when one fails or the run is stopped, in a fake lab. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -35,12 +35,12 @@ async function breakBeside(other: ScenarioFault, onBroken: (stop: () => void) =>
   }
 }
 
-test("when one fault fails, the others have ended before that is told", async () => {
+test("a failed fault is reported only after the other faults have been removed", async () => {
   const wipe = { fault: "member-wiped", at: "eu-west", after: 0, for: longMs } as const;
   await breakBeside(wipe, () => undefined, /no member to wipe/);
 });
 
-test("a play that is told to stop waits for the end of every fault", async () => {
+test("a stopped run waits until every fault has been removed", async () => {
   const later = { fault: "etcd-leader-moved", after: longMs, for: longMs } as const;
   await breakBeside(later, (stop) => stop(), /aborted/);
 });

@@ -1,4 +1,7 @@
-/** Runs in a place: sends datagrams to others and counts what arrives; orders by stdin, answers by stdout, line by line. */
+/**
+ * Runs in a network namespace: sends datagrams to others and counts arrivals. Reads commands from stdin and
+ * responds on stdout, one per line.
+ */
 import { createSocket } from "node:dgram";
 import { createInterface } from "node:readline";
 

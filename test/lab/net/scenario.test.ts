@@ -1,4 +1,4 @@
-/** Scenario files: those that come with Holdfast are valid, and what is wrong with one is told. */
+/** Scenario files: the built-in ones are valid, and errors in others are reported. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -13,7 +13,7 @@ faults: [{ fault: blackhole, at: primary, for: 8s }]
 expect: { promotion: required, leaderChangesMax: 1, writeGapMax: 3s }
 `;
 
-test("every scenario that comes with Holdfast can be read, and bears the name of its file", () => {
+test("every built-in scenario is valid, and is named after its file", () => {
   assert.ok(files.length >= 20, `${files.length} scenarios`);
   for (const file of files) {
     const read = readScenario(readFileSync(new URL(file, folder), "utf8"), file.replace(/\.yaml$/, ""));
@@ -21,12 +21,12 @@ test("every scenario that comes with Holdfast can be read, and bears the name of
   }
 });
 
-test("new scenarios have a distance", () => {
+test("new scenarios declare a link delay", () => {
   const near = files.filter((file) => !/^links:.*delay/m.test(readFileSync(new URL(file, folder), "utf8")));
   assert.ok(near.length <= 55, 'add "links: { delay: 40ms }" to the new scenario');
 });
 
-test("what a scenario leaves out has the value that costs nothing", () => {
+test("omitted scenario fields default to perfect links and no tolerated loss", () => {
   const read = readScenario(valid, "a");
   assert.ok(read.kind === "valid");
   const { topology, links, expect, faults } = read.scenario;
@@ -88,7 +88,7 @@ for (const [what, from, to, says] of [
   ],
   ["a fault that never ends", ", for: 8s", "", /for/],
 ] as const)
-  test(`${what} is refused with its place`, () => {
+  test(`${what} is rejected with its location`, () => {
     assert.ok(valid.includes(from));
     const read = readScenario(valid.replace(from, to), "a");
     assert.ok(read.kind === "invalid", what);

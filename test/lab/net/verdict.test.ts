@@ -1,4 +1,7 @@
-/** The verdict of a scenario rejects what it must: two writers, late acknowledgements, losses, open gaps, promotions that nobody wanted. */
+/**
+ * A scenario's verdict rejects two writers, late acknowledgements, lost writes, unclosed write gaps and
+ * unexpected promotions.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { LoadHistory, RequestRecord } from "../../../src/lab/load/record.ts";
@@ -144,7 +147,7 @@ function backup(answer: SubmittedRequest["answer"]): Pick<Evidence, "asked"> {
   return { asked: [{ wish: { fault: "backup", ...wish }, answer }] };
 }
 
-test("a run in which everything went as it must is accepted, and measured", () => {
+test("a correct run is accepted, and its figures are measured", () => {
   const verdict = judge(evidence(requests));
   assert.deepEqual(missedIn(verdict), []);
   assert.equal(verdict.figures.writeGapMs, 1500);
@@ -179,7 +182,7 @@ for (const [when, afterMs, recoveredCommits] of [
     assert.deepEqual([verdict.figures.oldPrimaryAcksMs, verdict.figures.recoveredAcks], [afterMs, 0]);
   });
 
-test("what the machine itself did is told beside the figures, a long stall with its moment", () => {
+test("stalls of the test machine are reported with the figures, and a long one with its time", () => {
   const stalls = { disk: { at: faultAt + 10_300, ms: 1692 }, cpu: { at: faultAt + 40, ms: 12 } };
   const verdict = judge(evidence(requests, [], { stalls }));
   assert.deepEqual(verdict.figures.stalls.disk, { at: 10_300, ms: 1692 });
@@ -194,7 +197,7 @@ test("what the machine itself did is told beside the figures, a long stall with 
   assert.match(table, /disk's longest ms\n.* 1692\n/);
 });
 
-test("asynchronous data is judged by the age of what is lost, counted from who heard the old primary last", () => {
+test("asynchronous loss is judged by its age, measured from the old primary's last acknowledgement", () => {
   // Outside it was heard until 1 s after the fault, and inside of its region for 300 ms more.
   const inside = [order(900, { sentAt: 11_290, doneAt: 11_300, member: "pg-west", epoch: 1 })];
   const all = evidence(requests, inside);
@@ -359,7 +362,7 @@ for (const [what, changed, missed] of [
     assert.ok(missedIn(judge(changed())).includes(missed), missedIn(judge(changed())).join());
   });
 
-test("a failback that ended as it must is accepted, and told", () => {
+test("a failback with the expected outcome is accepted and reported", () => {
   const verdict = judge(
     evidence(requests, [], failback("refused", { status: "refused", detail: "pg-west is 20 MB Behind" })),
   );
@@ -367,13 +370,13 @@ test("a failback that ended as it must is accepted, and told", () => {
   assert.deepEqual(verdict.figures.requested, ["failback refused: pg-west is 20 MB Behind"]);
 });
 
-test("a damaged backup that was found is accepted, and told by its damage", () => {
+test("a detected backup damage is accepted, and reported by its kind", () => {
   const verdict = judge(evidence(requests, [], backup({ status: "failed", detail: "readiness problem: x" })));
   assert.deepEqual(missedIn(verdict), []);
   assert.deepEqual(verdict.figures.requested, ["backup (byte-flipped) failed: readiness problem: x"]);
 });
 
-test("an answer that the network kept and delivered late is no second writer", () => {
+test("a response that the network delayed does not count as a second writer", () => {
   // Sent before the cut, given in time, and heard by a client outside only when the network was whole again.
   const late = order(900, { sentAt: 9990, doneAt: 20_100, member: "pg-west", epoch: 1 });
   const verdict = judge(
@@ -384,7 +387,7 @@ test("an answer that the network kept and delivered late is no second writer", (
   assert.deepEqual(missedIn(verdict), []);
 });
 
-test("a scenario that could not be played keeps its row on one line, whatever log stands behind it", () => {
+test("a scenario that could not run takes one table row, however long its log is", () => {
   const because = `etcd eu-central did not become ready within 180 s; the end of its log:\n${"x".repeat(3000)}`;
   const [head, row, ...more] = tableOf([{ name: "round-102", verdict: null, because }])
     .trimEnd()
@@ -395,7 +398,7 @@ test("a scenario that could not be played keeps its row on one line, whatever lo
   assert.deepEqual(more, []);
 });
 
-test("a scenario that was left out is told apart from one that could not be played", () => {
+test("a skipped scenario is distinguished from one that could not run", () => {
   const because = "only root may mount disks that can break";
   const [, row = ""] = tableOf([{ name: "disk-full", verdict: null, because, isLeftOut: true }]).split("\n");
   assert.match(row, /^disk-full +left out +only root/);

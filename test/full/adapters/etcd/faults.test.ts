@@ -1,4 +1,7 @@
-/** The etcd store while members stop, die, lose their leader or their quorum, and while an endpoint swallows. */
+/**
+ * The etcd store while members stop, die, or lose their leader or quorum, and while an endpoint drops
+ * traffic.
+ */
 import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
 import { after, test } from "node:test";
@@ -24,7 +27,7 @@ let topologies = 0;
 after(async () => (await shared)?.[Symbol.asyncDispose]());
 
 inCluster(
-  "an attempt may take an odd number of milliseconds, as with the profile balanced",
+  "an attempt timeout may be an odd number of milliseconds, as in the profile balanced",
   async (cluster) => {
     const store = await openEtcdStore({ ...optionsOf(cluster), callTimeoutMs: 625 });
     try {
@@ -35,7 +38,7 @@ inCluster(
   },
 );
 
-inCluster("a member that is stopped costs no more than one attempt, and no event", async (cluster) => {
+inCluster("a suspended member costs at most one attempt, and no event is lost", async (cluster) => {
   const leader = await cluster.leader();
   const follower = cluster.members.find((member) => member !== leader)!;
   const gapMs = await underLoad(cluster, othersAfter(cluster, follower.url), async (written) => {
@@ -47,64 +50,58 @@ inCluster("a member that is stopped costs no more than one attempt, and no event
   assert.ok(gapMs < 2500, `no write for ${gapMs} ms`);
 });
 
-inCluster(
-  "a member that no call goes to is found absent, and present again when it is back",
-  async (cluster) => {
-    const [one, other] = cluster.members;
-    assert.ok(one && other);
-    const endpoints = new Endpoints({ endpoints: [one.url, other.url], callTimeoutMs: 5000 });
-    await other.kill();
-    try {
-      const found = [];
-      for (let roll = 0; roll < 3; roll++)
-        found.push(await endpoints.checkMembers().then(() => endpoints.absent));
-      assert.deepEqual(found, [[], [], [other.url]]);
-    } finally {
-      other.start();
-      for (const signal = deadline(); 0 < endpoints.absent.length && !signal.aborted; ) await setTimeout(50);
-      endpoints.close();
-    }
-    assert.deepEqual(endpoints.absent, []);
-  },
-);
+inCluster("an unused member is detected as absent, and as present when it returns", async (cluster) => {
+  const [one, other] = cluster.members;
+  assert.ok(one && other);
+  const endpoints = new Endpoints({ endpoints: [one.url, other.url], callTimeoutMs: 5000 });
+  await other.kill();
+  try {
+    const found = [];
+    for (let roll = 0; roll < 3; roll++)
+      found.push(await endpoints.checkMembers().then(() => endpoints.absent));
+    assert.deepEqual(found, [[], [], [other.url]]);
+  } finally {
+    other.start();
+    for (const signal = deadline(); 0 < endpoints.absent.length && !signal.aborted; ) await setTimeout(50);
+    endpoints.close();
+  }
+  assert.deepEqual(endpoints.absent, []);
+});
 
-inCluster("the nearest endpoint is used, and gone back to when it answers again", (cluster) =>
+inCluster("the nearest endpoint is used, and used again once it recovers", (cluster) =>
   comesBack(cluster, false),
 );
 
-inCluster("an endpoint that was not there at the start is measured when it answers", (cluster) =>
+inCluster("an endpoint that was down at startup is measured once it responds", (cluster) =>
   comesBack(cluster, true),
 );
 
-inCluster(
-  "where none answered at the start, as with etcd started a moment later, the nearest is found",
-  async (cluster) => {
-    const [one, other] = cluster.members;
-    assert.ok(one && other);
-    await using far = await startRelay(Number(new URL(one.url).port), 30);
-    await using near = await startRelay(Number(new URL(other.url).port));
-    for (const relay of [far, near]) relay.stall(true);
-    const opening = open(
-      cluster,
-      [far, near].map(({ port }) => `http://127.0.0.1:${port}`),
-    );
-    await setTimeout(1500);
-    far.stall(false);
-    const store = await opening;
-    near.stall(false);
-    try {
-      await eventuallyAsync(async () => {
-        const before = [far.bytes, near.bytes];
-        await store.get("any", deadline());
-        return far.bytes === before[0] && before[1] !== near.bytes;
-      });
-    } finally {
-      await store.close();
-    }
-  },
-);
+inCluster("the nearest endpoint is found even if none responded at startup", async (cluster) => {
+  const [one, other] = cluster.members;
+  assert.ok(one && other);
+  await using far = await startRelay(Number(new URL(one.url).port), 30);
+  await using near = await startRelay(Number(new URL(other.url).port));
+  for (const relay of [far, near]) relay.stall(true);
+  const opening = open(
+    cluster,
+    [far, near].map(({ port }) => `http://127.0.0.1:${port}`),
+  );
+  await setTimeout(1500);
+  far.stall(false);
+  const store = await opening;
+  near.stall(false);
+  try {
+    await eventuallyAsync(async () => {
+      const before = [far.bytes, near.bytes];
+      await store.get("any", deadline());
+      return far.bytes === before[0] && before[1] !== near.bytes;
+    });
+  } finally {
+    await store.close();
+  }
+});
 
-inCluster("an endpoint that is far is not taken for one that is silent", async (cluster) => {
+inCluster("a distant endpoint is not mistaken for an unresponsive one", async (cluster) => {
   const [one, other] = cluster.members;
   assert.ok(one && other);
   await using far = await startRelay(Number(new URL(one.url).port), 80);
@@ -126,55 +123,52 @@ inCluster("an endpoint that is far is not taken for one that is silent", async (
   }
 });
 
-inCluster(
-  "an endpoint that stands still is not gone back to when another one answers again",
-  async (cluster) => {
-    await using relays = new AsyncDisposableStack();
-    const [near, next, far] = await Promise.all(
-      cluster.endpoints.map(async (endpoint, index) =>
-        relays.use(await startRelay(Number(new URL(endpoint).port), 15 * index)),
-      ),
-    );
-    assert.ok(near && next && far);
-    const store = await openEtcdStore({
-      ...optionsOf(cluster),
-      endpoints: [near, next, far].map(({ port }) => `http://127.0.0.1:${port}`),
-      callTimeoutMs: 300,
+inCluster("the store does not return to a stalled endpoint when another one recovers", async (cluster) => {
+  await using relays = new AsyncDisposableStack();
+  const [near, next, far] = await Promise.all(
+    cluster.endpoints.map(async (endpoint, index) =>
+      relays.use(await startRelay(Number(new URL(endpoint).port), 15 * index)),
+    ),
+  );
+  assert.ok(near && next && far);
+  const store = await openEtcdStore({
+    ...optionsOf(cluster),
+    endpoints: [near, next, far].map(({ port }) => `http://127.0.0.1:${port}`),
+    callTimeoutMs: 300,
+  });
+  /** One attempt at what stalls, whose outcome is not known; all that follow go to one that answers. */
+  const leaves = async (stalling: Relay, key: string) => {
+    // On a busy machine one slow answer keeps it away for a moment.
+    await eventuallyAsync(async () => {
+      const before = far.bytes;
+      await store.get("any", deadline());
+      return far.bytes === before;
     });
-    /** One attempt at what stalls, whose outcome is not known; all that follow go to one that answers. */
-    const leaves = async (stalling: Relay, key: string) => {
-      // On a busy machine one slow answer keeps it away for a moment.
-      await eventuallyAsync(async () => {
-        const before = far.bytes;
-        await store.get("any", deadline());
-        return far.bytes === before;
-      });
-      stalling.stall(true);
-      assert.equal((await store.compareAndSwap(`${key} first`, 0, key, deadline())).kind, "unknown");
-      for (const then of ["second", "third"]) {
-        const outcome = await store.compareAndSwap(`${key} ${then}`, 0, key, deadline());
-        assert.equal(outcome.kind, "succeeded", JSON.stringify(outcome));
-      }
-    };
-    try {
-      await leaves(near, "near");
-      await leaves(next, "next");
-      next.stall(false);
-      const before = next.bytes;
-      await eventually("it is asked whether it is back", () => before < next.bytes);
-      await eventually("it has answered, and is asked no more", async () => {
-        const { bytes } = next;
-        await setTimeout(1200);
-        return bytes === next.bytes;
-      });
-      await leaves(next, "next again");
-    } finally {
-      await store.close();
+    stalling.stall(true);
+    assert.equal((await store.compareAndSwap(`${key} first`, 0, key, deadline())).kind, "unknown");
+    for (const then of ["second", "third"]) {
+      const outcome = await store.compareAndSwap(`${key} ${then}`, 0, key, deadline());
+      assert.equal(outcome.kind, "succeeded", JSON.stringify(outcome));
     }
-  },
-);
+  };
+  try {
+    await leaves(near, "near");
+    await leaves(next, "next");
+    next.stall(false);
+    const before = next.bytes;
+    await eventually("it is asked whether it is back", () => before < next.bytes);
+    await eventually("it has answered, and is asked no more", async () => {
+      const { bytes } = next;
+      await setTimeout(1200);
+      return bytes === next.bytes;
+    });
+    await leaves(next, "next again");
+  } finally {
+    await store.close();
+  }
+});
 
-inCluster("one slow answer keeps the nearest endpoint away for a moment only", async (cluster) => {
+inCluster("one slow response excludes the nearest endpoint only briefly", async (cluster) => {
   const [one, other] = cluster.members;
   assert.ok(one && other);
   await using near = await startRelay(Number(new URL(one.url).port));
@@ -199,7 +193,7 @@ inCluster("one slow answer keeps the nearest endpoint away for a moment only", a
   }
 });
 
-inCluster("a call that had no answer in time ends no watch that goes on telling", async (cluster) => {
+inCluster("a timed-out call does not close a watch that is still receiving events", async (cluster) => {
   const leader = await cluster.leader();
   const [one, other] = cluster.members.filter((member) => member !== leader);
   assert.ok(one && other);
@@ -233,7 +227,7 @@ inCluster("a call that had no answer in time ends no watch that goes on telling"
   }
 });
 
-inCluster("a leader that is killed costs an election, and no event", async (cluster) => {
+inCluster("killing the leader costs one election, and no event is lost", async (cluster) => {
   const leader = await cluster.leader();
   const gapMs = await underLoad(cluster, othersAfter(cluster, leader.url), async (written) => {
     await leader.kill();
@@ -245,7 +239,7 @@ inCluster("a leader that is killed costs an election, and no event", async (clus
   assert.ok(gapMs < 8000, `no write for ${gapMs} ms`);
 });
 
-inCluster("a leader that moves costs no event", async (cluster) => {
+inCluster("a leader transfer loses no event", async (cluster) => {
   const leader = await cluster.leader();
   const next = cluster.members.find((member) => member !== leader)!;
   const gapMs = await underLoad(cluster, cluster.endpoints, async (written) => {
@@ -257,7 +251,7 @@ inCluster("a leader that moves costs no event", async (cluster) => {
 });
 
 inCluster(
-  "without a quorum every call ends in time and nothing is written, and with it all goes on",
+  "without a quorum every call times out and nothing is written, and calls succeed once it returns",
   async (cluster) => {
     const [store, other] = [await open(cluster), await open(cluster)];
     const first = await store.compareAndSwap("a", 0, "0", deadline());
@@ -291,7 +285,7 @@ inCluster(
   },
 );
 
-inCluster("an endpoint that swallows costs one attempt, and no event", async (cluster) => {
+inCluster("a blackholed endpoint costs one attempt, and no event is lost", async (cluster) => {
   // The others are farther, so that it is the one in use.
   await using relays = new AsyncDisposableStack();
   const [relay, ...rest] = await Promise.all(
@@ -310,38 +304,35 @@ inCluster("an endpoint that swallows costs one attempt, and no event", async (cl
   assert.ok(300 < gapMs && gapMs < 2500, `no write for ${gapMs} ms`);
 });
 
-inCluster(
-  "what the way keeps back for less than a silence arrives late, and nothing is missing",
-  async (cluster) => {
-    await using relay = await startRelay(Number(new URL(cluster.endpoints[0]!).port));
-    const [writer, watcher] = [await open(cluster), await open(cluster, [`http://127.0.0.1:${relay.port}`])];
-    using reader = new Reader(watcher, "", 0);
-    await reader.sees("snapshot", 1);
-    let revision = 0;
-    const write = async (value: string) => {
-      const outcome = await writer.compareAndSwap("a", revision, value, deadline());
-      assert.ok(outcome.kind === "succeeded", JSON.stringify(outcome));
-      revision = outcome.revision;
-    };
-    await write("before");
-    await reader.reaches(revision);
-    relay.stall(true);
-    await write("meanwhile");
-    await setTimeout(50);
-    relay.stall(false);
-    await write("after");
-    await reader.reaches(revision);
-    assert.deepEqual(
-      reader.model.history.map((change) => change.kind === "put" && change.record.value),
-      ["before", "meanwhile", "after"],
-    );
-    await writer.close();
-    await watcher.close();
-  },
-);
+inCluster("events delayed by a short network stall arrive late but complete", async (cluster) => {
+  await using relay = await startRelay(Number(new URL(cluster.endpoints[0]!).port));
+  const [writer, watcher] = [await open(cluster), await open(cluster, [`http://127.0.0.1:${relay.port}`])];
+  using reader = new Reader(watcher, "", 0);
+  await reader.sees("snapshot", 1);
+  let revision = 0;
+  const write = async (value: string) => {
+    const outcome = await writer.compareAndSwap("a", revision, value, deadline());
+    assert.ok(outcome.kind === "succeeded", JSON.stringify(outcome));
+    revision = outcome.revision;
+  };
+  await write("before");
+  await reader.reaches(revision);
+  relay.stall(true);
+  await write("meanwhile");
+  await setTimeout(50);
+  relay.stall(false);
+  await write("after");
+  await reader.reaches(revision);
+  assert.deepEqual(
+    reader.model.history.map((change) => change.kind === "put" && change.record.value),
+    ["before", "meanwhile", "after"],
+  );
+  await writer.close();
+  await watcher.close();
+});
 
 inCluster(
-  "a watch that was lost comes back where every answer takes most of an attempt's deadline",
+  "a lost watch recovers even if every response takes most of an attempt's deadline",
   async (cluster) => {
     await using relays = new AsyncDisposableStack();
     const slow: Relay[] = [];
@@ -368,7 +359,7 @@ inCluster(
   },
 );
 
-inCluster("an endpoint that swallows from the start is passed over", async (cluster) => {
+inCluster("an endpoint that is blackholed from the start is skipped", async (cluster) => {
   await using relay = await startRelay(Number(new URL(cluster.endpoints[0]!).port));
   relay.stall(true);
   const store = await open(cluster, [`http://127.0.0.1:${relay.port}`, ...cluster.endpoints.slice(1)]);
@@ -376,38 +367,32 @@ inCluster("an endpoint that swallows from the start is passed over", async (clus
   await store.close();
 });
 
-inCluster(
-  "a watch whose history was compacted while it was lost goes on with a snapshot",
-  async (cluster) => {
-    const [first] = cluster.endpoints;
-    await using relay = await startRelay(Number(new URL(first!).port));
-    const [writer, watcher] = [await open(cluster), await open(cluster, [`http://127.0.0.1:${relay.port}`])];
-    const begin = await writer.compareAndSwap("a", 0, "0", deadline());
-    assert.ok(begin.kind === "succeeded");
-    using reader = new Reader(watcher, "", begin.revision);
-    await reader.sees("progress", 1);
-    relay.stall(true);
-    await reader.sees("lost", 1);
-    let revision = begin.revision;
-    for (let value = 1; value <= 5; value += 1) {
-      const outcome = await writer.compareAndSwap("a", revision, String(value), deadline());
-      assert.ok(outcome.kind === "succeeded");
-      revision = outcome.revision;
-    }
-    await cluster.control(["compact", String(revision)]);
-    relay.stall(false);
-    await reader.reaches(revision);
-    assert.equal(
-      reader.events.find(({ kind }) => kind === "snapshot" || kind === "changes")?.kind,
-      "snapshot",
-    );
-    assert.equal(reader.model.get("a")?.value, "5");
-    await writer.close();
-    await watcher.close();
-  },
-);
+inCluster("a watch whose history was compacted during an outage resumes with a snapshot", async (cluster) => {
+  const [first] = cluster.endpoints;
+  await using relay = await startRelay(Number(new URL(first!).port));
+  const [writer, watcher] = [await open(cluster), await open(cluster, [`http://127.0.0.1:${relay.port}`])];
+  const begin = await writer.compareAndSwap("a", 0, "0", deadline());
+  assert.ok(begin.kind === "succeeded");
+  using reader = new Reader(watcher, "", begin.revision);
+  await reader.sees("progress", 1);
+  relay.stall(true);
+  await reader.sees("lost", 1);
+  let revision = begin.revision;
+  for (let value = 1; value <= 5; value += 1) {
+    const outcome = await writer.compareAndSwap("a", revision, String(value), deadline());
+    assert.ok(outcome.kind === "succeeded");
+    revision = outcome.revision;
+  }
+  await cluster.control(["compact", String(revision)]);
+  relay.stall(false);
+  await reader.reaches(revision);
+  assert.equal(reader.events.find(({ kind }) => kind === "snapshot" || kind === "changes")?.kind, "snapshot");
+  assert.equal(reader.model.get("a")?.value, "5");
+  await writer.close();
+  await watcher.close();
+});
 
-inCluster("a delete is not missed when the history ends with it", async (cluster) => {
+inCluster("a delete is not missed when it is the last compacted revision", async (cluster) => {
   const store = await open(cluster);
   const made = await store.compareAndSwap("a", 0, "1", deadline());
   assert.ok(made.kind === "succeeded");
@@ -429,7 +414,7 @@ inCluster("records of another schema are not touched", async (cluster) => {
   });
 });
 
-inCluster("two topologies in one cluster see nothing of each other", async (cluster) => {
+inCluster("two topologies in one cluster are isolated from each other", async (cluster) => {
   const base = `nested ${process.pid}`;
   const stores = await Promise.all(
     [base, `${base}/record`, `${base}/record/a`, `${base}%2Frecord`].map((topology) =>
@@ -450,7 +435,7 @@ inCluster("two topologies in one cluster see nothing of each other", async (clus
   }
 });
 
-test("no endpoint at all is said within the time to open", async () => {
+test("opening fails within its timeout if no endpoint is reachable", async () => {
   const startedAt = performance.now();
   await assert.rejects(
     openEtcdStore({ endpoints: ["http://127.0.0.1:1"], topology: "t", openTimeoutMs: 500 }),
@@ -463,7 +448,7 @@ test("no endpoint at all is said within the time to open", async () => {
   assert.ok(performance.now() - startedAt < 1000);
 });
 
-test("what waited for a connection leaves nothing on a signal that lives as long as the store", async () => {
+test("waiting for a connection leaks no listener on the store's long-lived signal", async () => {
   const connections = new Connections(() => Promise.resolve({}));
   const { signal } = new AbortController();
   await assert.rejects(connections.shared("http://127.0.0.1:1", { ms: 5000, signal }), /ECONNREFUSED/);
@@ -471,7 +456,7 @@ test("what waited for a connection leaves nothing on a signal that lives as long
   assert.equal(getEventListeners(signal, "abort").length, 0);
 });
 
-test("a write that a full etcd refuses is perhaps written", () => {
+test("a write that a full etcd rejects has an unknown outcome", () => {
   const error = new ConnectError("etcdserver: mvcc: database space exceeded", Code.ResourceExhausted);
   const { code, certain } = toFailure(error);
   assert.deepEqual([code, certain], ["HOLDFAST_STORE_FULL", false]);

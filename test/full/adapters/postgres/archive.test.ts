@@ -1,4 +1,4 @@
-/** WAL on its way into an archive: without a gap, whoever leads, and from whichever member is there. */
+/** WAL archiving has no gaps across changes of primary, from whichever member is available. */
 
 import assert from "node:assert/strict";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -75,7 +75,7 @@ const writerOf = (member: string, seen: MemberInspection, epoch: number) => ({
 });
 
 for (const { name, binDir } of places)
-  test(`${name}: after a failover another member goes on at the exact position, and each timeline is whole`, {
+  test(`${name}: after a failover another member resumes archiving at the exact position, and each timeline is complete`, {
     timeout: 180_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -146,7 +146,7 @@ for (const { name, binDir } of places)
   });
 
 for (const { name, binDir } of places)
-  test(`${name}: restored to any moment before and after a failover, the data has what was acknowledged by then and nothing later`, {
+  test(`${name}: a restore to any time before or after a failover has exactly the writes acknowledged by then`, {
     timeout: 180_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -221,7 +221,7 @@ for (const { name, binDir } of places)
     await assert.rejects(planRestore(place, base.takenAt - 1000, within(5000)), /can restore to .* or later/);
   });
 
-test("a trial restore finds what must be there and what must not, and each altered, cut, swapped or missing object is named", {
+test("a trial restore checks its markers, and each altered, truncated, swapped or missing object is named", {
   timeout: 180_000,
 }, async () => {
   const [{ binDir } = { binDir: "" }] = places;
@@ -303,7 +303,7 @@ test("a trial restore finds what must be there and what must not, and each alter
   assert.deepEqual((await verify()).damages, []);
 });
 
-test("a new member beside the archive begins from there, and streams the rest from its primary", {
+test("a new member is seeded from a local archive, and streams the rest from its primary", {
   timeout: 120_000,
 }, async () => {
   const [{ binDir } = { binDir: "" }] = places;
@@ -342,7 +342,7 @@ test("a new member beside the archive begins from there, and streams the rest fr
   assert.equal(Number(rows[0]?.n), 1010);
 });
 
-test("beside the archive of another cluster that lives, nothing is written, and the reason names it (SHIP-3)", {
+test("nothing is written to another live cluster's archive, and the error names that cluster (SHIP-3)", {
   timeout: 120_000,
 }, async () => {
   const [{ binDir } = { binDir: "" }] = places;

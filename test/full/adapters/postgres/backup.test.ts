@@ -1,4 +1,4 @@
-/** Backups of real members, whole and damaged in every way that we could think of: each damage is found, and named. */
+/** Backups of real members, intact and damaged in many ways: each damage is detected and named. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import {
@@ -88,7 +88,7 @@ function assertTidy(folder: string): void {
 }
 
 for (const { name, binDir } of places)
-  test(`a backup of ${name} is copied from a standby that streams, and all of it is there again`, {
+  test(`a backup of ${name} is taken from a streaming standby, and restores completely`, {
     timeout: 180_000,
   }, async () => {
     await using own = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -109,7 +109,7 @@ for (const { name, binDir } of places)
     assertTidy(folder);
   });
 
-test("without a standby that streams it is copied from the primary, and without a primary from nobody", {
+test("without a streaming standby the primary is backed up, and without a primary the backup fails", {
   timeout: 180_000,
 }, async () => {
   await using own = await Lab.make(newest.binDir, ["pg-a", "pg-b"]);
@@ -124,7 +124,7 @@ test("without a standby that streams it is copied from the primary, and without 
   assertTidy(folder);
 });
 
-test("a clock that was set back takes no backup, which would be removed in the place of an older one", async () => {
+test("no backup is taken after the clock was set back, because retention would remove it first", async () => {
   const folder = join(whole.folder, "..");
   const back = { now: clock.now, wall: () => Date.now() - 3_600_000 };
   await assert.rejects(take(lab, folder, { clock: back }), { code: "HOLDFAST_BACKUP_NOT_TAKEN" });
@@ -258,7 +258,7 @@ function agree(data: string, file: string): void {
   writeFileSync(path, `${lines}"Manifest-Checksum": "${digest(lines)}"}\n`);
 }
 
-test("a page that was wrong before it was copied is found by its own checksum", {
+test("a page that was corrupt before the backup is detected by its page checksum", {
   timeout: 120_000,
 }, async () => {
   const backup = await damagedCopy("a page");
@@ -277,7 +277,7 @@ test("a page that was wrong before it was copied is found by its own checksum", 
   );
 });
 
-test("WAL that does not reach the end of the copy fails in PostgreSQL, whatever the lists reportProgress", {
+test("WAL that stops short of the backup's end fails in PostgreSQL, whatever the manifest says", {
   timeout: 120_000,
 }, async () => {
   const backup = await damagedCopy("wal");
@@ -294,7 +294,7 @@ test("WAL that does not reach the end of the copy fails in PostgreSQL, whatever 
   assert.match(result.damages[0]?.because ?? "", /does not start.*(WAL|checkpoint)/);
 });
 
-test("a backup without a description that can be read fails by name, and is never the newest that is whole", {
+test("a backup with an unreadable description fails its test by file name", {
   timeout: 60_000,
 }, async () => {
   const backup = await damagedCopy("description");
@@ -306,7 +306,7 @@ test("a backup without a description that can be read fails by name, and is neve
   ]);
 });
 
-test("a test that could not be made says nothing of the backup", { timeout: 60_000 }, async () => {
+test("a test that could not run records no result for the backup", { timeout: 60_000 }, async () => {
   const backup = await damagedCopy("untested");
   assert.ok(backup.record);
   const other = { ...backup, record: { ...backup.record, major: 14 } };
@@ -350,7 +350,9 @@ test("a backup that is interrupted leaves nothing", { timeout: 60_000 }, async (
   );
 });
 
-test("a test that is interrupted leaves neither a PostgreSQL nor a folder", { timeout: 60_000 }, async () => {
+test("an interrupted test leaves neither a PostgreSQL process nor a directory", {
+  timeout: 60_000,
+}, async () => {
   const backup = await damagedCopy("interrupted test");
   const stop = new AbortController();
   const scratch = join(backup.folder, "..");
@@ -367,7 +369,9 @@ test("a test that is interrupted leaves neither a PostgreSQL nor a folder", { ti
   assertTidy(scratch);
 });
 
-test("what killed processes left is no backup, and goes with the next", { timeout: 60_000 }, async () => {
+test("leftovers of killed processes do not count as backups, and the next backup removes them", {
+  timeout: 60_000,
+}, async () => {
   const folder = mkdtempSync(join(root, "left-"));
   // No process has this id: it is above what Linux gives.
   mkdirSync(join(folder, ".20261122T023000Z.taking-4194305", "data"), { recursive: true });

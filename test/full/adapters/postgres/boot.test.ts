@@ -1,4 +1,4 @@
-/** What a power cut leaves on the disk names processes that are others by then. */
+/** After a power cut, lock files on disk name process IDs that other processes have since taken. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -14,7 +14,7 @@ import { ok, within } from "../../../contract/database.ts";
 const [first] = await installations();
 const binDir = (first as { binDir: string }).binDir;
 
-test("a server starts though each of its lock files names a living process of the same user", {
+test("a server starts although each of its lock files names a live process of the same user", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -44,7 +44,7 @@ test("a server starts though each of its lock files names a living process of th
   }
 });
 
-test("a segment of shared memory is given back by whoever made it, and by nobody who bears its number", () => {
+test("a shared memory segment is removed only for its creator, not for a process with the same ID", () => {
   const table = `       key      shmid perms                  size  cpid  lpid nattch   uid
    2146890          4   600                    56  9358  9359      0   101
 -1894967296         5   600                    56  9382  9388      1   101`;
@@ -57,7 +57,7 @@ test("a segment of shared memory is given back by whoever made it, and by nobody
   assert.equal(findSegment(["9358"], table), null);
 });
 
-test("whoever began after a file was made has not made it", (t) => {
+test("a process that started after a file was created is not its creator", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-boot-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   assert.equal(couldHaveCreated(process.ppid, folder), true);

@@ -1,4 +1,4 @@
-/** A member that comes back meets trouble on its way: what it keeps, what it lets go, and what it does not wait for. */
+/** Failures while a member rejoins: which data it keeps or discards, and what it does not wait for. */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
@@ -18,7 +18,7 @@ function becauseOf(outcome: Outcome<object>): string {
   return outcome.kind === "succeeded" ? "" : outcome.because;
 }
 
-test("a server that cannot start for want of memory keeps its data, and goes on with them when it has it", {
+test("a server that cannot start for lack of memory keeps its data, and uses it once memory is available", {
   timeout: 120_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -39,7 +39,7 @@ test("a server that cannot start for want of memory keeps its data, and goes on 
   assert.equal(ok(await again.rejoin({ upstream, ...silent }, within(30_000))).how, "started");
 });
 
-test("a copy is made though its primary writes on, more than it would keep for anybody", {
+test("a standby is seeded although its primary writes more WAL than it normally retains", {
   timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -71,7 +71,9 @@ test("a copy is made though its primary writes on, more than it would keep for a
   await client.end();
 });
 
-test("what is no copy any more leaves its room to the new one", { timeout: 120_000 }, async () => {
+test("an unusable data directory is removed to free space for the new one", {
+  timeout: 120_000,
+}, async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
   const [, before] = await lab.cluster(0);
   ok(await (before as Database).end(within(5000)));
@@ -97,7 +99,7 @@ test("what is no copy any more leaves its room to the new one", { timeout: 120_0
   assert.deepEqual(left, [false, false]);
 });
 
-test("whose upstream falls silent on the way is free for the next one within seconds, and for a seal at once", {
+test("a member whose upstream hangs can follow another within seconds, and can be sealed immediately", {
   timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -133,7 +135,7 @@ async function dieInSavepoints(lab: Lab, primary: Database): Promise<void> {
   ok(await primary.end(within(5000)));
 }
 
-test("a last primary that died among savepoints leads again", { timeout: 240_000 }, async () => {
+test("a last primary that crashed among savepoints becomes primary again", { timeout: 240_000 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const [a] = await lab.cluster(0);
   assert.ok(a);
@@ -142,7 +144,7 @@ test("a last primary that died among savepoints leads again", { timeout: 240_000
   ok(await a.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(20_000)));
 });
 
-test("one that died among savepoints comes back as a standby, and what it had is kept", {
+test("a primary that crashed among savepoints rejoins as a standby, and its old data is preserved", {
   timeout: 240_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

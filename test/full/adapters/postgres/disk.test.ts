@@ -1,4 +1,7 @@
-/** A member whose disk fails: what is not started on it, what is not taken for absent, and how it comes back. */
+/**
+ * A member with a failing disk: it is not restarted in a loop, its data is not treated as absent, and it
+ * recovers.
+ */
 import assert from "node:assert/strict";
 import {
   chmodSync,
@@ -54,7 +57,7 @@ exec "$@"
   return { broken, starts, binDir: wrapPostgres(join(place, "bin"), binDir, [guard]) };
 }
 
-test("a server that ends with an I/O error is not started again and again, and its data stay where they are", {
+test("a server that exits with an I/O error is not restarted in a loop, and its data stays in place", {
   timeout: 120_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -84,7 +87,7 @@ test("a server that ends with an I/O error is not started again and again, and i
   assert.equal(ok(await rejoin(database, lab)).how, "started");
 });
 
-test("data that cannot be looked at are not absent: they are kept, whatever comes to their place", {
+test("an unreadable data directory is preserved when the member is reseeded", {
   timeout: 120_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
@@ -102,7 +105,7 @@ test("data that cannot be looked at are not absent: they are kept, whatever come
   assert.ok(existsSync(join(divergence.keptIn, "base")));
 });
 
-test("a standby whose disk fails is not copied to, and streams again when the disk is well", {
+test("a standby with a failing disk is not reseeded, and streams again once the disk recovers", {
   timeout: 180_000,
 }, async (context) => {
   if (isLeftOut(context)) return;
@@ -132,7 +135,7 @@ test("a standby whose disk fails is not copied to, and streams again when the di
   }
 });
 
-test("a full disk that holds the WAL alone is named, although the data folder has room", {
+test("a full WAL disk is reported, although the data directory has free space", {
   timeout: 120_000,
 }, async (context) => {
   if (isLeftOut(context)) return;

@@ -1,6 +1,7 @@
 /**
- * A timeline that a standby has heard of and has nothing of: its primary was gone before a byte of it came, or is not one
- * that it can follow. PostgreSQL itself would wait for it for good, or write it into the history of the next.
+ * A standby may know a timeline's history but have none of its WAL: its primary died before sending any, or
+ * cannot be followed. PostgreSQL alone would wait for it forever, or write it into the next timeline's
+ * history.
  */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -67,43 +68,51 @@ async function acknowledges(lab: Lab, name: string): Promise<ReadonlySet<string>
   }
 }
 
-void test("sealed, it forgets one that left later than its namesake, and follows that", options, async () => {
-  await using lab = await Lab.make(binDir);
-  const { b, c, end } = await withHeardTimeline(lab, "pg-a");
-  assert.equal(ok(await c.seal({ basis: 2 }, within(10_000))).position, end);
-  assert.deepEqual(historiesOf(lab, "pg-c"), []);
-  const { position, timeline, fork } = ok(
-    await b.promote({ epoch: 3, acknowledgements: 1, standbys: ["pg-c"] }, within(5000)),
-  );
-  assert.equal(timeline, 2);
-  const told = { upstream: lab.upstream("pg-b", 3), promotedAt: position, ...(fork && { fork }) };
-  ok(await c.follow(told, within(5000)));
-  assert.deepEqual([...(await acknowledges(lab, "pg-b"))].sort(), ["after", "of all", "of pg-a and pg-b"]);
-});
-
-for (const how of ["follow", "rejoin"] as const)
-  void test(`running, it forgets one that left earlier than its namesake, by ${how}`, options, async () => {
+void test(
+  "a sealed standby discards an empty timeline that forked later than another with its number, and follows that one",
+  options,
+  async () => {
     await using lab = await Lab.make(binDir);
-    const { a, c } = await withHeardTimeline(lab, "pg-b");
-    const { timeline } = ok(
-      await a.promote({ epoch: 3, acknowledgements: 1, standbys: ["pg-c"] }, within(5000)),
+    const { b, c, end } = await withHeardTimeline(lab, "pg-a");
+    assert.equal(ok(await c.seal({ basis: 2 }, within(10_000))).position, end);
+    assert.deepEqual(historiesOf(lab, "pg-c"), []);
+    const { position, timeline, fork } = ok(
+      await b.promote({ epoch: 3, acknowledgements: 1, standbys: ["pg-c"] }, within(5000)),
     );
     assert.equal(timeline, 2);
-    const upstream = lab.upstream("pg-a", 3);
-    if (how === "follow") ok(await c.follow({ upstream, promotedAt: null }, within(10_000)));
-    else
-      assert.equal(
-        ok(await c.rejoin({ upstream, onProgress: () => undefined }, within(10_000))).how,
-        "followed",
+    const told = { upstream: lab.upstream("pg-b", 3), promotedAt: position, ...(fork && { fork }) };
+    ok(await c.follow(told, within(5000)));
+    assert.deepEqual([...(await acknowledges(lab, "pg-b"))].sort(), ["after", "of all", "of pg-a and pg-b"]);
+  },
+);
+
+for (const how of ["follow", "rejoin"] as const)
+  void test(
+    `a running standby discards an empty timeline that forked earlier than another with its number, by ${how}`,
+    options,
+    async () => {
+      await using lab = await Lab.make(binDir);
+      const { a, c } = await withHeardTimeline(lab, "pg-b");
+      const { timeline } = ok(
+        await a.promote({ epoch: 3, acknowledgements: 1, standbys: ["pg-c"] }, within(5000)),
       );
-    const history = (name: string) => readFileSync(join(walOf(lab, name), "00000002.history"), "utf8");
-    assert.equal(history("pg-c"), history("pg-a"));
-    assert.equal((await acknowledges(lab, "pg-a")).size, 4);
-  });
+      assert.equal(timeline, 2);
+      const upstream = lab.upstream("pg-a", 3);
+      if (how === "follow") ok(await c.follow({ upstream, promotedAt: null }, within(10_000)));
+      else
+        assert.equal(
+          ok(await c.rejoin({ upstream, onProgress: () => undefined }, within(10_000))).how,
+          "followed",
+        );
+      const history = (name: string) => readFileSync(join(walOf(lab, name), "00000002.history"), "utf8");
+      assert.equal(history("pg-c"), history("pg-a"));
+      assert.equal((await acknowledges(lab, "pg-a")).size, 4);
+    },
+  );
 
 for (const how of ["sealed", "as it was, as in a planned change,"] as const)
   void test(
-    `promoted ${how} it has never been on one, and whoever has more parts with it where it ended`,
+    `a standby promoted ${how} omits the empty timeline, and a member with more WAL diverges at the standby's end`,
     options,
     async () => {
       await using lab = await Lab.make(binDir);
@@ -118,7 +127,7 @@ for (const how of ["sealed", "as it was, as in a planned change,"] as const)
     },
   );
 
-void test("one that its own history is no part of is not its own", options, async () => {
+void test("a standby discards a timeline that does not descend from its own history", options, async () => {
   await using lab = await Lab.make(binDir);
   const [a, b, c] = await lab.cluster(1);
   assert.ok(a && b && c);
@@ -141,7 +150,7 @@ void test("one that its own history is no part of is not its own", options, asyn
 });
 
 void test(
-  "the history of the timeline that its last checkpoint was on stays, even without WAL of it",
+  "the history file of the last checkpoint's timeline is kept, even without its WAL",
   options,
   async () => {
     await using lab = await Lab.make(binDir);

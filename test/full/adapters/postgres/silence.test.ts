@@ -1,4 +1,4 @@
-/** Copies are made over connections that may last for hours: each notices in seconds that its upstream has fallen silent. */
+/** Long-running copy connections detect an unresponsive upstream within seconds. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -53,7 +53,9 @@ async function itAsksSoon(): Promise<void> {
 
 const withoutProc = process.platform !== "linux" && "needs /proc/net/tcp";
 
-test("pg_rewind asks within two seconds after a source that fell silent", { skip: withoutProc }, async () => {
+test("pg_rewind sends a TCP keepalive to a silent source within two seconds", {
+  skip: withoutProc,
+}, async () => {
   const { pgRewind } = await findBinaries({ account: findOsUser(undefined) });
   assert.ok(pgRewind, "there is no pg_rewind here");
   const folder = mkdtempSync(join(tmpdir(), "holdfast-silence-"));
@@ -71,7 +73,7 @@ test("pg_rewind asks within two seconds after a source that fell silent", { skip
   }
 });
 
-test("so does a connection for replication, before and during a base backup", {
+test("a replication connection sends a TCP keepalive within two seconds", {
   skip: withoutProc,
 }, async () => {
   const giveUp = new AbortController();
@@ -86,7 +88,9 @@ test("so does a connection for replication, before and during a base backup", {
   }
 });
 
-test("so does the relay that bounds a rewind", { skip: withoutProc }, async () => {
+test("the relay that throttles a rewind sends a TCP keepalive within two seconds", {
+  skip: withoutProc,
+}, async () => {
   const relay = await openThrottledRelay(address, 1_000_000);
   const client = connect(relay.address);
   try {
@@ -97,7 +101,7 @@ test("so does the relay that bounds a rewind", { skip: withoutProc }, async () =
   }
 });
 
-test("a statement that is not answered is given up, and its connection with it", async () => {
+test("a statement without a response times out, and its connection is closed", async () => {
   // Welcomes whoever comes (AuthenticationOk, ReadyForQuery), and says no more.
   const mute = createServer((socket) => {
     sockets.add(socket.on("error", () => undefined));

@@ -1,4 +1,6 @@
-/** A client that pauses while it reads a large answer (`psql | less`, a dump to slow storage) gets all of it. */
+/**
+ * A client that pauses while it reads a large result (`psql | less`, a dump to slow storage) gets all of it.
+ */
 import assert from "node:assert/strict";
 import type { Socket } from "node:net";
 import { test } from "node:test";

@@ -1,4 +1,4 @@
-/** A running process and its trust folder: it takes what changes there, and remembers that every process speaks TLS. */
+/** A running process reloads its trust directory, and remembers that every process uses TLS. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { appendFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -35,7 +35,7 @@ test("a process gets its certificate when its host has an authority, and keeps i
   assert.deepEqual([notes.length, /authority\.pem\) contains no/.test(notes[0] ?? "")], [1, true]);
 });
 
-test("a file that changes while a certificate is made is seen with the next look", async () => {
+test("a file that changes while a certificate is issued is picked up at the next check", async () => {
   const folder = join(root, "meanwhile");
   const authority = await makeTrust(folder, "orders");
   const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
@@ -49,7 +49,7 @@ test("a file that changes while a certificate is made is seen with the next look
   assert.equal(trust.live.credentials?.texts.authorities, authority.certificate + other);
 });
 
-test("a damaged certificate of ours is made again, and keeps no agent from its start", async () => {
+test("a corrupt process certificate is reissued, and does not prevent an agent from starting", async () => {
   const folder = join(root, "damaged");
   await makeTrust(folder, "orders");
   writeFileSync(join(folder, "agent-eu-west.pem"), "\0\0\0");
@@ -58,7 +58,7 @@ test("a damaged certificate of ours is made again, and keeps no agent from its s
   assert.deepEqual(trust.live.credentials?.identity, wish.identity);
 });
 
-test("a process that starts again insists on TLS, if every process spoke it", async () => {
+test("a restarted process requires TLS if every process used it", async () => {
   const folder = join(root, "required");
   await makeTrust(folder, "orders");
   const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
@@ -70,7 +70,7 @@ test("a process that starts again insists on TLS, if every process spoke it", as
   assert.equal(existsSync(join(folder, "required")), false);
 });
 
-test("a full disk delays only what a restart needs to know: it is written once there is room", async (context) => {
+test("on a full disk, the TLS requirement is saved once space is available", async (context) => {
   const folder = join(root, "full");
   mkdirSync(folder);
   try {

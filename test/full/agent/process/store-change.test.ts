@@ -1,4 +1,7 @@
-/** What a new topology means for a real etcd: a stranger among its endpoints is refused, and members go with their regions. */
+/**
+ * Topology changes with a real etcd: an endpoint of another cluster is rejected, and members are removed with
+ * their regions.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -16,7 +19,7 @@ import { until } from "../../../edge/parts/edges.ts";
 const plain = threeRegions();
 const at = (endpoints: readonly string[]): Topology => ({ ...plain, store: { kind: "etcd", endpoints } });
 
-test("endpoints of one cluster that answers can be applied, and nothing else", async (context) => {
+test("only endpoints of one responding etcd cluster can be applied", async (context) => {
   if (!hasEtcd) return leaveOut(context);
   await using ours = await startCluster({ size: 1 });
   await using other = await startCluster({ size: 1 });
@@ -77,7 +80,7 @@ function newSecrets() {
 
 const quiet = () => undefined;
 
-test("a region that is taken out of the topology takes its member of etcd with it", async (context) => {
+test("removing a region from the topology removes its etcd member", async (context) => {
   if (!hasEtcd) return leaveOut(context);
   using secrets = newSecrets();
   await using etcd = await startCluster({ size: 1 });
@@ -113,7 +116,7 @@ test("a region that is taken out of the topology takes its member of etcd with i
   assert.equal(await count(), 1);
 });
 
-test("a member that cannot go yet does not keep the one that has to go first", async (context) => {
+test("a member that cannot be removed yet does not block the removal that must come first", async (context) => {
   if (!hasEtcd) return leaveOut(context);
   using secrets = newSecrets();
   await using etcd = await startCluster({ size: 3 });
@@ -147,7 +150,7 @@ test("a member that cannot go yet does not keep the one that has to go first", a
   }
 });
 
-test("a host that failed while it joined does not keep the next one out", async (context) => {
+test("a host that failed while joining does not block the next one", async (context) => {
   if (!hasEtcd) return leaveOut(context);
   await using etcd = await startCluster({ size: 1 });
   await etcd.ready();

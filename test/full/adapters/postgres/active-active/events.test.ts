@@ -1,4 +1,7 @@
-/** What changes in shared tables reaches another system over HTTP: each change once, and none is left out when the region that sends is gone. */
+/**
+ * Changes to active-active tables reach another system over HTTP exactly once, even when the sending region
+ * is lost.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
@@ -59,7 +62,7 @@ after(async () => {
   await lab[Symbol.asyncDispose]();
 });
 
-test("writes of all regions come once, in the order of each row, with what they are together", async () => {
+test("writes from all regions arrive once, in order per row, with their merged values", async () => {
   await world.user("mid").query("insert into carts values ('a', 1, 'x'), ('b', 1, null)");
   await world.until("both are heard", () => of("a").length + of("b").length === 2);
   // An event shows only that its sender has the row.
@@ -77,7 +80,7 @@ test("writes of all regions come once, in the order of each row, with what they 
   assert.deepEqual(of("before"), [], "it was there before anybody wanted events");
 });
 
-test("while the receiver refuses, changes wait, and people are told why", async () => {
+test("while the receiver rejects events, they are queued and the reason is reported", async () => {
   answers = 503;
   await world.user("east").query("insert into carts values ('late', 1)");
   await world.until("it says so", () =>
@@ -95,7 +98,7 @@ test("while the receiver refuses, changes wait, and people are told why", async 
   );
 });
 
-test("another region sends when the first is gone, without a gap, and nothing twice when that is back", async () => {
+test("another region continues without a gap when the sender is lost, and its return causes no duplicates", async () => {
   const nothingWaits = (name: string) =>
     world.until(`nothing waits in ${name}`, async () => {
       const { rowCount } = await world.user(name).query(`select from ${schema}.events where key <> ''`);

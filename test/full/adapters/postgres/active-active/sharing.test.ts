@@ -1,4 +1,4 @@
-/** Databases of several regions that share tables, while users write all of them. */
+/** Active-active tables in several regions, while clients write to all of them. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -63,7 +63,7 @@ after(async () => {
   await lab[Symbol.asyncDispose]();
 });
 
-test("rows that were there before, and those of an ordinary user, are in every region", async () => {
+test("existing rows and an ordinary user's writes reach every region", async () => {
   await user("east").query(
     `set role shopper; insert into profiles values ('new', E'a\\\\b"''\\n\\t{,}', '{"x": [1, null]}', '2026-12-23', '{"a,b",NULL,c}'); reset role`,
   );
@@ -77,7 +77,7 @@ test("rows that were there before, and those of an ordinary user, are in every r
   );
 });
 
-test("tables that could not end the same are left alone, with the reason and what helps", async () => {
+test("tables that cannot converge are not replicated, and the reason and a fix are reported", async () => {
   await world.until("west reports its tables", () =>
     (world.viewOf("west")?.tables ?? []).some(({ because }) => because === ""),
   );
@@ -93,7 +93,7 @@ test("tables that could not end the same are left alone, with the reason and wha
   assert.equal(view.items, "");
 });
 
-test("a key that changes is refused, and an emptied table is empty everywhere", async () => {
+test("a change of primary key is rejected, and TRUNCATE empties the table in every region", async () => {
   await user("west").query("insert into profiles (id) values ('k1'), ('k2')");
   await sameEverywhere("select id from profiles order by id", (rows) => rows.length === 4);
   await assert.rejects(user("mid").query("update profiles set id = 'k3' where id = 'k1'"), {
@@ -103,7 +103,7 @@ test("a key that changes is refused, and an emptied table is empty everywhere", 
   await sameEverywhere("select id from profiles", (rows) => rows.length === 0);
 });
 
-test("what differs without a reason is found, and is equal again", async () => {
+test("unexplained differences are detected and repaired", async () => {
   await user("west").query(
     "insert into profiles (id, name) select 'd' || n, 'same' from generate_series(1, 50) n",
   );
@@ -131,7 +131,7 @@ test("what differs without a reason is found, and is equal again", async () => {
   await sameEverywhere("select id from profiles", (rows) => rows.length === 0);
 });
 
-test("a table that one region makes, and a column that it gets, come to the others; a dropped one stays dropped", async () => {
+test("a new table and a new column reach the other regions, and a dropped column stays dropped", async () => {
   await user("mid").query(`create schema shop;
     create table shop.prices (id integer primary key, price numeric(10,2) not null default 1.5 check (price > 0), twice numeric generated always as (price * 2) stored);
     create index on shop.prices (price); insert into shop.prices values (1); grant select on shop.prices to shopper`);
@@ -148,7 +148,7 @@ test("a table that one region makes, and a column that it gets, come to the othe
   assert.equal(rows[0].count, 2);
 });
 
-test("what the owner changes everywhere is made once in each region, also in one that was away", async () => {
+test("the owner's global schema change is applied once in each region, including one that was down", async () => {
   const everywhere = (statement: string, name: Name = "west", table = "orders") =>
     user(name).query(`select ${schema}.everywhere($1, $2)`, [table, statement]);
   await user("west").query(
@@ -190,7 +190,7 @@ test("what the owner changes everywhere is made once in each region, also in one
   );
 });
 
-test("a function decides about versions that lost, or leaves them to a person", async () => {
+test("a conflict function settles lost versions, or leaves them to an operator", async () => {
   await user("west").query(
     "create table wishes (id integer primary key, list text[], more jsonb); insert into wishes values (1), (2)",
   );
@@ -226,7 +226,7 @@ test("a function decides about versions that lost, or leaves them to a person", 
   });
 });
 
-test("while regions write the same rows, and one of them is away, no user's transaction fails, and all steps of all counters are there", async () => {
+test("concurrent writes to the same rows fail no transaction and lose no counter increment, even with a region down", async () => {
   const cart = "00000000-0000-4000-8000-000000000001";
   const until = performance.now() + 6000;
   let steps = 0;
@@ -276,7 +276,7 @@ test("while regions write the same rows, and one of them is away, no user's tran
   process.stdout.write(`# ${steps} steps, longest transaction ${Math.round(longestMs)} ms\n`);
 });
 
-test("a service hears how old rows of other regions may be", async () => {
+test("a service can query how stale the rows of other regions may be", async () => {
   await user("west").query("set role shopper");
   const age = () => sharedDataAge(user("west"));
   await world.until("all regions are heard", async () => (await age()) < 3000);
@@ -288,7 +288,7 @@ test("a service hears how old rows of other regions may be", async () => {
   await world.untilAllShare();
 });
 
-test("no other role can use the functions that take changes", async () => {
+test("no other role can use the functions that capture changes", async () => {
   const emptied = functionFor({ name: "profiles" } as Parameters<typeof functionFor>[0], "emptied");
   await user("west").query(
     "create schema own authorization shopper; set role shopper; create table own.bait ()",
@@ -300,7 +300,7 @@ test("no other role can use the functions that take changes", async () => {
   await user("west").query("reset role; drop schema own cascade");
 });
 
-test("code of a table's owner never runs with more rights than he or the sharing role has", async () => {
+test("a table owner's code never runs with more privileges than the owner or the replication role has", async () => {
   const west = user("west");
   const asShopper = (text: string, name: Name = "west") =>
     user(name).query(`set role shopper; ${text}; reset role`);
@@ -337,11 +337,11 @@ test("a version that waits for a decision is kept for longer than 30 days", asyn
   await west.query(`delete from ${schema}.lost where tab = 'old'`);
 });
 
-test("a column that says what was counted cannot be dropped", async () => {
+test("the bookkeeping column of a counter cannot be dropped", async () => {
   await assert.rejects(user("mid").query("alter table items drop column holdfast"), /has to stay/);
 });
 
-test("keys are the same in all sessions, and what later triggers change counts too", async () => {
+test("keys are encoded identically in all sessions, and changes by later triggers are captured", async () => {
   const west = user("west");
   await west.query(`create function touch() returns trigger language plpgsql as $$ begin NEW.changed := 'by ' || NEW.value; return NEW; end $$;
     create trigger set_changed before insert or update on readings for each row execute function touch()`);
@@ -359,7 +359,7 @@ test("keys are the same in all sessions, and what later triggers change counts t
   assert.deepEqual(gone, [{ key: '["2026-12-31 17:00:00+00", "s"]' }]);
 });
 
-test("what users write while a table cannot be shared counts afterwards", async () => {
+test("writes made while a table cannot be replicated are replicated afterwards", async () => {
   const mid = user("mid");
   await mid.query("insert into profiles (id, name) values ('u1', 'z'), ('u2', 'z')");
   await sameEverywhere(
@@ -378,7 +378,7 @@ test("what users write while a table cannot be shared counts afterwards", async 
   assert.deepEqual(rows, [{ id: "u1", name: "a" }]);
 });
 
-test("a region that was away for weeks keeps its writes, and what was removed meanwhile stays away", async () => {
+test("a region that was down for weeks keeps its writes, and rows deleted meanwhile stay deleted", async () => {
   await user("west").query("insert into profiles (id) values ('w1'), ('w2')");
   await sameEverywhere(
     "select id from profiles where id like 'w%' order by id",

@@ -1,7 +1,10 @@
 /**
- * Three regions under load while connections are cut, threads and servers are killed, and a standby takes over: all end equal, no event is left
- * out, nothing goes where it may not, and no user's write fails or waits because of it. Some seconds of it; an hour, in which waits count too:
- * `HOLDFAST_SOAK_MINUTES=60 node --test test/full/adapters/postgres/active-active/soak.test.ts`.
+ * Three regions under load while connections are cut, threads and servers are killed, and a standby takes
+ * over. All regions converge, no event is missing, no row reaches a forbidden region, and no client write
+ * fails or waits because of a fault.
+ *
+ * Runs for seconds by default. For an hour, in which waits are also checked:
+ *   `HOLDFAST_SOAK_MINUTES=60 node --test test/full/adapters/postgres/active-active/soak.test.ts`
  */
 import assert from "node:assert/strict";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-/** A PostgreSQL that others have made, and that clients use, becomes the first primary of a data store, with all that is in it. */
+/** An existing PostgreSQL cluster in use becomes a data store's first primary, with all of its contents. */
 import assert from "node:assert/strict";
 import { chownSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -81,7 +81,7 @@ async function titles(port: number): Promise<number> {
   }
 }
 
-test("a cluster that others have made is adopted where it stands, copied with its tablespaces, and keeps its settings", {
+test("an existing cluster is adopted in place, replicated with its tablespaces, and keeps its settings", {
   timeout: 120_000,
 }, async (t) => {
   await using old = await OldCluster.make("work_mem = 12MB\nmax_connections = 77\n");

@@ -1,4 +1,4 @@
-/** A cluster that was given back is adopted again, beside an agent that ran all the time, and its old copy goes on. */
+/** A released cluster is adopted again while its agent keeps running, and its old standby continues. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspectCluster, markForAdoption } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
@@ -10,7 +10,7 @@ import { OldCluster } from "../../../../adapters/postgres/old-cluster.ts";
 import { ok, within } from "../../../../contract/database.ts";
 import { until } from "../../../../edge/parts/edges.ts";
 
-test("a cluster is adopted, released and adopted again, with what was written in between, and its copy is not made anew", {
+test("a released cluster is adopted again with its newer writes, and its standby is not reseeded", {
   timeout: 120_000,
 }, async () => {
   await using old = await OldCluster.make("wal_keep_size = 64MB\n");
@@ -54,7 +54,7 @@ test("a cluster is adopted, released and adopted again, with what was written in
   await copy.end();
 });
 
-test("a copy can still be sealed when Holdfast's role was made anew, as by a release and the next adoption", {
+test("a standby can still be sealed after a release and adoption recreate Holdfast's role", {
   timeout: 120_000,
 }, async () => {
   await using old = await OldCluster.make();

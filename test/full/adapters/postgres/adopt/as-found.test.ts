@@ -1,4 +1,7 @@
-/** Clusters as people really have them: what adoption would break, "holdfast adopt --dry-run" names before it is changed. */
+/**
+ * Real-world clusters: `holdfast adopt --dry-run` reports what an adoption would break before anything
+ * changes.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import {
@@ -36,7 +39,7 @@ async function run(old: OldCluster, ...statements: readonly string[]): Promise<v
   await admin.end();
 }
 
-test("what is left of a restore, and of a backup tool, is named with what becomes of it", {
+test("leftovers of a restore and of a backup tool are reported with their consequences", {
   timeout: 60_000,
 }, async () => {
   const archives = "archive_mode = on\narchive_command = 'pgbackrest --stanza=main archive-push %p'\n";
@@ -80,7 +83,7 @@ test("what is left of a restore, and of a backup tool, is named with what become
   assert.deepEqual(others, []);
 });
 
-test("what would fail without a word after an adoption is named before it", {
+test("settings that would fail silently after an adoption are reported before it", {
   timeout: 120_000,
 }, async () => {
   await using old = await OldCluster.make(
@@ -156,7 +159,7 @@ test("what would fail without a word after an adoption is named before it", {
   );
 });
 
-test("a cluster whose configuration names a link to its data is still one of its distribution", {
+test("a cluster whose data directory is a symlink is still recognized as its distribution's", {
   timeout: 60_000,
 }, async (context) => {
   await using old = await OldCluster.make();
@@ -184,7 +187,7 @@ test("a cluster whose configuration names a link to its data is still one of its
   assert.ok(lstatSync(link).isSymbolicLink());
 });
 
-test("rules of included files keep their place among the others", { timeout: 60_000 }, async (context) => {
+test("pg_hba.conf rules from included files keep their order", { timeout: 60_000 }, async (context) => {
   const embedded = (await allInstallations()).find(({ name }) => name.includes("embedded"));
   await using old = await OldCluster.make("", embedded?.binDir);
   if (old.binaries.major < 16) return context.skip("PostgreSQL 15 has no included rules");
@@ -206,7 +209,7 @@ test("rules of included files keep their place among the others", { timeout: 60_
   assert.deepEqual(ident, ['"shop" /^(.*)@shop$ "\\1"']);
 });
 
-test("a full disk keeps the cluster as it is", {
+test("a full disk prevents the adoption, and leaves the cluster unchanged", {
   skip: process.getuid?.() !== 0 && "needs root",
 }, async () => {
   const mount = mkdtempSync(join(tmpdir(), "holdfast-full-"));
@@ -226,7 +229,7 @@ test("a full disk keeps the cluster as it is", {
   }
 });
 
-test("a cluster that could have no standby is adopted, and what it had left over keeps no copy from leading", {
+test("a cluster whose settings allowed no standby is adopted, and its leftovers do not block a failover", {
   timeout: 120_000,
 }, async (t) => {
   await using old = await OldCluster.make(
@@ -259,7 +262,7 @@ test("a cluster that could have no standby is adopted, and what it had left over
   await copy.end();
 });
 
-test("a cluster that is read-only by default and refuses DDL is adopted, and given back without anything of Holdfast's", {
+test("a cluster that is read-only by default and rejects DDL is adopted, and released without Holdfast's objects", {
   timeout: 120_000,
 }, async () => {
   const defaults = "default_transaction_read_only = on\ndefault_transaction_isolation = serializable\n";

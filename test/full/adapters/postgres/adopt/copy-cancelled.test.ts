@@ -1,4 +1,6 @@
-/** A copy of a primary that others run is cancelled: the member is then empty like any other, and guarded like any other. */
+/**
+ * After replication from an external primary is cancelled, the member is empty and protected like any other.
+ */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -20,7 +22,7 @@ import { makeOldPrimary, untilCopied } from "../../../../adapters/postgres/adopt
 import { Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 
-test("a copy that was cancelled and removed leaves nothing that applies to the member's next data", {
+test("a cancelled and removed copy leaves no state that affects the member's next data", {
   timeout: 120_000,
 }, async () => {
   const { old, from } = await makeOldPrimary();
@@ -48,7 +50,7 @@ test("a copy that was cancelled and removed leaves nothing that applies to the m
   assert.equal(findPostmaster(member.dataDir), null);
 });
 
-test("a copy that is cancelled again says what is left on the old primary, and nothing once all is removed", {
+test("a repeated cancellation reports leftovers on the old primary, until they are all removed", {
   timeout: 120_000,
 }, async () => {
   const { old, from } = await makeOldPrimary();

@@ -1,4 +1,4 @@
-/** A member takes the writes of a running Patroni cluster over, and Patroni lets nobody lead any more. */
+/** A member takes over the writes of a running Patroni cluster, and Patroni promotes no member afterwards. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";

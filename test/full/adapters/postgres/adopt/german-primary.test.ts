@@ -1,4 +1,4 @@
-/** An old primary that speaks German is copied as any other. */
+/** An old primary with German messages is replicated like any other. */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -19,7 +19,7 @@ const binDir = (installation as { binDir: string }).binDir;
 process.env.LANGUAGE = "de";
 const conf = `lc_messages = '${translated.lc_messages}'\nwal_keep_size = 0\n`;
 
-test("a copy that lacks WAL which the primary has removed is made anew (COPY-2)", {
+test("a standby is reseeded if the primary has removed WAL that it needs (COPY-2)", {
   timeout: 120_000,
 }, async () => {
   const { old, from } = await makeOldPrimary(conf, binDir);
@@ -49,7 +49,7 @@ test("a copy that lacks WAL which the primary has removed is made anew (COPY-2)"
   await untilCopied(copy);
 });
 
-test("the line that its pg_hba.conf lacks names the address of this host", {
+test("the missing pg_hba.conf rule is reported with this host's address", {
   timeout: 60_000,
 }, async () => {
   const { old, from } = await makeOldPrimary(conf, binDir);

@@ -1,4 +1,7 @@
-/** The agent, or the old primary, is killed at each step of a handover: never do both write, and the next attempt completes it. */
+/**
+ * The agent or the old primary is killed at each step of a handover: both never write, and the next attempt
+ * completes it.
+ */
 import assert from "node:assert/strict";
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";

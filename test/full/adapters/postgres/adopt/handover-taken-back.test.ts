@@ -1,4 +1,4 @@
-/** A handover that is taken back or given up: one of the two accepts writes, never both, and never neither. */
+/** A handover that is rolled back or abandoned leaves exactly one server that accepts writes. */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -52,7 +52,7 @@ async function run(old: OldCluster, { user }: OldPrimary, text: string): Promise
 const write = (old: OldCluster, from: OldPrimary) =>
   run(old, from, "insert into kept (note) values ('kept')");
 
-test("an old primary is stopped only by an order that stands, and only for a copy that follows it", {
+test("an old primary is stopped only by a valid order, and only for a standby that follows it", {
   timeout: 180_000,
 }, async () => {
   const { old, from } = await makeOldPrimary();
@@ -96,7 +96,7 @@ test("an old primary is stopped only by an order that stands, and only for a cop
   assert.equal(rows[0].rows, 3);
 });
 
-test("a copy whose agent ended before its first start is not taken for one that was promoted", {
+test("a standby whose agent died before its first start is not mistaken for a promoted one", {
   timeout: 120_000,
 }, async () => {
   const { old, from } = await makeOldPrimary();
@@ -117,7 +117,7 @@ test("a copy whose agent ended before its first start is not taken for one that 
   else await write(old, from);
 });
 
-test("an order that comes late changes nothing: an earlier one is carried out, or the copy is cancelled", {
+test("a late order changes nothing once an earlier one was executed or the copy was cancelled", {
   timeout: 120_000,
 }, async () => {
   const { old, from } = await makeOldPrimary();
@@ -146,7 +146,7 @@ test("an order that comes late changes nothing: an earlier one is carried out, o
   assert.equal(handoverOf(member)?.phase, "taken");
 });
 
-test("an old primary that goes on as before is never marked as one that cannot write", {
+test("an old primary that keeps accepting writes is never marked as stopped", {
   timeout: 120_000,
 }, async () => {
   const { old, from } = await makeOldPrimary();

@@ -1,4 +1,7 @@
-/** Whoever adopts a cluster, or gives it back, may be killed at each step: the old server runs or ours does, never both, and it goes on. */
+/**
+ * An adoption or release may be killed at any step: the old and the new server never both run, and it can be
+ * resumed.
+ */
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -58,7 +61,7 @@ function postmasters({ dataDir }: OldCluster): number {
   return findTree(treePathsOf(dataDir)).filter((each) => each.isPostmaster).length;
 }
 
-test("an adoption that is killed at any step leaves one server or none, and goes on when it is begun again", {
+test("an adoption killed at any step leaves at most one server, and resumes when it is started again", {
   timeout: 240_000,
 }, async (t) => {
   await using old = await OldCluster.make();
@@ -105,7 +108,7 @@ test("an adoption that is killed at any step leaves one server or none, and goes
   assert.ok(3 <= cuts, `only ${cuts} were killed in time`);
 });
 
-test("a cluster that does not start under Holdfast runs again as before, and waits for a person", {
+test("a cluster that fails to start under Holdfast is restarted as before, and waits for an operator", {
   timeout: 60_000,
 }, async () => {
   await using old = await OldCluster.make();

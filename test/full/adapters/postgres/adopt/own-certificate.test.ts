@@ -1,4 +1,6 @@
-/** A cluster with TLS of its own, as Debian makes each, is adopted: others copy it also when they refuse plain text. */
+/**
+ * An adopted cluster with its own TLS setup, as on Debian, can be replicated even when plaintext is rejected.
+ */
 import assert from "node:assert/strict";
 import { chmodSync, chownSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -23,7 +25,7 @@ const leafOf = async (authority: CertificateAuthority, name: string) => {
   return key + certificate;
 };
 
-test("the copies of an adopted cluster with TLS are made before and after plain text is refused", async (t) => {
+test("standbys of an adopted TLS cluster are seeded both before and after plaintext is rejected", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-snakeoil-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   chmodSync(folder, 0o755);

@@ -1,4 +1,4 @@
-/** A cluster that was to run as before, and does not start. */
+/** A cluster that fails to start again with its original configuration. */
 import assert from "node:assert/strict";
 import { appendFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** An archive in a store that fails, is locked or cannot be read, and on a disk that is full: afterwards it has no gap. */
+/** An archive has no gap after a failing, locked or unreadable bucket, or a full disk. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdirSync, rmSync, statfsSync, writeFileSync } from "node:fs";
@@ -31,7 +31,7 @@ async function requireWhole(lab: Lab, place: Objects, rows: number, signal: Abor
 }
 
 test(
-  "a store that answers 500, 503, 412, slowly, with half a body or not at all gets no gap, and ends no restore early",
+  "a bucket with errors, slow or truncated responses, or timeouts causes no gap and no shortened restore",
   options,
   async ({ signal }) => {
     assert.ok(s3);
@@ -67,7 +67,7 @@ test(
 );
 
 test(
-  "a key that may only write keeps an archive through a failover, in a bucket with Object Lock",
+  "write-only credentials keep an archive complete through a failover, in a bucket with Object Lock",
   options,
   async ({ signal }) => {
     assert.ok(s3);
@@ -103,7 +103,7 @@ test(
   },
 );
 
-test("a full disk stops an archive with its reason, keeps no half of a base backup, and leaves no gap", {
+test("a full disk stops archiving with the reason, and leaves no partial base backup and no gap", {
   timeout: 300_000,
 }, async (t) => {
   const { signal } = t;
@@ -139,7 +139,7 @@ test("a full disk stops an archive with its reason, keeps no half of a base back
   }
 });
 
-test("what others remove of the last base backup, or of the WAL after it, is found", async ({ signal }) => {
+test("external deletion of the last base backup, or of the WAL after it, is detected", async ({ signal }) => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const [a] = (await lab.cluster(0)) as [Database];
   const path = join(lab.root, "archive");

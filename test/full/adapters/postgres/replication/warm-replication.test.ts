@@ -1,4 +1,6 @@
-/** A standby that is far from the next primary, with real PostgreSQL and a way that takes 40 ms in each direction. */
+/**
+ * A standby that is far from the next primary, with real PostgreSQL and a delay of 40 ms in each direction.
+ */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -47,7 +49,7 @@ async function prepare(lab: Lab, way: Relay): Promise<Far> {
 }
 
 for (const isBehind of [false, true])
-  void test(`a far standby ${isBehind ? "that lacks the tail " : ""}streams from whom it expected without connecting anew`, {
+  void test(`a distant standby ${isBehind ? "that lacks the tail " : ""}streams from the expected new primary without reconnecting`, {
     timeout: 90_000,
   }, async () => {
     await using lab = await Lab.make(binDir);
@@ -84,7 +86,9 @@ for (const isBehind of [false, true])
     assert.equal(after.epoch, 2);
   });
 
-void test("who was not expected, or goes, is followed as by anybody", { timeout: 90_000 }, async () => {
+void test("an unexpected primary, or a lost prepared connection, falls back to an ordinary connection", {
+  timeout: 90_000,
+}, async () => {
   await using lab = await Lab.make(binDir);
   await using way = await startRelay(lab.member("pg-b").address.port, delayMs);
   const { a, b, c, upstream } = await prepare(lab, way);

@@ -1,4 +1,4 @@
-/** A member names what will keep people from their database, or does so already: expired passwords, and transaction numbers that run out. */
+/** A member reports what blocks clients now or soon: expired passwords and transaction ID wraparound. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "../../../../../src/adapters/postgres/until.ts";

@@ -1,4 +1,4 @@
-/** Settings that a person gives are judged by the installed PostgreSQL before anything is stopped for them. */
+/** User settings are validated by the installed PostgreSQL before anything is stopped. */
 import assert from "node:assert/strict";
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-/** The commands of the guide start what a purge has left of a primary, and it takes writes. */
+/** The guide's commands start a primary's data after a purge, and it accepts writes. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync, rmSync } from "node:fs";

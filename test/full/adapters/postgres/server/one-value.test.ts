@@ -1,4 +1,4 @@
-/** What plans ask of people's data: one value, from a login that can read and do nothing else, whatever the query tries. */
+/** Plan queries read one value through a read-only login, whatever the query attempts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "../../../../../src/adapters/postgres/until.ts";

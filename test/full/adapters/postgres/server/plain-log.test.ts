@@ -1,4 +1,4 @@
-/** People have the log elsewhere, or in their language: a server that does not start still says why. */
+/** A server that fails to start reports the reason, even if its log is redirected or translated. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:net";

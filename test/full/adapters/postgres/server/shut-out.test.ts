@@ -1,4 +1,7 @@
-/** A data folder that a careless chmod or chown has closed to a PostgreSQL that runs: its sessions go on, and no new one begins. */
+/**
+ * A chmod or chown locks a running PostgreSQL out of its data directory: sessions continue, but no new one
+ * starts.
+ */
 import assert from "node:assert/strict";
 import { chmodSync } from "node:fs";
 import { test } from "node:test";

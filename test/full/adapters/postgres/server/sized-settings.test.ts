@@ -1,4 +1,4 @@
-/** PostgreSQL gets memory by the size of its host, and starts also where it is given less. */
+/** PostgreSQL's memory settings follow the host's size, and it still starts if it gets less. */
 import assert from "node:assert/strict";
 import { chmodSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -1,4 +1,4 @@
-/** Variables of the shell and settings of people change neither what an agent does nor whether a standby takes over. */
+/** Shell variables and user settings affect neither an agent's actions nor a standby's takeover. */
 import assert from "node:assert/strict";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
