@@ -139,14 +139,14 @@ const elsewhere: Readonly<Record<string, string>> = {
   "continues in": "with etcd, losing a second region of three stops writes",
   "nothing is lost":
     "a decision that needs an operator comes first, with the lossless option before the lossy one",
-  "loses nothing": "a person who may accept a loss hears whose return would save the writes",
+  "loses nothing": "a suggestion to accept data loss names the hosts whose return would avoid it",
   "No write is lost": "dialogs describe only effects that hold in the current state",
-  "live from": "a status that has waited on a slow line is not called live, and a new one is fetched",
+  "live from": "a status delayed by a slow link is not shown as live, and a new one is fetched",
   "customers would not notice": "with etcd, losing a second region of three stops writes",
   "agent alive": "an agent's report is shown as stale once its next heartbeat is overdue",
   "Resolved: the alert":
-    "it loads in three files, offers a loss of writes only where the agent advises it, and nothing at a silent agent",
-  "Existing rows are not changed": "a returned member names the transactions and tables that were set aside",
+    "the console loads in three files, offers data loss only if advised, and no action at an unresponsive agent",
+  "Existing rows are not changed": "a rejoined member reports its diverged transactions and their tables",
 };
 
 const saidOf = (view: StatusView) => {

@@ -1,4 +1,7 @@
-/** `doctor dns` and `probe` against an edge that runs with what its topology says, a parent that delegates, and a resolver. */
+/**
+ * `doctor dns` and `probe` against an edge configured from its topology, a delegating parent zone, and a
+ * resolver.
+ */
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -73,7 +76,7 @@ async function doctor(...more: readonly string[]) {
   return { code, lines: (JSON.parse(stdout) as { lines: readonly Line[] }).lines };
 }
 
-test("probe tries every way in, and its exit code says whether all of them answer", async () => {
+test("probe tries every entry point, and its exit code shows whether all of them respond", async () => {
   const { code, stdout } = await holdfast(["probe", file, "--json", "--timeout", "5s"]);
   const { entrances, isCutOff } = JSON.parse(stdout) as {
     entrances: readonly { what: string; sight: string }[];
@@ -90,7 +93,7 @@ test("probe tries every way in, and its exit code says whether all of them answe
   assert.deepEqual([code, isCutOff], [sights.get("edge-west orders-db") === "up" ? 0 : 1, false], stdout);
 });
 
-test("probe measures how far the regions are, and prints the rule for a network", async () => {
+test("probe measures the round trip to each region, and prints the rule for a network", async () => {
   const near = (network: string) => holdfast(["probe", file, "--near", network]);
   const { code, stdout } = await near("198.51.100.0/24");
   const [distance, , ...rule] = stdout.trimEnd().split("\n");
@@ -100,7 +103,7 @@ test("probe measures how far the regions are, and prints the rule for a network"
   assert.deepEqual([wrong.code, wrong.stdout], [3, ""]);
 });
 
-test("doctor dns judges delegation, glue and what a resolver keeps", {
+test("doctor dns checks delegation, glue and a resolver's cache", {
   skip: missing("knotd", "unbound"),
 }, async () => {
   const parents = join(dir.path, "parent");
@@ -143,7 +146,7 @@ ns1.orders A ${address}
   assert.match(found.lines[2]?.measured ?? "", /ns1\.orders\.example is 192\.0\.2\.1/);
 });
 
-test("where nothing answers, a probe accuses no region and the doctor finds a problem", async () => {
+test("when nothing responds, probe blames no region and doctor reports a problem", async () => {
   await edge.close();
   const { code, stdout } = await holdfast(["probe", file]);
   assert.equal(code, 4);

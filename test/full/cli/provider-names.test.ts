@@ -1,4 +1,4 @@
-/** `doctor dns` as a dry run for names at a provider, played by a server on this machine. */
+/** `doctor dns` as a dry run for DNS records at a provider, simulated by a local server. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

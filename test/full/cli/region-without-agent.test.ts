@@ -1,4 +1,7 @@
-/** A region that serves without an agent: another region's agent hands its edge the table, and status says that it has no vote. */
+/**
+ * A region without an agent: another region's agent sends its edge the routing table, and status shows that
+ * it has no vote.
+ */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -12,7 +15,7 @@ import { startOrigin } from "../../edge/parts/origins.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 
-test("people are served by the edge of a region without an agent", async () => {
+test("the edge of a region without an agent serves clients", async () => {
   await using origin = await startOrigin((_request, response) => response.end("served"));
   using home = folder();
   const [agent, http, admin, farHttp, farAdmin] = await findFreePorts(5);

@@ -1,4 +1,7 @@
-/** `holdfast store migrate` as a user runs it: a real etcd, both ways, killed in the middle, and regions that move house. */
+/**
+ * `holdfast store migrate` as a user runs it: with a real etcd, in both directions, interrupted, and with a
+ * restart of the regions.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -92,7 +95,7 @@ function readWith(open: () => ReturnType<typeof openEtcdStore>) {
   };
 }
 
-test("records move from SQLite to etcd and back with their content, and agents refuse the store that was left", {
+test("records migrate from SQLite to etcd and back unchanged, and agents refuse the old store", {
   timeout: 120_000,
 }, async (context) => {
   if (!cluster) return leaveOut(context);
@@ -119,7 +122,7 @@ test("records move from SQLite to etcd and back with their content, and agents r
   assert.deepEqual(await read.sqlite(), records);
 });
 
-test("a command that is killed at whatever moment is gone on with, and nothing is lost", {
+test("a migration killed at any moment can be resumed without loss", {
   timeout: 180_000,
 }, async (context) => {
   if (!cluster) return leaveOut(context);
@@ -145,7 +148,7 @@ test("a command that is killed at whatever moment is gone on with, and nothing i
   }
 });
 
-test("what makes no sense, what is not there and what does not answer have exit codes of their own", {
+test("invalid, missing and unreachable stores each have their own exit code", {
   timeout: 60_000,
 }, async (context) => {
   if (!cluster) return leaveOut(context);
@@ -164,7 +167,7 @@ test("what makes no sense, what is not there and what does not answer have exit 
   assert.equal((await move(dead, files.etcd)).code, 3);
 });
 
-test("what is stopped, moved to etcd and started again leads on with every row, in a fresh epoch", {
+test("an installation restarted after a migration to etcd keeps every row, in a new epoch", {
   timeout: 300_000,
 }, async (context) => {
   if (!hasEtcd) return leaveOut(context);

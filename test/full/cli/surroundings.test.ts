@@ -1,4 +1,6 @@
-/** Commands on hosts of other people: a full disk for their output, a user without a name, readers that are gone. */
+/**
+ * Commands in awkward environments: a full disk for their output, a user without a name, and closed pipes.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -26,7 +28,7 @@ async function writeTopology(folder: string): Promise<number> {
   return agent;
 }
 
-test("a command under its name elsewhere is found", async () => {
+test("command names from other tools lead to a suggestion of an existing command", async () => {
   const run = await holdfast(["promote", "pg-west"]);
   assert.match(run.stderr, /unknown command 'promote'\n\(Did you mean switchover, or failover if/);
   assert.equal(run.code, 2);
@@ -36,7 +38,7 @@ test("a command under its name elsewhere is found", async () => {
   }
 });
 
-test("folders of a host can be entered by the user who runs everything, whatever the umask", (t) => {
+test("the service user can enter a host's directories, whatever the umask", (t) => {
   using home = folder();
   const before = process.umask(0o077);
   t.after(() => process.umask(before));
@@ -47,7 +49,7 @@ test("folders of a host can be entered by the user who runs everything, whatever
     assert.equal(statSync(path).mode & 0o777, 0o755, path);
 });
 
-test("sessions that nobody could ask for are unknown, not none", async () => {
+test("sessions that could not be queried are reported as unknown, not as none", async () => {
   using home = folder();
   await writeTopology(home.path);
   writeFileSync(join(home.path, "token"), "t");
@@ -57,7 +59,7 @@ test("sessions that nobody could ask for are unknown, not none", async () => {
   assert.equal(run.code, 4);
 });
 
-test("output that finds no room is told in a line", { skip: hasFullDevice }, async () => {
+test("a full disk for the output causes a one-line error", { skip: hasFullDevice }, async () => {
   using home = folder();
   await writeTopology(home.path);
   const full = openSync("/dev/full", "w");
@@ -106,14 +108,14 @@ test("an agent serves although the disk of its log is full", { skip: hasFullDevi
   }
 });
 
-test("a user without a name and a home folder gets an answer", onlyRoot, async () => {
+test("a user without a name or home directory gets an ordinary error message", onlyRoot, async () => {
   using home = folder();
   await writeTopology(home.path);
   chmodSync(home.path, 0o755);
   assert.match(await statusAsNobody(home.path, "none"), /^cannot read the agents' token from none/);
 });
 
-test("who may not read the token is told how to ask all the same", onlyRoot, async () => {
+test("a user who cannot read the token is told to use sudo or log in", onlyRoot, async () => {
   using home = folder();
   await writeTopology(home.path);
   chmodSync(home.path, 0o755);

@@ -1,4 +1,4 @@
-/** What people see of `validate`, `check`, `schema` and `diff`: the text, the streams and the exit codes. */
+/** The output of `validate`, `check`, `schema` and `diff`: text, streams and exit codes. */
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -19,7 +19,7 @@ function write(name: string, text: string | Uint8Array): string {
   return name;
 }
 
-test("validate finds holdfast.yaml by itself, and says what is in it", async () => {
+test("validate finds holdfast.yaml by default, and summarizes it", async () => {
   write("holdfast.yaml", three);
   const { code, stdout, stderr } = await holdfast(["validate"], inFolder);
   assert.equal(code, exit.ok);
@@ -28,7 +28,7 @@ test("validate finds holdfast.yaml by itself, and says what is in it", async () 
   assert.match(stdout, /orders, tier 0: 99.99 %, RTO 15 s, RPO 0 s\n/);
 });
 
-test("without a file it says where a first one comes from, and that place is there", async () => {
+test("without a file, validate points to init and to an existing examples directory", async () => {
   const empty = mkdtempSync(join(folder, "empty-"));
   const { code, stderr } = await holdfast(["validate"], { cwd: empty });
   assert.equal(code, exit.invalid);
@@ -75,7 +75,7 @@ test("a file in another encoding names the place, and how to save it", async () 
   );
 });
 
-test("validate shows both places of something that is there twice", async () => {
+test("validate shows both locations of a duplicate", async () => {
   const broken = edit(three, "name: pg-north", "name: pg-west");
   const { stderr } = await holdfast(["validate", write("twice.yaml", broken)], inFolder);
   assert.match(stderr, /--> twice.yaml:73:13\n {3}\|\n73 \| .*\n {3}\| +\^{7} DataStore/);
@@ -100,7 +100,7 @@ test("validate --json is JSON whatever the file holds, with the same exit code",
   assert.match(JSON.parse(absent.stdout).because, /no such file/);
 });
 
-test("validate warns of what may not be meant, and refuses what cannot work, as check does", async () => {
+test("validate warns of questionable settings and rejects unworkable ones, as check does", async () => {
   const doubtful = write("doubtful.yaml", edit(three, "./data/pg-west", "~/pg-west"));
   const vain = write("vain.yaml", three.replaceAll(", healthPath: /healthz", ", weight: 0"));
   const { stdout } = await holdfast(["validate", "--json", doubtful], inFolder);
@@ -130,7 +130,7 @@ test("validate warns of what may not be meant, and refuses what cannot work, as 
   assert.equal((await holdfast(["diff", vain, doubtful], inFolder)).code, exit.ok);
 });
 
-test("validate refuses a zone file that edges would not serve, and takes one that is on another host", async () => {
+test("validate rejects an invalid zone file, and accepts one that is on another host", async () => {
   const text = edit(
     three,
     "admin: 127.0.0.1:8111",
@@ -154,7 +154,7 @@ spec:
   assert.match(stderr, /^error: \S+\/shop.zone: line 2: .*\n +--> named.yaml:\d+:9\n/);
 });
 
-test("validate takes several files, as pipelines name them, and a folder is told how", async () => {
+test("validate accepts several files, and explains how to validate a directory", async () => {
   const files = [write("good.yaml", three), write("bad.yaml", edit(three, "mode: auto", "mode: never"))];
   const { code, stdout, stderr } = await holdfast(["validate", ...files], inFolder);
   assert.equal(code, exit.invalid);
@@ -173,7 +173,7 @@ test("validate shows a hundred problems, and says how many more there are", asyn
   assert.match(stderr, /\.\.\. and 81 more; --json lists all\n\n<stdin> is not valid: 181 problems\n$/);
 });
 
-test("a file that cannot be read is told with what to do", async () => {
+test("an unreadable file is reported with a remedy", async () => {
   const absent = await holdfast(["check", "absent.yaml"], inFolder);
   assert.equal(absent.code, exit.invalid);
   assert.match(absent.stderr, /cannot read absent.yaml: no such file\n.*help/);
@@ -182,14 +182,14 @@ test("a file that cannot be read is told with what to do", async () => {
   assert.match(binary.stderr, /damaged UTF-16 text: save it as UTF-8/);
 });
 
-test("no file can move the cursor of who reads its problems", async () => {
+test("control characters in a file are escaped in its error messages", async () => {
   const hostile = edit(three, "mode: auto", 'mode: "\\e[31m" # \u001b[2J\u202e');
   const { stderr } = await holdfast(["validate", write("hostile.yaml", hostile)], inFolder);
   for (const mover of ["\u001b", "\u202e"]) assert.ok(!stderr.includes(mover));
   assert.match(stderr, /mode: "\\e\[31m" # ·\[2J·/);
 });
 
-test("check tells the worst case step by step and exits with 0 when promises can be kept", async () => {
+test("check shows the worst case step by step, and exits with 0 if the objectives can be met", async () => {
   for (const name of exampleNames) {
     const { code, stdout } = await holdfast(["check", write(name, exampleText(name))], inFolder);
     assert.equal(code, exit.ok, stdout);
@@ -197,7 +197,7 @@ test("check tells the worst case step by step and exits with 0 when promises can
   }
 });
 
-test("check exits with 7 and points to whose promise cannot be kept", async () => {
+test("check exits with 7 and points to the objective that cannot be met", async () => {
   const { code, stdout } = await holdfast(
     ["check", write("tight.yaml", edit(three, "rto: 15s", "rto: 3s"))],
     inFolder,
@@ -207,7 +207,7 @@ test("check exits with 7 and points to whose promise cannot be kept", async () =
   assert.match(stdout, /\^{6} recovery-exceeds-rto\n {3}= help: set leaseProfile: fast/);
 });
 
-test("check --round-trip changes the arithmetic, and refuses what is no duration", async () => {
+test("check --round-trip changes the calculation, and rejects an invalid duration", async () => {
   const slow = await holdfast(["check", "--json", "--round-trip", "80ms"], inFolder);
   const { assumptions, recovery } = JSON.parse(slow.stdout);
   assert.equal(assumptions.roundTripMs, 80);
@@ -217,7 +217,7 @@ test("check --round-trip changes the arithmetic, and refuses what is no duration
   assert.match(wrong.stderr, /such as 80ms/);
 });
 
-test("diff tells what changes and what to beware of; --exit-code tells whether", async () => {
+test("diff lists changes and warnings, and --exit-code shows whether there are any", async () => {
   write("after.yaml", edit(three, "./data/pg-west", "./data/moved"));
   const changed = await holdfast(["diff", "--exit-code", "holdfast.yaml", "after.yaml"], inFolder);
   assert.equal(changed.code, exit.failed);
@@ -233,7 +233,7 @@ test("diff tells what changes and what to beware of; --exit-code tells whether",
   assert.match(same.stdout, /are equivalent/);
 });
 
-test("diff shows a new service as it stands in the file, and of a removed one the name", async () => {
+test("diff shows a new service in full, and only the name of a removed one", async () => {
   const [orders = ""] = three.split("\n---\n").filter((text) => text.includes("kind: Service"));
   const more = `${three.trimEnd()}\n---\n${edit(orders, "name: orders", "name: billing")}\n`;
   const [before, after] = [write("one.yaml", three), write("two.yaml", more)];
@@ -263,7 +263,7 @@ test("schema prints a JSON Schema", async () => {
   assert.match(JSON.parse(stdout).$schema, /draft-07/);
 });
 
-test("a command that does not exist is wrong usage, with the nearest", async () => {
+test("an unknown command is a usage error that suggests the nearest one", async () => {
   const { code, stderr } = await holdfast(["validat"]);
   assert.equal(code, exit.usage);
   assert.match(stderr, /Did you mean validate\?/);
@@ -277,7 +277,7 @@ test("every command's help has an example, and asking for help is no error", asy
   }
 });
 
-test("every exit code is distinct and told by --help", async () => {
+test("every exit code is distinct and listed by --help", async () => {
   const codes = Object.values(exit);
   assert.equal(new Set(codes).size, codes.length);
   const { stdout } = await holdfast(["--help"]);

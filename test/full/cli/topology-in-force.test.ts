@@ -17,7 +17,7 @@ const [file1, applied, file2] = (["fast", "balanced", "cautious"] as const).map(
   composed(profile),
 ) as [string, string, string];
 
-test("the applied topology counts until a person changes the file", (context) => {
+test("the applied topology stays in force until an operator changes the file", (context) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-in-force-"));
   context.after(() => rmSync(folder, { recursive: true, force: true }));
   const file = join(folder, "holdfast.yaml");
@@ -62,7 +62,7 @@ test("the applied topology counts until a person changes the file", (context) =>
   assert.deepEqual(started(), ["fast", 0, null], "a damaged copy counts for nothing");
 });
 
-test("commands on a host work on the topology that was applied, and on another file as it is", (context) => {
+test("commands on a host use the applied topology, and read any other file as it is", (context) => {
   const stateDir = mkdtempSync(join(tmpdir(), "holdfast-running-"));
   context.after(() => rmSync(stateDir, { recursive: true, force: true }));
   const host = { file: join(stateDir, "holdfast.yaml"), stateDir };
@@ -76,7 +76,7 @@ test("commands on a host work on the topology that was applied, and on another f
   assert.deepEqual(found, ["balanced", "fast"]);
 });
 
-test("a command that acts by a file says so if the host runs something else", async (context) => {
+test("a command that acts on a file warns if the host runs another topology", async (context) => {
   const stateDir = mkdtempSync(join(tmpdir(), "holdfast-outdated-"));
   context.after(() => rmSync(stateDir, { recursive: true, force: true }));
   const file = join(stateDir, "holdfast.yaml");
@@ -97,7 +97,7 @@ test("a command that acts by a file says so if the host runs something else", as
   assert.equal(await warns("backup", "list"), true);
 });
 
-test("check judges what was applied, unless somebody has edited the file of the host since", async (context) => {
+test("check uses the applied topology, unless the host's file was edited since", async (context) => {
   const stateDir = mkdtempSync(join(tmpdir(), "holdfast-checked-"));
   context.after(() => rmSync(stateDir, { recursive: true, force: true }));
   const file = join(stateDir, "holdfast.yaml");
@@ -115,7 +115,7 @@ test("check judges what was applied, unless somebody has edited the file of the 
   assert.match(await verdict(), /^holdfast\.yaml can/);
 });
 
-test("a command finds the folders that its host was set up with, unless it is given others", (context) => {
+test("a command uses the directories that its host was set up with, unless others are given", (context) => {
   const configDir = mkdtempSync(join(tmpdir(), "holdfast-folders-"));
   context.after(() => rmSync(configDir, { recursive: true, force: true }));
   const foldersWith = (...args: readonly string[]) => {

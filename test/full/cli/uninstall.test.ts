@@ -26,7 +26,7 @@ const [config, state, shared] = ["etc", "state", "shared"].map((name) => join(ho
 ];
 const place = ["--config-dir", config, "--state-dir", state];
 
-test("a purge keeps databases, backups and files of others, also in folders that the topology names for state", async () => {
+test("a purge keeps databases, backups and foreign files, even inside the topology's state directories", async () => {
   const regions = ["--region=west=127.0.25.1", "--region=east=127.0.25.2", "--witness=north=127.0.25.3"];
   const user = process.getuid?.() === 0 ? ["--user", "root"] : [];
   const init = ["init", "--name", "shop", ...regions, "--here", "west", "--no-start", ...place, ...user];
@@ -101,7 +101,7 @@ test("a purge keeps databases, backups and files of others, also in folders that
   assert.match(stdout, /No host of shop runs, as far as/);
 });
 
-test("a host that leads what no other region can take over ends only by force", async (t) => {
+test("a host with a primary that no other region can take over is uninstalled only by force", async (t) => {
   const folders = ["--config-dir", join(home, "last-etc"), "--state-dir", join(home, "last-state")];
   const regions = ["--region=west=127.0.25.4", "--region=east=127.0.25.5", "--witness=north=127.0.25.6"];
   const user = process.getuid?.() === 0 ? ["--user", "root"] : [];

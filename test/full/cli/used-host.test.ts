@@ -1,4 +1,4 @@
-/** "init" and "join" on a host that is not empty: they say what is in their way, and leave it as it is. */
+/** `init` and `join` on a host that is not empty report what is in their way, and leave it unchanged. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import {
@@ -30,7 +30,7 @@ after(() => rmSync(home, { recursive: true, force: true }));
 const [configDir, stateDir] = [join(home, "etc"), join(home, "state")];
 const place = ["--config-dir", configDir, "--state-dir", stateDir, "--no-start"];
 
-test("init does not begin with the control store of an earlier installation", async () => {
+test("init refuses to use the control store of an earlier installation", async () => {
   mkdirSync(join(stateDir, "etcd", "member"), { recursive: true });
   const regions = [
     "--region",
@@ -46,14 +46,14 @@ test("init does not begin with the control store of an earlier installation", as
   assert.ok(!existsSync(configDir));
 });
 
-test("a root without a login shell has the programs of root too", () => {
+test("root's sbin directories are added to a PATH that lacks them", () => {
   assert.equal(withRootPrograms("/usr/bin:/bin"), "/usr/bin:/bin:/usr/local/sbin:/usr/sbin:/sbin");
   assert.equal(withRootPrograms("/sbin:/usr/bin"), "/sbin:/usr/bin:/usr/local/sbin:/usr/sbin");
 });
 
 const skip = process.getuid?.() !== 0 && "needs root";
 
-test("a state folder from a disk of another host goes to the user who runs it here", { skip }, async () => {
+test("a state directory from another host's disk is given to the local service user", { skip }, async () => {
   const [config, state] = [join(home, "moved", "etc"), join(home, "moved", "state")];
   const journal = join(state, "journal.jsonl");
   mkdirSync(state, { recursive: true });
@@ -76,7 +76,7 @@ test("a state folder from a disk of another host goes to the user who runs it he
   assert.equal(statSync(journal).uid, statSync(join(config, "secrets", "token")).uid);
 });
 
-test("init does not begin beside the database of an earlier installation", async () => {
+test("init refuses to run next to the database of an earlier installation", async () => {
   const [config, state] = [join(home, "purged", "etc"), join(home, "purged", "state")];
   mkdirSync(join(state, "pg-west"), { recursive: true });
   writeFileSync(join(state, "pg-west", "PG_VERSION"), "15\n");
@@ -99,7 +99,7 @@ test("init does not begin beside the database of an earlier installation", async
   assert.ok(!existsSync(config));
 });
 
-test("a cluster that its package made is empty until somebody creates something in it", async () => {
+test("a cluster created by its package counts as unused until an object is created in it", async () => {
   const account = { name: "", uid: -1, gid: -1, switches: false };
   const { found } = await discover({ account });
   assert.ok(found);
@@ -124,7 +124,7 @@ test("a cluster that its package made is empty until somebody creates something 
   assert.equal(isUnused(folder), false);
 });
 
-test("init installs what is missing when it is asked to, and says how when it is not", async () => {
+test("init installs missing packages on request, and otherwise prints how to", async () => {
   // The distribution's part is played: what counts is what the command makes of it.
   const programs = join(home, "programs");
   mkdirSync(programs);
@@ -150,7 +150,7 @@ test("init installs what is missing when it is asked to, and says how when it is
   );
 });
 
-test("join says why it does not go on with a topology whose region is not known", async () => {
+test("join explains why it stops when the host's region is unknown", async () => {
   mkdirSync(configDir);
   writeFileSync(join(configDir, "holdfast.yaml"), composed());
   const address = { host: "127.0.0.1", port: 1 };
@@ -161,7 +161,7 @@ test("join says why it does not go on with a topology whose region is not known"
   assert.deepEqual(readdirSync(configDir), ["holdfast.yaml"]);
 });
 
-test("a host whose state folder is gone says so, and a join makes it again", async () => {
+test("a host reports its missing state directory, and join recreates it", async () => {
   const kept = join(home, "kept");
   mkdirSync(kept);
   writeFileSync(join(kept, "holdfast.yaml"), composed());

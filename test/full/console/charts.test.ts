@@ -1,4 +1,4 @@
-/** The last hour of a data store, drawn in a real browser: what copies had not received, and what they had not replayed. */
+/** A data store's charts of the last hour in a real browser: the receive and replay lag of standbys. */
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { chromium } from "playwright-core";
@@ -62,7 +62,7 @@ after(async () => {
   await api.close();
 });
 
-test("an epoch of seconds, and the time without a primary, are seen in who led", async () => {
+test("the primary timeline shows short epochs, and periods without a primary", async () => {
   const terms = [
     [0, 2, "pg-west"],
     [10, 2, null],
@@ -85,7 +85,7 @@ test("an epoch of seconds, and the time without a primary, are seen in who led",
   ]);
 });
 
-test("replay that was held up is a chart of its own, beside a copy that received everything", {
+test("replay lag has its own chart, even for a standby that has received everything", {
   timeout: 60_000,
 }, async () => {
   const { port } = await api.listen({ host: "127.0.0.1", port: 0 });

@@ -1,4 +1,7 @@
-/** A person logs in to the console at a real identity provider, in a real browser, and is known by name from then on. */
+/**
+ * A user logs in to the console at a real identity provider, in a real browser, and is then identified by
+ * name.
+ */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -82,7 +85,7 @@ async function logIn(context: BrowserContext, who: string): Promise<Page> {
   return page;
 }
 
-test("a login gives a session that no script, address or log has, and acts have the person's name", {
+test("a login's session is exposed to no script, URL or log, and actions carry the user's name", {
   timeout: 90_000,
 }, async () => {
   const context = await browser.newContext();
@@ -124,7 +127,7 @@ test("a login gives a session that no script, address or log has, and acts have 
   await context.close();
 });
 
-test("who has no role reads why, and a token still opens the console when the provider is gone", {
+test("a user without a role sees the reason, and a token still opens the console while the provider is down", {
   timeout: 90_000,
 }, async () => {
   const context = await browser.newContext();

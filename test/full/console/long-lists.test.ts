@@ -1,4 +1,4 @@
-/** Long lists in a real browser: what is on the screen is drawn first, and the rest is there for those who ask. */
+/** Long lists in a real browser: visible rows are drawn first, and the rest on request. */
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { chromium } from "playwright-core";
@@ -58,7 +58,7 @@ after(async () => {
   await api.close();
 });
 
-test("what a region took with it, and services that are not on the screen, are shown when somebody asks", {
+test("a lost region's effects and off-screen services are shown on request", {
   timeout: 60_000,
 }, async () => {
   const { port } = await api.listen({ host: "127.0.0.1", port: 0 });

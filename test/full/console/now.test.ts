@@ -1,4 +1,4 @@
-/** The first page in a real browser: what it offers to a person, and when. */
+/** The first page in a real browser: which actions it offers, and when. */
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { chromium } from "playwright-core";
@@ -88,7 +88,7 @@ after(async () => {
   await api.close();
 });
 
-test("it loads in three files, offers a loss of writes only where the agent advises it, and nothing at a silent agent", {
+test("the console loads in three files, offers data loss only if advised, and no action at an unresponsive agent", {
   timeout: 60_000,
 }, async () => {
   const { port } = await api.listen({ host: "127.0.0.1", port: 0 });

@@ -1,4 +1,7 @@
-/** A region is lost, and a person carries its plan out in a real browser: manual step, a failure that is repeated, an approval, the record. */
+/**
+ * An operator runs a lost region's plan in a real browser: a manual step, a retried failure, an approval and
+ * the record.
+ */
 import assert from "node:assert/strict";
 import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -74,7 +77,7 @@ after(
   { timeout: 60_000 },
 );
 
-test("a person starts a plan, does a step by hand, repeats one that failed, approves, and reads the record", {
+test("an operator starts a plan, completes a manual step, retries a failed one, approves, and reads the record", {
   timeout: 240_000,
 }, async () => {
   const dialog = page.getByRole("dialog");

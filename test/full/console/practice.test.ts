@@ -1,4 +1,4 @@
-/** Somebody who is new plays an outage from the first word to the review, with the console alone. */
+/** A new operator practises an outage from the first alert to the review, using only the console. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -13,7 +13,7 @@ import { eventually } from "../../eventually.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 
-test("a region never returns and its neighbour hangs: a person approves, and reads their times", async (t) => {
+test("with one region lost and another hung, an operator approves the failover and sees their response times", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-practice-"));
   // PostgreSQL runs as another user when we are root.
   chmodSync(folder, 0o755);

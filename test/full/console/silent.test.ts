@@ -1,4 +1,4 @@
-/** An agent that serves the page, and then says nothing: in a real browser. */
+/** An agent that serves the console page and then stops responding, in a real browser. */
 import assert from "node:assert/strict";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { after, test } from "node:test";
@@ -50,7 +50,7 @@ after(async () => {
   silent.close();
 });
 
-test("after a login the page says at once whom it waits for, and leads to the other regions", {
+test("after a login the page immediately names the agent that it waits for, and links to the other regions", {
   timeout: 60_000,
 }, async () => {
   const context = await browser.newContext();

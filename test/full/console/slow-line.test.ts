@@ -1,4 +1,4 @@
-/** A line that carries less than the agent tells: in a real browser. */
+/** A link with less bandwidth than the agent's status updates need, in a real browser. */
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { chromium } from "playwright-core";
@@ -43,7 +43,7 @@ after(async () => {
   await api.close();
 });
 
-test("a status that has waited on a slow line is not called live, and a new one is fetched", {
+test("a status delayed by a slow link is not shown as live, and a new one is fetched", {
   timeout: 90_000,
 }, async () => {
   const { port } = await api.listen({ host: "127.0.0.1", port: 0 });

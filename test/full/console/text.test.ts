@@ -1,4 +1,4 @@
-/** Text of people, of their services and of others stays text: on every page of the console, and in every export. */
+/** Text from users, services and third parties is escaped on every console page and in every export. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { type Browser, chromium } from "playwright-core";
@@ -285,7 +285,7 @@ after(async () => {
   await api.close();
 });
 
-test("every text that an agent can tell is shown as it is, and none becomes markup", {
+test("every text from an agent is shown literally, and none becomes markup", {
   timeout: 60_000,
 }, async () => {
   const page = await browser.newPage();
@@ -326,7 +326,7 @@ test("every text that an agent can tell is shown as it is, and none becomes mark
   await page.close();
 });
 
-test("a review stays text as a page and as Markdown", () => {
+test("a review's text is escaped in HTML and in Markdown", () => {
   const page = reviewPage(review);
   assert.doesNotMatch(page, /<img/);
   assert.ok(page.includes("&lt;img src=x onerror=alert(1)&gt;"));

@@ -1,4 +1,7 @@
-/** A region dies under load: what servers are offered stays below 1.2 times what people ask for, and below their limits. */
+/**
+ * A region dies under load: servers receive less than 1.2 times the clients' requests, and stay within their
+ * limits.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Pool } from "undici";

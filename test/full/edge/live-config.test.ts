@@ -1,4 +1,4 @@
-/** A running edge takes new addresses for SQL clients from its file, and leaves those alone that have not changed. */
+/** A running edge applies new SQL addresses from its file, without disturbing unchanged ones. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";

@@ -1,4 +1,4 @@
-/** One edge of several processes: one to everybody outside, whichever of them ends. */
+/** An edge with several processes behaves as one, whichever of them exits. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import cluster from "node:cluster";

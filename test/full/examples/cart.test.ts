@@ -12,7 +12,7 @@ const run = async (file: string, ...args: readonly string[]) => {
   return (await promisify(execFile)(process.execPath, [path, ...args])).stdout;
 };
 
-test("the demo shows two regions that were cut off row by row, and the cart works in both", {
+test("the demo merges the rows of two partitioned regions, and the cart works in both", {
   timeout: 300_000,
 }, async (t) => {
   const demo = await DemoProcess.start(["--eventual", "--no-load"]);

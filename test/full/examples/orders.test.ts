@@ -1,4 +1,7 @@
-/** The orders service against a real PostgreSQL: what it says, and above all what it never says. */
+/**
+ * The orders service against a real PostgreSQL: its responses, and above all that it never acknowledges an
+ * unsafe write.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
@@ -55,7 +58,7 @@ test("an order is acknowledged by a member, in an epoch, and can be read", async
   assert.ok(list.orders.some(({ id }) => id === receipt.id));
 });
 
-test("the same key and order are answered again alike, and make no second row", async () => {
+test("a retry with the same key and order gets the same response, and creates no second row", async () => {
   const first = await service.post(tea, { "idempotency-key": "again" });
   const second = await service.post(tea, { "idempotency-key": "again" });
   assert.equal(second.status, 201);
@@ -65,7 +68,7 @@ test("the same key and order are answered again alike, and make no second row", 
   assert.deepEqual(await rowsOf("again"), [1, 1]);
 });
 
-test("twenty repetitions at once make one row", async () => {
+test("twenty concurrent retries create one row", async () => {
   const answers = await Promise.all(
     Array.from({ length: 20 }, async () => (await service.post(tea, { "idempotency-key": "burst" })).json()),
   );
@@ -73,7 +76,7 @@ test("twenty repetitions at once make one row", async () => {
   assert.deepEqual(await rowsOf("burst"), [1, 1]);
 });
 
-test("orders that wait for a session go together, in one commit", async () => {
+test("orders that wait for a session are batched into one commit", async () => {
   await using narrow = await startService({
     REGION: "narrow",
     DATABASE_URL: postgres.url,
@@ -106,7 +109,7 @@ test("orders that wait for a session go together, in one commit", async () => {
   assert.deepEqual(await rowsOf("together-0"), [1, 1]);
 });
 
-test("a session that comes too late for one query is there for the next, and was asked for once", async () => {
+test("a session that opens too late for one query serves the next, without a second connection", async () => {
   const url = new URL(postgres.url);
   const port = Number(url.port);
   const writer = Promise.withResolvers<void>();
@@ -145,7 +148,7 @@ test("a session that comes too late for one query is there for the next, and was
   }
 });
 
-test("what nobody waits for any more is not done when its turn comes", async () => {
+test("a queued request whose client has left is not executed", async () => {
   await using narrow = await startService({
     REGION: "narrow",
     DATABASE_URL: postgres.url,
@@ -179,7 +182,7 @@ test("what nobody waits for any more is not done when its turn comes", async () 
   assert.deepEqual(await rowsOf("impatient"), [0, 0]);
 });
 
-test("when more is asked than sessions can do, who came last is served first", async () => {
+test("under overload, the newest waiting request is served first", async () => {
   const times = { queryTimeoutMs: 10_000, connectTimeoutMs: 10_000 };
   const database = openDatabase({ url: postgres.url, name: "busy", sessionsMax: 1, ...times });
   try {
@@ -203,7 +206,7 @@ test("when more is asked than sessions can do, who came last is served first", a
   }
 });
 
-test("a standby is not left alone because a client has gone", async () => {
+test("a client's disconnect does not take the nearby standby out of use", async () => {
   const times = { queryTimeoutMs: 10_000, connectTimeoutMs: 10_000 };
   const nearby = withRest(
     openDatabase({ url: postgres.url, name: "nearby", sessionsMax: 1, ...times }),
@@ -218,14 +221,14 @@ test("a standby is not left alone because a client has gone", async () => {
   }
 });
 
-test("a replay waits for standbys too: it commits", async () => {
+test("an idempotent replay commits, so it also waits for standbys", async () => {
   await service.post(tea, { "idempotency-key": "writes" });
   await service.post(tea, { "idempotency-key": "writes" });
   const [row] = await postgres.sql("SELECT replays FROM order_keys WHERE key = 'writes'");
   assert.equal(row?.replays, 1);
 });
 
-test("a replay after a failover says who took the order and who confirms it now", async () => {
+test("a replay after a failover names both the original member and the confirming one", async () => {
   await service.post(tea, { "idempotency-key": "across" });
   await postgres.beginEpoch(8, "pg-east");
   const replay = await service.post(tea, { "idempotency-key": "across" });
@@ -249,7 +252,7 @@ test("without a key two requests are two orders", async () => {
   assert.equal(new Set(ids).size, 2);
 });
 
-test("what is not an order, not a key and not a resource is told so", async () => {
+test("an invalid order, key or path is rejected", async () => {
   const cases: readonly [body: unknown, headers: Record<string, string>][] = [
     [{ item: "", quantity: 1 }, {}],
     [{ item: "tea", quantity: 0 }, {}],
@@ -268,7 +271,7 @@ test("what is not an order, not a key and not a resource is told so", async () =
   assert.equal((await service.get("/admin")).status, 404);
 });
 
-test("a cancelled wait for a standby is never a success, though PostgreSQL calls it one", async () => {
+test("a cancelled wait for a standby is never a success, although PostgreSQL reports one", async () => {
   await using patient = await startService({
     REGION: "patient",
     DATABASE_URL: postgres.url,
@@ -313,7 +316,7 @@ test("a cancelled wait for a standby is never a success, though PostgreSQL calls
   assert.deepEqual(await rowsOf(last.key), [1, 1]);
 });
 
-test("a frozen primary is answered for with 503 in time, and the repetition succeeds once it thaws", async () => {
+test("a frozen primary causes a timely 503, and the retry succeeds once it resumes", async () => {
   await waitForNobody("nobody");
   let n = 0;
   await until("frozen", async () => {
@@ -331,7 +334,7 @@ test("a frozen primary is answered for with 503 in time, and the repetition succ
   assert.deepEqual(await rowsOf(`frozen-${n}`), [1, 1]);
 });
 
-test("a standby refuses the write for sure: 503, not applied", async () => {
+test("a write on a standby gets a 503 that marks it as not applied", async () => {
   await postgres.sql("ALTER DATABASE postgres SET default_transaction_read_only = on");
   // Sessions that are open keep what they have: new ones are wanted. Until the old are gone the answer is "unknown".
   await endSessions();
@@ -355,7 +358,7 @@ test("a standby refuses the write for sure: 503, not applied", async () => {
   assert.deepEqual(await rowsOf("read-only"), [1, 1]);
 });
 
-test("kill -9 in the middle of load: no acknowledged order lost, no repeated one doubled, and no crash", async () => {
+test("kill -9 under load loses no acknowledged order, duplicates no retried one, and does not crash the service", async () => {
   const acknowledged = new Map<string, string>();
   const unanswered = new Set<string>();
   let stopping = false;
@@ -400,7 +403,7 @@ test("kill -9 in the middle of load: no acknowledged order lost, no repeated one
   assert.deepEqual(counts, { rows: sent, keys: sent });
 });
 
-test("a nearby standby that lacks an order, or is gone, hides nothing", async () => {
+test("a read falls back to the primary if the nearby standby lacks the order or is down", async () => {
   await using other = await startPostgres();
   await other.beginEpoch(7, "pg-west");
   await using reader = await startService({
@@ -416,7 +419,7 @@ test("a nearby standby that lacks an order, or is gone, hides nothing", async ()
   assert.deepEqual([gone.status, gone.headers.get("x-read-from")], [200, "primary"]);
 });
 
-test("a nearby standby that hangs costs one wait, not one a read", async () => {
+test("a hung nearby standby delays one read, not every read", async () => {
   await using other = await startPostgres();
   await other.beginEpoch(7, "pg-west");
   await using reader = await startService({
@@ -435,7 +438,7 @@ test("a nearby standby that hangs costs one wait, not one a read", async () => {
   }
 });
 
-test("without a database it starts, answers 503 to what needs one, and ends in order", async () => {
+test("without a database the service starts, returns 503 where it needs one, and shuts down cleanly", async () => {
   await using lonely = await startService({
     DATABASE_URL: `postgres://nobody@127.0.0.1:${await freePort()}/none`,
   });
@@ -474,7 +477,7 @@ async function endSessions(): Promise<void> {
   );
 }
 
-test("one that is asked to end keeps no connection, and fails its health check, before it takes nothing new", async () => {
+test("on shutdown the service closes connections and fails its health check before it stops accepting requests", async () => {
   await using service = await startService({
     DATABASE_URL: `postgres://nobody@127.0.0.1:${await freePort()}/none`,
     LEAVE_MS: "1000",

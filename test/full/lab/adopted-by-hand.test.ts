@@ -1,4 +1,7 @@
-/** A handover whose old primary is stopped by a person's command, or is gone, and a copy that is cancelled: by the commands alone. */
+/**
+ * CLI-only handovers: an old primary stopped by an operator's command, one that is gone, and a cancelled
+ * copy.
+ */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -19,7 +22,7 @@ async function rowsAt(port: number, user: string): Promise<number> {
   }
 }
 
-test("--cancel leaves the old primary as it was, a command that fails too, and --stop-command ends it", {
+test("--cancel and a failing --stop-command leave the old primary running, and a working one stops it", {
   timeout: 400_000,
 }, async () => {
   const { old, from } = await makeOldPrimary();
@@ -51,7 +54,7 @@ test("--cancel leaves the old primary as it was, a command that fails too, and -
   await assert.rejects(rowsAt(old.port, from.user));
 });
 
-test("--old-is-gone is refused while the old primary answers, and leads with what was received once it is gone", {
+test("--old-is-gone is refused while the old primary responds, and otherwise promotes with the received WAL", {
   timeout: 180_000,
 }, async () => {
   const { old, from } = await makeOldPrimary();

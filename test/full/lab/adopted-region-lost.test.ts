@@ -1,4 +1,7 @@
-/** The region of an adopted cluster is lost right after the adoption; it returns, leads again, and is given back. */
+/**
+ * An adopted cluster's region is lost right after the adoption; it returns, becomes primary again, and is
+ * released.
+ */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";

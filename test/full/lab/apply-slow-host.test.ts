@@ -1,4 +1,4 @@
-/** A host on which a program takes seconds to start, as on a busy one, takes another topology. */
+/** A topology change on a busy host, where a program takes seconds to start. */
 import assert from "node:assert/strict";
 import {
   chmodSync,
@@ -17,7 +17,7 @@ import { findBinaries } from "../../../src/adapters/postgres/server/process/bina
 import { holdfast } from "../../cli/run.ts";
 import { DemoProcess } from "../../lab/demo-process.ts";
 
-test("the primary stays, although to ask PostgreSQL for its version or a setting takes longer than a lease", {
+test("the primary stays, although querying PostgreSQL's version or a setting takes longer than a lease", {
   timeout: 300_000,
 }, async (context) => {
   const { binDir, postgres } = await findBinaries({ account: findOsUser(undefined) });

@@ -1,4 +1,7 @@
-/** A topology is brought to three running regions: a harmful one is taken back, an interrupted one ends somewhere, a good one fails nobody. */
+/**
+ * Applying a topology to three running regions: a harmful one is rolled back, an interrupted one converges,
+ * and a good one fails no request.
+ */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -44,7 +47,7 @@ after(
   { timeout: 60_000 },
 );
 
-test("a topology whose endpoints are all wrong reaches one region, and is taken back within 30 s", {
+test("a topology whose endpoints are all wrong reaches one region, and is rolled back within 30 s", {
   timeout: 90_000,
 }, async () => {
   // They answer, and never with 200.
@@ -77,7 +80,7 @@ test("a topology whose endpoints are all wrong reaches one region, and is taken 
   }
 });
 
-test("with its command and an agent killed, it ends with one topology everywhere", {
+test("all regions converge on one topology after the command and an agent are killed", {
   timeout: 90_000,
 }, async () => {
   writeFileSync(file, first.replace(endpoint, `${endpoint}      weight: 2\n`));
@@ -170,7 +173,7 @@ test("a topology is in force although a host lacks an extension of it, and a war
   assert.match(run.stderr, /^warning: the host of pg-\w+ lacks the extension no_such_extension/m);
 });
 
-test("folder and key of a new archive that are not there are in the plan", async () => {
+test("the plan reports a new archive's missing directory and key", async () => {
   const archive =
     "archive: { places: [{ name: near, to: { folder: { region: eu-north, path: /no/such/folder } } }], keyFile: /no/key }";
   const [now] = await views();

@@ -1,4 +1,7 @@
-/** Certificates and their authority change under load, and one is left to expire: no request fails, and no primary changes. */
+/**
+ * Certificates and their CA are rotated under load, and one expires: no request fails, and no primary
+ * changes.
+ */
 import assert from "node:assert/strict";
 import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -64,7 +67,7 @@ after(
   { timeout: 60_000 },
 );
 
-test("processes go over to new certificates, and to a new authority", { timeout: 200_000 }, async () => {
+test("processes switch to new certificates, and to a new CA", { timeout: 200_000 }, async () => {
   const before = await shown();
   // Of those that were issued so long ago the next one is due.
   for (const { name } of demo.state.regions) await give(agentOf(topology, name), 30 * 86_400_000, -25);
@@ -85,7 +88,7 @@ test("processes go over to new certificates, and to a new authority", { timeout:
   );
 });
 
-test("the certificate of the primary's agent ends, and it is said of the certificate alone", {
+test("an expired certificate of the primary's agent is reported only as a certificate problem", {
   timeout: 90_000,
 }, async () => {
   const region = first[0]?.[0] ?? "";
@@ -120,7 +123,9 @@ test("the certificate of the primary's agent ends, and it is said of the certifi
   await eventually("it has the next one", 20_000, async () => !(await hasEnded()));
 });
 
-test("meanwhile no request failed, and no primary changed", { timeout: 60_000 }, async (context) => {
+test("no request failed and no primary changed during the rotations", {
+  timeout: 60_000,
+}, async (context) => {
   const history = await load.stop();
   assert.deepEqual(await primaries(), first);
   const stored = await readOrders(demo.state.members[0]?.direct ?? "", "certificates");
@@ -136,7 +141,7 @@ test("meanwhile no request failed, and no primary changed", { timeout: 60_000 },
   assert.ok(300 < requests.total, `${requests.total} requests`);
 });
 
-test("at each port a process that shows no good certificate is refused, and told why", {
+test("every port refuses a process without a valid certificate, and gives the reason", {
   timeout: 120_000,
 }, async () => {
   const authority = readCa(trust);
@@ -253,7 +258,9 @@ test("a backup is copied by a host with a member's certificate", { timeout: 90_0
   assert.match(run.stdout, /of orders-db from pg-/, run.stderr);
 });
 
-test("a revoked edge shows another certificate within seconds", { timeout: 60_000 }, async () => {
+test("an edge with a revoked certificate presents a new one within seconds", {
+  timeout: 60_000,
+}, async () => {
   const before = await shown();
   const name = `edge edge-${first[0]?.[0]}`;
   const run = await holdfast(["trust", "revoke", ...name.split(" "), "--state", demo.stateFile], {
@@ -264,7 +271,7 @@ test("a revoked edge shows another certificate within seconds", { timeout: 60_00
   assert.deepEqual(await primaries(), first);
 });
 
-test("what somebody does to the audit of one region is found from another", { timeout: 60_000 }, async () => {
+test("tampering with one region's audit log is detected from another", { timeout: 60_000 }, async () => {
   const verify = async () => {
     const { code, stdout } = await holdfast(["audit", "verify", "--state", demo.stateFile], {
       timeoutMs: 60_000,

@@ -1,4 +1,6 @@
-/** A region's part of data that every region writes has a standby, with real agents, edges and PostgreSQL. */
+/**
+ * Active-active replication in which a region's part has a standby, with real agents, edges and PostgreSQL.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
@@ -16,7 +18,7 @@ import { layOut } from "../../../src/lab/layout.ts";
 import { eventually } from "../../eventually.ts";
 import { newWorld } from "../../lab/world.ts";
 
-test("the standby takes over with the writes that no other region had, and events leave none out", {
+test("the standby takes over with the writes that no other region had, and no event is missing", {
   timeout: 400_000,
 }, async (t) => {
   const root = mkdtempSync(join(tmpdir(), "hf-"));

@@ -1,4 +1,7 @@
-/** Data that every region writes, with real agents, edges and PostgreSQL: each region takes writes by itself, whatever becomes of the others. */
+/**
+ * Active-active replication with real agents, edges and PostgreSQL: each region accepts writes, whatever
+ * happens to the others.
+ */
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -114,7 +117,9 @@ after(
   { timeout: 60_000 },
 );
 
-test("each region writes its own PostgreSQL, and all have all rows", { timeout: 120_000 }, async () => {
+test("each region writes to its own PostgreSQL, and every region gets all rows", {
+  timeout: 120_000,
+}, async () => {
   const names = await Promise.all(layout.regions.map(async ({ name }) => (await ask(name, where))[0]?.name));
   assert.deepEqual(names, ["pg-west", "pg-central", "pg-north"]);
   for (const { name } of layout.regions) await add(name, "tea");
@@ -132,7 +137,7 @@ test("each region writes its own PostgreSQL, and all have all rows", { timeout: 
   );
 });
 
-test("a version that lost is brought back in the console, and counts in all regions", {
+test("a version that lost a conflict is restored in the console, and applies in all regions", {
   timeout: 120_000,
 }, async () => {
   // While this transaction has the row, the note of the other region waits.
@@ -196,7 +201,7 @@ test("a version that lost is brought back in the console, and counts in all regi
   });
 });
 
-test("a region without the others and without the control store goes on, and is joined afterwards", {
+test("an isolated region without the control store keeps accepting writes, which are merged afterwards", {
   timeout: 120_000,
 }, async () => {
   const signal = AbortSignal.timeout(100_000);
@@ -220,7 +225,7 @@ test("a region without the others and without the control store goes on, and is 
   await eventually("another system has all steps", 60_000, async () => followed.get("alone") === added);
 });
 
-test("a region that has lost its data begins anew, and its clients write in another one meanwhile", {
+test("a region that lost its data is rebuilt, and its clients write to another region meanwhile", {
   timeout: 120_000,
 }, async () => {
   // It returned last, and may not have all rows yet.

@@ -1,4 +1,7 @@
-/** A demo moves its primary by itself when nobody has for a month, and hands its year to an auditor who has no Holdfast. */
+/**
+ * A demo runs a scheduled drill after a month without a change of primary, and exports its evidence for an
+ * auditor without Holdfast.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -57,7 +60,7 @@ async function letTimePass(): Promise<void> {
 const primary = async () =>
   (JSON.parse(await done("status", "--json")) as StatusView).dataStores[0]?.primary?.region;
 
-test("a month after the last change, the primary goes away and back in the quiet hour, and a drill is filed", async () => {
+test("a month after the last change, the primary moves away and back in the quiet hour, and a drill is recorded", async () => {
   await done("switchover", "orders-db", "--to", "eu-central");
   await letTimePass();
   const text = await done("apply", "--print");
@@ -76,7 +79,7 @@ test("a month after the last change, the primary goes away and back in the quiet
   assert.equal(await primary(), "eu-central", "it is back where it was");
 });
 
-test("the folder for auditors has it all, and one changed byte is found without an agent", async () => {
+test("the auditors' export is complete, and one changed byte is detected without an agent", async () => {
   await done("switchover", "orders-db", "--reason", "new disks");
   const [change] = (
     JSON.parse(await done("incidents", "--json")) as readonly {

@@ -1,4 +1,7 @@
-/** One request and one change of primary, followed through three regions: a collector and the logs tell of them by the same ids. */
+/**
+ * One request and one change of primary, traced through three regions: the collector and the logs use the
+ * same IDs.
+ */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -47,7 +50,7 @@ function logOf(region: string, role: "agent" | "edge" | "fencer"): readonly Line
     .map((line) => JSON.parse(line) as Line);
 }
 
-test("a request that another region answers is found by its id, its region and its version", async () => {
+test("a request served by another region is found by its ID, with its region and version", async () => {
   const { edgeHost, ports, name } = regions.world.region("eu-north");
   const traceId = "0af7651916cd43dd8448eb211c80319c";
   const headers = { traceparent: `00-${traceId}-b7ad6b7169203331-01`, "x-request-id": "request-0001" };

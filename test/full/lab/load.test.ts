@@ -1,4 +1,4 @@
-/** The load against edges that misbehave: real sockets, the real process. */
+/** The load generator's real process against misbehaving edges, over real sockets. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -84,7 +84,7 @@ async function runUntil(load: Load, ended: number): Promise<readonly RequestReco
   return (await load.stop()).requests;
 }
 
-test("each request is recorded: who answered, how long it was held, what was acknowledged", async () => {
+test("each request is recorded with its responder, hold time and acknowledgement", async () => {
   await using edge = await startEdge(() => false);
   await using load = startLoad(request([edge.url], { unsafeShare: 0.5 }));
   const startedAt = monotonicNow();
@@ -105,7 +105,7 @@ test("each request is recorded: who answered, how long it was held, what was ack
   assert.equal(edge.keys.filter(Boolean).length, requests.filter(({ kind }) => kind === "order").length);
 });
 
-test("the rate is kept while no answer comes, and the waits count from when a request was due", async () => {
+test("the request rate is kept without responses, and latency counts from when a request was due", async () => {
   await using edge = await startEdge(() => true);
   await using load = startLoad(
     request([edge.url], { ordersPerSecond: 50, readsPerSecond: 50, attemptTimeoutMs: 200, deadlineMs: 600 }),
@@ -120,7 +120,7 @@ test("the rate is kept while no answer comes, and the waits count from when a re
   }
 });
 
-test("what is safe to repeat goes to the next edge at once; an order without a key is tried once", async () => {
+test("an idempotent request is retried at the next edge immediately, and an order without a key is sent once", async () => {
   await using dead = await startEdge((request) => {
     request.socket.destroy();
     return true;
@@ -142,7 +142,7 @@ test("what is safe to repeat goes to the next edge at once; an order without a k
   );
 });
 
-test("a refused connection sent nothing: the next edge gets an order without a key too", async () => {
+test("after a refused connection, even an order without a key is retried at the next edge", async () => {
   const closed = await startEdge(() => false);
   await closed[Symbol.asyncDispose]();
   await using edge = await startEdge(() => false);
@@ -151,7 +151,7 @@ test("a refused connection sent nothing: the next edge gets an order without a k
   for (const { failure, edge: by } of requests) assert.deepEqual([failure, by], ["", edge.url]);
 });
 
-test("an edge that is silent costs one attempt, then it is asked last for a while", async () => {
+test("an unresponsive edge costs one attempt, and is then tried last for a while", async () => {
   await using silent = await startEdge(() => true);
   await using edge = await startEdge(() => false);
   await using load = startLoad(
@@ -164,7 +164,7 @@ test("an edge that is silent costs one attempt, then it is asked last for a whil
   assert.ok(requests.every(({ failure }) => failure === ""));
 });
 
-test("each silence is borne twice as long as the one before", async () => {
+test("each attempt's timeout is twice the previous one", async () => {
   await using silent = await startEdge(() => true);
   await using load = startLoad(
     request([silent.url], { unsafeShare: 0, attemptTimeoutMs: 100, deadlineMs: 1_500, avoidMs: 0 }),
@@ -178,7 +178,7 @@ test("each silence is borne twice as long as the one before", async () => {
   assert.ok(requests.some(({ tries }) => 3 <= tries));
 });
 
-test("an answer that is no success is final and named; an acknowledgement without a receipt is none", async () => {
+test("an error response is final and recorded, and an acknowledgement without a receipt is a failure", async () => {
   await using edge = await startEdge((request, response) => {
     if (request.method === "GET") response.writeHead(503).end("<h1>busy</h1>");
     else response.writeHead(201, { "x-acknowledged-by": "pg-west@3" }).end('{"id":"half');
@@ -192,7 +192,7 @@ test("an answer that is no success is final and named; an acknowledgement withou
   }
 });
 
-test("a replay that does not say who confirms it is not taken for an acknowledgement", async () => {
+test("a replay that does not name its confirming member is not an acknowledgement", async () => {
   await using edge = await startEdge((request, response) => {
     if (request.method === "GET") return false;
     response.writeHead(201, { "idempotency-replayed": "true" }).end('{"id":"x","epoch":1,"member":"a"}');
@@ -202,7 +202,7 @@ test("a replay that does not say who confirms it is not taken for an acknowledge
   for (const { failure } of await runUntil(load, 20)) assert.equal(failure, "broken-answer");
 });
 
-test("too much in flight is said, not hidden", async () => {
+test("exceeding the limit of requests in flight is reported as a problem", async () => {
   await using edge = await startEdge(() => true);
   await using load = startLoad(
     request([edge.url], { inFlightMax: 10, attemptTimeoutMs: 200, deadlineMs: 500 }),
@@ -213,7 +213,7 @@ test("too much in flight is said, not hidden", async () => {
   assert.ok(requests.some(({ failure }) => failure === "overloaded"));
 });
 
-test("rates change while it runs", async () => {
+test("request rates can be changed during a run", async () => {
   await using edge = await startEdge(() => false);
   await using load = startLoad(request([edge.url], { ordersPerSecond: 0, readsPerSecond: 0 }));
   await until("it runs", () => load.latest() !== null);
@@ -223,7 +223,7 @@ test("rates change while it runs", async () => {
   assert.ok(requests.every(({ kind }) => kind !== "read" && kind !== "list"));
 });
 
-test("a load whose record cannot be written fails loudly", async () => {
+test("stop throws if the load process wrote no record", async () => {
   await using edge = await startEdge(() => false);
   const asked = request([edge.url]);
   await using load = startLoad(asked);
@@ -232,13 +232,13 @@ test("a load whose record cannot be written fails loudly", async () => {
   await assert.rejects(load.stop(), /exited with SIGKILL and wrote no record/);
 });
 
-test("a command that is not there is told by stop", async () => {
+test("stop reports a command that does not exist", async () => {
   const asked = request(["http://127.0.0.1:1"]);
   await using load = startLoad(asked, { prefix: ["/no/such/command"] });
   await assert.rejects(load.stop(), /ENOENT/);
 });
 
-test("a load whose parent is gone ends by itself, and leaves its record", async () => {
+test("a load whose parent is gone exits, and leaves its record", async () => {
   await using edge = await startEdge(() => false);
   const config = configFrom(request([edge.url]));
   const configFile = join(folder, "orphan.config.json");
@@ -266,7 +266,7 @@ test("a configuration that could prove nothing is refused", () => {
     assert.throws(() => configFrom({ ...good, ...wrong }), RangeError);
 });
 
-test("a record comes back from its file as it went in", async () => {
+test("a record round-trips through its file", async () => {
   const recorder = new Recorder();
   const base = {
     dueAt: 1.001,

@@ -1,6 +1,6 @@
 /**
- * Five regions with real agents, of which three are lost at once: the plan is read from the disk of one that is left, and followed by hand
- * until a majority is back. Then it is started from the command line, with two regions still gone.
+ * Five regions with real agents lose three at once. The plan is read from a survivor's disk and followed
+ * manually until a majority returns. It is then started from the CLI, with two regions still down.
  */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
@@ -120,7 +120,7 @@ after(
   { timeout: 60_000 },
 );
 
-test("with the majority gone the plan on the disk leads to the next step, and then it is carried out with two of five gone", {
+test("without a majority the offline plan gives the next step, and the plan then runs with two of five regions down", {
   timeout: 400_000,
 }, async () => {
   for (const region of ["west", "north", "east"] as const) await lose(region);

@@ -1,4 +1,4 @@
-/** What the lab knows of the agents: who beats is alive, and a record that stays is no sign of life. */
+/** The lab's view of agents: only new heartbeats show that an agent is alive, not an unchanged record. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Observer } from "../../../src/lab/observer.ts";
@@ -14,7 +14,7 @@ function recordOf(region: string, beat: number, revision: number) {
   };
 }
 
-test("a region whose agent does not beat any more is not taken for alive, however often its record is told", async () => {
+test("an agent without heartbeats is not considered alive, however often its record is delivered", async () => {
   const events: WatchEvent[] = [
     { kind: "snapshot", revision: 2, records: [recordOf("eu-west", 7, 1), recordOf("eu-north", 7, 2)] },
     { kind: "changes", revision: 3, changes: [{ kind: "put", record: recordOf("eu-north", 8, 3) }] },

@@ -1,4 +1,7 @@
-/** Load, service, database and oracle together, with a kill -9 in the middle: and whether the oracle would have noticed. */
+/**
+ * Load, service, database and oracle together, with a kill -9 in the middle, and a check that the oracle can
+ * fail.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -12,7 +15,7 @@ import { readOrders } from "../../../src/lab/oracle/rows.ts";
 import { startPostgres } from "../../examples/postgres.ts";
 import { startService } from "../../examples/service.ts";
 
-test("kill -9 of the database under load: the oracle finds nothing lost or doubled, and notices when we lie", async () => {
+test("after kill -9 of the database under load the oracle finds nothing lost or duplicated, and detects falsified rows", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-oracle-"));
   try {
     await using postgres = await startPostgres();

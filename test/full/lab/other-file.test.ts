@@ -1,4 +1,7 @@
-/** Agents of running regions are started again with another file: with settings that need a restart, and with parts that the demo leaves out. */
+/**
+ * Agents of running regions restart with another file: with settings that need a restart, and with features
+ * that the demo omits.
+ */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -66,7 +69,7 @@ test("the file reaches the primary and one standby first, and all have the new s
   );
 });
 
-test("an agent starts with receivers, a collector and checks of others, all of them dead, and goes on", {
+test("an agent keeps running although its receivers, collector and dependencies are all down", {
   timeout: 120_000,
 }, async () => {
   const { topologyFile, members } = demo.state;

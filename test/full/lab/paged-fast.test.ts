@@ -1,8 +1,8 @@
-/** The same as `paged.test.ts`, where agents write four times as often that they live. */
+/** The test of `paged.test.ts` with four times as many heartbeats. */
 import { test } from "node:test";
 import { PagedRegions, pageOfItsLoss } from "../../lab/paging.ts";
 
-test("with the profile fast the loss of the region that sends the messages is one page too", {
+test("with the profile fast, losing the notifying region also sends exactly one page", {
   timeout: 120_000,
 }, async (context) => {
   const regions = await PagedRegions.start("fast", AbortSignal.timeout(90_000));

@@ -1,10 +1,13 @@
-/** The region dies that would have sent the message: somebody is paged all the same, soon and once, and can answer at any region. */
+/**
+ * The notifying region dies: an operator is still paged, promptly and once, and can acknowledge in any
+ * region.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { PagedRegions, pageOfItsLoss, type Received } from "../../lab/paging.ts";
 
-test("the region that sends the messages dies: one page from another one, acknowledged at a third when that is gone too", {
+test("when the notifying region dies, another sends one page, which a third acknowledges after the second is lost too", {
   timeout: 120_000,
 }, async (context) => {
   const regions = await PagedRegions.start("balanced", AbortSignal.timeout(90_000));

@@ -1,6 +1,6 @@
 /**
- * Plans of a demo, followed by hand as they are printed, and carried out by agents while agents and regions die in the middle of their
- * steps: they end where they say, and nothing happens twice.
+ * A demo's plans, followed manually as printed, and run by agents while agents and regions die mid-step. They
+ * reach their stated result, and no step runs twice.
  */
 
 import assert from "node:assert/strict";
@@ -148,7 +148,7 @@ async function follow(...name: readonly string[]): Promise<void> {
   }
 }
 
-test("who follows the printed plans leaves the primary's region, and returns to it", {
+test("following the printed plans evacuates the primary's region, and returns to it", {
   timeout: 300_000,
 }, async () => {
   await follow("leave", "eu-west");
@@ -169,7 +169,7 @@ test("who follows the printed plans leaves the primary's region, and returns to 
   assert.equal((await planOf("leave", "eu-west")).steps.find(({ id }) => id === "orders-db")?.isDone, false);
 });
 
-test("a guardrail of the topology refuses what a person wants, and says how to go on", async () => {
+test("a topology guardrail refuses an operator's request, and explains how to proceed", async () => {
   const { code, stderr } = await command("restart", "orders-db", "--rolling");
   assert.equal(code, 5, stderr);
   assert.match(
@@ -178,7 +178,7 @@ test("a guardrail of the topology refuses what a person wants, and says how to g
   );
 });
 
-test("each region keeps the plans of all on its disk, for the day on which nobody answers", {
+test("each region keeps an offline copy of every region's plans", {
   timeout: 120_000,
 }, async () => {
   const kept = () =>
@@ -191,7 +191,7 @@ test("each region keeps the plans of all on its disk, for the day on which nobod
   assert.match(stdout, /holdfast traffic drain eu-west/);
 });
 
-test("the agent that does a step is killed in the middle of it, three times, and the run goes on without doing anything twice", {
+test("a run continues without repeating a step although its agent is killed mid-step three times", {
   timeout: 240_000,
 }, async () => {
   const run = await carryOut(["lose-region", "eu-west"], ["agent"], ["stop-import", "move/served", "tell"]);
@@ -205,7 +205,7 @@ test("the agent that does a step is killed in the middle of it, three times, and
   assert.match(await done("audit", "list"), /start the plan lose-region eu-west/);
 });
 
-test("a region dies, then the one that carries its plan: the run ends when a majority is back", {
+test("after a region and then the one running its plan die, the run finishes once a majority returns", {
   timeout: 300_000,
 }, async () => {
   await done("plan", "run", "return", "eu-west");
@@ -326,7 +326,7 @@ class TwoVersions implements AsyncDisposable {
   }
 }
 
-test("a new version that fails 5 % of a tenth of the requests is taken back by itself, one without enough requests as undecided, and a sound one gets all", {
+test("a 10 % canary is rolled back if 5 % of its requests fail or too few arrive, and a healthy one gets all traffic", {
   timeout: 300_000,
 }, async (t) => {
   await using versions = await TwoVersions.begin();
@@ -352,7 +352,7 @@ test("a new version that fails 5 % of a tenth of the requests is taken back by i
   await done("undrain", "eu-west", "--service", "orders");
 });
 
-test("a region dies in the middle of a bake: nobody is sent to the new version, and the run waits until the region is back", {
+test("when a region dies during a bake, the canary gets no requests and the run waits for the region", {
   timeout: 300_000,
 }, async (t) => {
   await using versions = await TwoVersions.begin();

@@ -1,4 +1,4 @@
-/** Readiness of real regions: it rises with drills, and falls with a missing region and with a load that doubles. */
+/** Readiness of real regions rises with drills, and falls with a missing region or a doubled load. */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -49,7 +49,7 @@ function of(view: ReadinessView, key: string): Forecast {
 
 const findingsOf = ({ findings }: ReadinessView) => findings.map(({ key }) => key);
 
-test("a drill proves what was only computed, and a region that is missing takes it back", {
+test("a drill proves a computed forecast, and a missing region lowers the grade again", {
   timeout: 200_000,
 }, async () => {
   const first = await readiness();
@@ -79,7 +79,7 @@ test("a drill proves what was only computed, and a region that is missing takes 
   assert.equal((await lost).code, 0);
 });
 
-test("twice the requests are more than the others have carried, until a drain shows that they can", {
+test("a doubled load is unproven until a drain shows that the other regions can carry it", {
   timeout: 400_000,
 }, async () => {
   const edges = demo.state.regions.map(({ name, edge }) => ({ name, edges: [edge] }));

@@ -1,4 +1,7 @@
-/** Clients that only read, in three regions with real agents and standbys: near by, never too old, and with their own writes. */
+/**
+ * Read-only clients in three regions with real agents and standbys: local reads, bounded staleness and
+ * read-your-writes.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { chmodSync, existsSync, mkdtempSync, rmSync } from "node:fs";
@@ -106,7 +109,7 @@ const pageBytes = 8192;
 const positionNow = async (): Promise<string> =>
   (await writer.query("select pg_current_wal_insert_lsn()::text as lsn")).rows[0].lsn;
 
-test("clients read from the member of their region, and write nothing there", async () => {
+test("clients read from their region's member, and cannot write there", async () => {
   const near = await untilReadAt(central, "pg-central, a standby");
   await assert.rejects(near.query("insert into seen values (1)"), /read-only transaction/);
   await near.end();
@@ -151,7 +154,7 @@ test("a client that names the position of its write reads it, at each standby", 
   assert.match(String(errors[0]), /holdfast\.after is not a valid WAL position/);
 });
 
-test("a write that ends with its page of WAL is read at once, though the next one begins after a page header", async () => {
+test("a write that ends at a WAL page boundary is readable immediately", async () => {
   const near = await untilReadAt(central, "pg-central, a standby");
   let at = await positionNow();
   // What a commit takes beside its message is the same each time, within a page.
@@ -170,7 +173,7 @@ test("a write that ends with its page of WAL is read at once, though the next on
   await near.end();
 });
 
-test("when replay stops, clients go on at another standby before what they read is too old", {
+test("when replay stops, clients move to another standby before their reads become too stale", {
   timeout: 60_000,
 }, async () => {
   const near = await untilReadAt(central, "pg-central, a standby");
@@ -204,7 +207,9 @@ test("when replay stops, clients go on at another standby before what they read 
   await Promise.all([near.end(), patient.end()]);
 });
 
-test("before a standby leads, its readers go elsewhere, and see no error", { timeout: 60_000 }, async () => {
+test("before a standby is promoted, its readers move elsewhere without an error", {
+  timeout: 60_000,
+}, async () => {
   const readers = await Promise.all(
     Array.from({ length: 5 }, () => untilReadAt(central, "pg-central, a standby")),
   );

@@ -1,4 +1,7 @@
-/** A control store that is restored from a backup of the same epoch: nobody is promoted by its older promise (PUBLISH-1). */
+/**
+ * A control store restored from a backup of the same epoch promotes no member on an outdated publication
+ * (PUBLISH-1).
+ */
 import assert from "node:assert/strict";
 import { chmodSync, copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -23,7 +26,7 @@ async function end(world: World, region: string): Promise<void> {
   await world.endPostgres(region);
 }
 
-test("a store restored within an epoch promotes nobody by an older promise, and the last primary leads again", {
+test("a store restored within an epoch promotes no member on an outdated publication, and the last primary resumes", {
   timeout: 300_000,
 }, async () => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-restored-"));

@@ -1,4 +1,7 @@
-/** The code that the docs show is run. The two pages for services have tests of their own: `service-page` and `package-users`. */
+/**
+ * Runs the code examples in the docs. The two pages for services have their own tests: `service-page` and
+ * `package-users`.
+ */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { globSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -47,7 +50,7 @@ test("no page has a program that no test runs", () => {
   );
 });
 
-test("PostgreSQL takes each SQL example, and rows arrive by the subscriptions", async () => {
+test("PostgreSQL accepts each SQL example, and the subscriptions deliver rows", async () => {
   await using subscriber = await startPostgres();
   const tables =
     "CREATE TABLE orders (id int PRIMARY KEY); CREATE SCHEMA other; CREATE TABLE other.stock (id int)";

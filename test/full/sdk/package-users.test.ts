@@ -1,4 +1,7 @@
-/** `@holdfast/sdk` as services have it: packed, installed beside real frameworks and ORMs, imported, required and compiled against. */
+/**
+ * `@holdfast/sdk` as services use it: packed, installed with real frameworks and ORMs, imported, required and
+ * compiled against.
+ */
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -57,21 +60,21 @@ async function linesOf<Line>(node: string, program: string): Promise<readonly Li
     .map((line) => JSON.parse(line) as Line);
 }
 
-test("an ORM's own transactions are done once a key, and undone with the work", async () => {
+test("an ORM's own transactions run once per key, and roll back with the handler", async () => {
   const lines = await linesOf<{ orm: string }>(process.execPath, "orms.mjs");
   assert.equal(lines.length, 6);
   for (const { orm, ...told } of lines)
     assert.deepEqual(told, { statuses: [201, 201, 201], thrown: "out of luck", rows: [2, 0] }, orm);
 });
 
-test("sessions that end in mid-transaction leave an ORM its pool, and the service alive", async () => {
+test("a session that closes mid-transaction breaks neither an ORM's pool nor the service", async () => {
   const lines = await linesOf<{ orm: string; answer: string }>(process.execPath, "lost-sessions.mjs");
   assert.equal(lines.length, 5);
   for (const { orm, answer } of lines) assert.equal(answer, "answers", orm);
 });
 
 for (const [name, node] of Object.entries(nodes))
-  test(`each framework knows a file from another, by require, on ${name}`, async () => {
+  test(`each framework distinguishes different uploaded files, loaded by require, on ${name}`, async () => {
     const lines = await linesOf<{ service: string; answers: unknown }>(node, "frameworks.cjs");
     assert.equal(lines.length, 11);
     for (const { service, answers } of lines)
@@ -94,7 +97,7 @@ const settings = {
   bundler: { module: "esnext", moduleResolution: "bundler" },
 };
 
-test("its types are found in each way, and are those of the frameworks", async () => {
+test("the SDK's types resolve under each module setting, and match the frameworks' types", async () => {
   for (const [name, options] of Object.entries(settings)) {
     const isModule = name === "node16, ES modules";
     const file = isModule ? "shop.mts" : "shop.ts";

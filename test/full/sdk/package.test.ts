@@ -1,4 +1,4 @@
-/** The package as others get it: packed, installed into an empty project, imported, and compiled against. */
+/** The package as users get it: packed, installed into an empty project, imported, and compiled against. */
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -113,7 +113,7 @@ test("the package gives the SDK as JavaScript, with types, and needs no type str
 /** As whoever installs it has it: with the Node of this machine, not with the one that runs a checkout. */
 const ownPath = (process.env.PATH ?? "").split(delimiter).filter((entry) => !entry.includes("node_modules"));
 
-test("installed into an empty folder it runs, is small, and leaves that folder its Node", async (t) => {
+test("the package installed into an empty directory runs, is small, and does not replace that project's Node", async (t) => {
   const project = join(folder, "empty");
   mkdirSync(project);
   writeFileSync(join(project, "package.json"), "{}");

@@ -1,4 +1,4 @@
-/** The services of the guide, in each language, as they stand on its page: compiled, started, repeated, and ended. */
+/** The guide's example services in each language: compiled, started, sent retries, and shut down. */
 import assert from "node:assert/strict";
 import { execFile, spawn, spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
@@ -75,7 +75,9 @@ const languages = {
 } as const;
 
 for (const [language, { skip, build }] of Object.entries(languages))
-  test(`the service in ${language} does each order once, and leaves in peace`, { skip }, async () => {
+  test(`the service in ${language} executes each order once, and shuts down gracefully`, {
+    skip,
+  }, async () => {
     const [, source = ""] = new RegExp(`\`\`\`${language}\n([\\s\\S]*?)\`\`\``).exec(page) ?? [];
     const file = join(folder, `service.${language === "python" ? "py" : language}`);
     writeFileSync(file, source);

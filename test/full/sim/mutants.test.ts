@@ -1,4 +1,4 @@
-/** The simulator is tested too: a machine that is broken on purpose must be found out, every time. */
+/** Tests the simulator itself: it must detect every deliberately broken machine. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -34,7 +34,7 @@ for (const mutant of mutants) {
   });
 }
 
-test("what a mutant does shrinks to a story of at most 40 lines, and the machine as it is survives it", async () => {
+test("a mutant's failure shrinks to a trace of at most 40 lines, which the real machine passes", async () => {
   for (const name of ["the lease is given up without a fence", "one copy fewer is proof enough"]) {
     const mutant = mutants.find((candidate) => candidate.name === name);
     const seed = known[name];

@@ -1,4 +1,4 @@
-/** A region with an edge of ours and a HAProxy: both take each table, and what one of them lost is put right. */
+/** A region with a Holdfast edge and an HAProxy: both apply each table, and one that loses it is repaired. */
 
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
@@ -63,7 +63,7 @@ function edgePlane(admin: string): Plane {
   return { name: "edge-west", kind: "edge", router };
 }
 
-test("both go by each table; one that is gone is named, and put right when it is back", {
+test("both data planes apply each table, and one that is down is reported and repaired when it returns", {
   skip,
 }, async () => {
   await using west = await startOrigin((_request, response) => response.end("west"));
@@ -137,7 +137,7 @@ test("both go by each table; one that is gone is named, and put right when it is
   }
 });
 
-test("an edge that has a later table than the control store, which was restored, says so", async () => {
+test("an edge with a newer table than a restored control store reports its generation", async () => {
   using state = folder();
   const admin = { host: "127.0.0.1", port: await freePort() };
   await using _edge = await startProcess(edgeConfig(state.path, { admin }));
@@ -157,7 +157,7 @@ test("an edge that has a later table than the control store, which was restored,
   }
 });
 
-test("an edge in a region without an agent says so too, though nobody waits for it", async () => {
+test("an edge in a region without an agent also reports its newer table, although no agent waits for it", async () => {
   using state = folder();
   const admin = { host: "127.0.0.1", port: await freePort() };
   await using _edge = await startProcess(edgeConfig(state.path, { admin }));
@@ -208,7 +208,7 @@ test("an edge that lost its disk is given the table again, with no new one publi
   }
 });
 
-test("an edge is silent after 90 s without an answer, also one that never gave any, until it answers", async () => {
+test("an edge counts as unresponsive after 90 s without a response, even if it never responded, until it does", async () => {
   using state = folder();
   const admin = { host: "127.0.0.1", port: await freePort() };
   let now = 0;
@@ -261,7 +261,7 @@ test("a table counts as applied only when every plane has it, or a later one", a
   }
 });
 
-test("a plane that refuses a table says why, and is not said to have been put right", async () => {
+test("a data plane that refuses a table gives the reason, and is not counted as repaired", async () => {
   const abilities = {} as Plane["router"]["abilities"];
   const refused = { kind: "refused", because: "no slot for it", generation: 4 } as const;
   const { planes, log } = watch({
@@ -283,7 +283,7 @@ test("a plane that refuses a table says why, and is not said to have been put ri
   assert.deepEqual(log, ["alarm: the data plane haproxy-west refuses routing table 5: no slot for it"]);
 });
 
-test("a slow plane that is asked again and again is asked once at a time", async () => {
+test("a slow data plane gets one apply at a time, however often it is asked", async () => {
   let asked = 0;
   let answer: (outcome: ApplyOutcome) => void = () => undefined;
   const { planes } = watch({
@@ -309,7 +309,7 @@ test("a slow plane that is asked again and again is asked once at a time", async
   assert.equal(asked, 1);
 });
 
-test("an edge in a region without an agent gets each table from whoever published it, else with the next look; nobody waits for it", async () => {
+test("an edge without an agent gets each table from its publisher or at the next check, and no agent waits for it", async () => {
   const taken: number[] = [];
   let has: number | null = null;
   const { planes } = watch({

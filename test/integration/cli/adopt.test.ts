@@ -1,4 +1,4 @@
-/** What `holdfast adopt` and `holdfast release` say where there is nothing to adopt, or to give back. */
+/** The errors of `holdfast adopt` and `holdfast release` when there is nothing to adopt or release. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -25,7 +25,7 @@ spec:
 
 after(() => rmSync(cwd, { recursive: true, force: true }));
 
-test("a data store or a member that is not in the topology is refused with those that are", async () => {
+test("an unknown data store or member is refused, and the known ones are listed", async () => {
   for (const command of ["adopt", "release"]) {
     const { code, stderr } = await holdfast([command, "nope"], { cwd });
     assert.equal(code, exit.invalid);
@@ -36,7 +36,7 @@ test("a data store or a member that is not in the topology is refused with those
   assert.match(stderr, /promotable members: pg-west/);
 });
 
-test("a folder without a cluster is no cluster, and what was never adopted is not given back", async () => {
+test("a directory without a cluster cannot be adopted, and a cluster that was never adopted cannot be released", async () => {
   const adopting = await holdfast(["adopt", "shop-db", "--dry-run"], { cwd });
   assert.equal(adopting.code, exit.failed);
   assert.match(
@@ -48,7 +48,7 @@ test("a folder without a cluster is no cluster, and what was never adopted is no
   assert.match(releasing.stderr, /no cluster of this host was adopted for shop-db/);
 });
 
-test("a primary elsewhere is copied first, and only then hands its writes over", async () => {
+test("an external primary must be replicated before its writes are handed over", async () => {
   for (const [args, code, said] of [
     [["--from", "10.1.0.7"], exit.usage, /such as postgres:\/\/postgres@10\.1\.0\.7:5432/],
     [["--stop-command", "true"], exit.usage, /need --finish/],

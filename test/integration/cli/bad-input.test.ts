@@ -1,4 +1,7 @@
-/** What an agent says when it cannot start: what, where, and what to do; no stack, no process, nothing lost. */
+/**
+ * An agent that cannot start reports the problem, its location and a remedy, without a stack trace, leftover
+ * process or data loss.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -82,7 +85,7 @@ function complains(run: Run, code: number, ...patterns: readonly RegExp[]): void
   assert.doesNotMatch(run.stderr, /^\s+at |node:internal|\[cause\]/m, "a stack is for bugs");
 }
 
-test("an agent with a broken topology tells every problem and where it stands", async (t) => {
+test("an agent with an invalid topology reports every problem with its location", async (t) => {
   const { topologyFile, agent, dataDir } = await place(t);
   const text = readFileSync(topologyFile, "utf8");
   writeFileSync(
@@ -94,7 +97,7 @@ test("an agent with a broken topology tells every problem and where it stands", 
   assert.equal(existsSync(dataDir), false);
 });
 
-test("an agent of a region that is not there names those that are", async (t) => {
+test("an agent given an unknown region lists the known ones", async (t) => {
   const { agent } = await place(t);
   complains(await agent("--region", "two"), 3, /no region two/, /known regions: one/);
 });
@@ -140,12 +143,12 @@ test("an edge whose port is taken names it", async (t) => {
   }
 });
 
-test("an agent without PostgreSQL says where it has looked and what would do", async (t) => {
+test("an agent without PostgreSQL lists the searched directories and the supported versions", async (t) => {
   const { agent } = await place(t);
   complains(await agent("--pg-bin", "/nonexistent"), 1, /HOLDFAST_PG_NOT_FOUND/, /\/nonexistent/, /15 to 19/);
 });
 
-test("an agent does not touch the data folder of another topology", async (t) => {
+test("an agent does not touch the data directory of another topology", async (t) => {
   const { agent, dataDir } = await place(t);
   mkdirSync(dataDir, { mode: 0o700 });
   writeFileSync(join(dataDir, "PG_VERSION"), "18\n");
@@ -154,13 +157,13 @@ test("an agent does not touch the data folder of another topology", async (t) =>
   assert.equal(readFileSync(join(dataDir, "PG_VERSION"), "utf8"), before);
 });
 
-test("an agent whose state folder is a file says so", async (t) => {
+test("an agent reports that its state directory is a file", async (t) => {
   const { agent, folder } = await place(t);
   writeFileSync(join(folder, "file"), "");
   complains(await agent("--state-dir", join(folder, "file")), 1, /cannot mkdir .*file/, /help/);
 });
 
-test("a fencer whose state folder is a file says so", async (t) => {
+test("a fencer reports that its state directory is a file", async (t) => {
   const { folder, topologyFile } = await place(t);
   writeFileSync(join(folder, "file"), "");
   const member = ["--topology", topologyFile, "--region", "one", "--member", "pg-one"];
@@ -168,7 +171,7 @@ test("a fencer whose state folder is a file says so", async (t) => {
   complains(run, 1, /cannot mkdir .*file/, /help/);
 });
 
-test("a simulation of a plan that is not there, or is none, says so", async (t) => {
+test("sim reports a plan file that is missing or invalid", async (t) => {
   const { folder } = await place(t);
   complains(await holdfast(["sim", "--file", "absent.json"]), 1, /cannot read absent\.json: no such file/);
   const other = join(folder, "other.json");
@@ -176,7 +179,7 @@ test("a simulation of a plan that is not there, or is none, says so", async (t) 
   complains(await holdfast(["sim", "--file", other]), 1, /other\.json is not a plan that/);
 });
 
-test("an agent that cannot write its folders for want of room or right says which", async (t) => {
+test("an agent names the directory that it cannot write for lack of space or permission", async (t) => {
   const { agent, folder } = await place(t);
   if (process.getuid?.() !== 0) {
     mkdirSync(join(folder, "closed"), { mode: 0o500 });

@@ -1,4 +1,7 @@
-/** `holdfast degrade` with a real agent and a real edge: from the command to the headers of an answer, and back by itself. */
+/**
+ * `holdfast degrade` with a real agent and edge: from the command to the response headers, until the order
+ * expires.
+ */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -13,7 +16,7 @@ import { startOrigin } from "../../edge/parts/origins.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 
-test("a level is ordered, told to services and clients, shown, and ends by itself or when it is told to", async () => {
+test("an ordered level reaches services, clients and the status, until it expires or is cancelled", async () => {
   const told: string[] = [];
   await using origin = await startOrigin((request, response) => {
     // The agent's probes come beside the edge.

@@ -136,7 +136,7 @@ test("the edge reads no secret, accepts the token, and offers SQL clients TLS th
   assert.equal(JSON.parse(readFileSync(config, "utf8")).cache, undefined);
 });
 
-test("the edge gets no state folder that contains data or secrets", () => {
+test("the edge is refused a state directory that contains data or secrets", () => {
   const { topology, edge } = starter("/srv/holdfast");
   const isRefused = (stateDir: string) =>
     sharingRefusal(topology, { ...edge, stateDir }, ["/etc/holdfast/secrets"]) !== null;

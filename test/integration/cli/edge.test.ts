@@ -1,4 +1,4 @@
-/** `holdfast edge run --clients`: what the topology says of an edge, and how its clients are served, in one process. */
+/** `holdfast edge run --clients` combines an edge's topology settings with a file of client settings. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -31,7 +31,7 @@ const args = [
   ...["--secrets-dir", "secrets", "--state-dir", "state"],
 ];
 
-test("an edge of a topology serves clients as the file says", async () => {
+test("an edge of a topology serves clients as its clients file specifies", async () => {
   using home = folder();
   await writeTopology(home.path);
   const { certFile, keyFile, pem } = makeCertificate(home.path, "a", ["localhost"]);
@@ -58,7 +58,7 @@ test("an edge of a topology serves clients as the file says", async () => {
   }
 });
 
-test("a file of clients that cannot be read, or is none, is refused by name", async () => {
+test("an unreadable or invalid clients file is refused by name", async () => {
   using home = folder();
   await writeTopology(home.path);
   const refused = async (content: string | null, said: RegExp) => {

@@ -1,4 +1,4 @@
-/** `holdfast fencer` as a person types it: folders from where he stands, and regions by their names. */
+/** `holdfast fencer` as an operator runs it: relative directories and region names. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -13,7 +13,7 @@ import { folder } from "../../edge/parts/edges.ts";
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 const example = fileURLToPath(new URL("../../../examples/topologies/three-regions.yaml", import.meta.url));
 
-test("a relative state folder begins where the command is typed, as that of agents and edges does", async () => {
+test("a relative state directory is resolved against the working directory, as for agents and edges", async () => {
   using home = folder();
   copyFileSync(example, join(home.path, "holdfast.yaml"));
   const args = ["fencer", "--topology", "holdfast.yaml", "--region", "eu-west", "--state-dir", "state"];
@@ -33,7 +33,7 @@ test("a relative state folder begins where the command is typed, as that of agen
   }
 });
 
-test("agent, fencer and edge tell a region that there is not in the same words", async () => {
+test("agent, fencer and edge report an unknown region with the same message", async () => {
   for (const command of [["agent"], ["fencer"], ["edge", "run"]]) {
     const run = await holdfast([...command, "--topology", example, "--region", "eu-wset"]);
     assert.deepEqual([run.code, run.stderr.includes("no region eu-wset in")], [3, true], run.stderr);

@@ -80,7 +80,7 @@ after(() => {
   rmSync(home, { recursive: true });
 });
 
-test("a host that was invited sees the topology, and gets the secrets without the certificates of the other's processes", async () => {
+test("an invited host gets the topology and the secrets, but not the inviter's process certificates", async () => {
   const token = invite();
   const seen = await callInviter(token, { guest, step: "look" });
   assert.deepEqual(seen.kind === "seen" && [seen.region, seen.topology], ["east", "the topology"]);
@@ -93,7 +93,7 @@ test("a host that was invited sees the topology, and gets the secrets without th
   assert.throws(() => writeSecretsBundle(there, { "../outside": "" }), /outside of the secrets directory/);
 });
 
-test("an invitation works for one host, which may ask again, and for nobody after its time", async () => {
+test("an invitation is valid for one host, which may retry, and only until it expires", async () => {
   const token = invite();
   assert.equal((await callInviter(token, { guest, step: "take" })).kind, "welcome");
   assert.equal((await callInviter(token, { guest, step: "take" })).kind, "welcome");
@@ -119,14 +119,14 @@ test("a host below the feature level is refused, and may use its invitation afte
   assert.equal((await callInviter(token, { guest, step: "take" })).kind, "welcome");
 });
 
-test("of two hosts that use an invitation at the same moment one gets in", async () => {
+test("only one of two hosts that use an invitation concurrently is admitted", async () => {
   const token = invite();
   const guests = Array.from({ length: 8 }, (_, index) => `host-number-${index}`);
   const answers = await Promise.all(guests.map((one) => callInviter(token, { guest: one, step: "take" })));
   assert.equal(answers.filter(({ kind }) => kind === "welcome").length, 1);
 });
 
-test("somebody in between reads nothing, and somebody else at the address is told nothing", async () => {
+test("an eavesdropper can read nothing, and an impostor at the address learns nothing", async () => {
   const token = invite();
   const heard: Buffer[] = [];
   const sockets = new Set<Socket>();
@@ -153,7 +153,7 @@ test("somebody in between reads nothing, and somebody else at the address is tol
   }
 });
 
-test("a host that goes away while its link is measured does not end the agent that invited it", async () => {
+test("a host that disconnects during link measurement does not crash the inviting agent", async () => {
   const { secret } = invite();
   const body = JSON.stringify({ secret, guest, step: "load", version: "0.5.0" });
   const headers = { "content-type": "application/json", "content-length": body.length };
@@ -165,7 +165,7 @@ test("a host that goes away while its link is measured does not end the agent th
   assert.equal((await callInviter(invite(), { guest, step: "look" })).kind, "seen");
 });
 
-test("a token is read whole or not at all, and its secret is in no file", () => {
+test("a truncated token is rejected, and a token's secret is stored in no file", () => {
   const token = invite();
   const text = writeToken(token);
   assert.deepEqual(readToken(` ${text}\n`), token);

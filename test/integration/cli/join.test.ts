@@ -1,4 +1,4 @@
-/** An evening of a newcomer: three hosts, one command on each, and at the end a region may fail. */
+/** A first installation: three hosts, one command on each, after which a region may fail. */
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

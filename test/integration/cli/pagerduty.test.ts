@@ -1,4 +1,4 @@
-/** An agent and PagerDuty, as its documentation describes it: an acknowledgement there counts here. */
+/** An acknowledgement in PagerDuty, simulated from its documentation, reaches the agent. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHmac } from "node:crypto";
@@ -24,7 +24,7 @@ interface PagerEvent {
   readonly payload: { readonly summary: string };
 }
 
-test("an alarm that is acknowledged in PagerDuty is acknowledged", { timeout: 120_000 }, async (t) => {
+test("an alert acknowledged in PagerDuty is acknowledged in Holdfast", { timeout: 120_000 }, async (t) => {
   const home = mkdtempSync(join(tmpdir(), "holdfast-pagerduty-"));
   const events: PagerEvent[] = [];
   const pager = createServer((request, response) => {

@@ -1,4 +1,7 @@
-/** People at the command line of a real agent: accounts, a real identity provider, each command's rule, and an emergency. */
+/**
+ * Users at the CLI of a real agent: accounts, a real identity provider, each command's rule, and break-glass
+ * access.
+ */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -71,7 +74,7 @@ after(async () => {
   rmSync(home, { recursive: true, force: true });
 });
 
-test("somebody with an account acts in their own name, and their role decides", async () => {
+test("a user with an account acts under their own name, within their role", async () => {
   const added = await run(null, "people", "add", "on-call", "--role", "operator");
   const login = ["login", "--with-token", "--topology", "holdfast.yaml"];
   const saved = await holdfast(login, { cwd: home, env: envOf("on-call"), input: `Bearer ${added.stdout}` });
@@ -109,7 +112,7 @@ test("somebody with an account acts in their own name, and their role decides", 
   assert.match(listed.stdout, /refused on-call: add newcomer as admin: rule "change-trust"/);
 });
 
-test("a login at an identity provider gives the role of an account or a group, and tells why it does not", async () => {
+test("an identity provider login grants the role of an account or group, or explains why it does not", async () => {
   const set = ["--issuer", provider.issuer, "--client-id", "holdfast", "--group", "sre=operator"];
   const named = await run(null, "people", "provider", ...set);
   assert.equal(named.code, exit.ok, named.stderr);
@@ -147,7 +150,7 @@ test("a login at an identity provider gives the role of an account or a group, a
   assert.match(unverified.said, /has not verified the email address new@example.com/);
 });
 
-test("an emergency access works while the identity provider is gone, and everybody sees it", async () => {
+test("break-glass access works while the identity provider is down, and is visible to all users", async () => {
   provider.close();
   const gone = await run("approver-of-provider", "login");
   assert.notEqual(gone.code, exit.ok);
@@ -248,7 +251,7 @@ const asking: Readonly<Record<string, readonly string[]>> = {
   "break-glass": ["--reason", "a test"],
 };
 
-test("each command that asks agents is judged by the rule that the guide names", async () => {
+test("each command that calls agents is authorized by the rule that the guide names", async () => {
   await add("vera", "viewer");
   await add("limited", "operator");
   writeFileSync(join(home, "stolen.pem"), (await createCa("stolen")).certificate);

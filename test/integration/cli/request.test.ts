@@ -1,4 +1,4 @@
-/** Commands that ask agents for something, against agents that are slow to know of it, or cannot say what became of it. */
+/** Commands that submit requests, against agents that learn of them late or cannot report their outcome. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -52,7 +52,7 @@ const cutOff: Partial<ApiHandlers> = {
   request: () => null,
 };
 
-test("a request that was taken is followed through answers that say nothing of it", async (t) => {
+test("an accepted request is followed despite responses that do not know it yet", async (t) => {
   let asked = 0;
   const slow: Partial<ApiHandlers> = {
     request(id) {
@@ -78,7 +78,7 @@ test("a request that was taken is followed through answers that say nothing of i
   assert.equal(asked, 3);
 });
 
-test("a level that was ordered is waited for while no agent answers", async (t) => {
+test("degrade keeps waiting for its level while no agent responds", async (t) => {
   let asked = 0;
   const status: ApiHandlers["status"] = () => {
     asked += 1;
@@ -89,7 +89,7 @@ test("a level that was ordered is waited for while no agent answers", async (t) 
   assert.equal(run.code, exit.ok, run.stderr);
 });
 
-test("what one agent may have taken is in doubt, whatever the next one says", async (t) => {
+test("a request that one agent may have accepted has an unknown outcome, whatever the next one responds", async (t) => {
   const conflict = problem("HOLDFAST_REQUEST_CONFLICT", "the epoch is 8, not 7");
   const refuses: Partial<ApiHandlers> = {
     submit: async () => ({ kind: "refused", problem: conflict }),
@@ -105,13 +105,13 @@ test("what one agent may have taken is in doubt, whatever the next one says", as
   }
 });
 
-test("the failover that status prints says what else it needs", async () => {
+test("the failover command that status prints names the options that it still needs", async () => {
   const run = await holdfast(["failover", "orders-db", "--allow-data-loss"]);
   assert.equal(run.code, exit.usage, run.stderr);
   assert.match(run.stderr, /--if-epoch with the epoch that "holdfast status" shows, and --reason/);
 });
 
-test("neither 0 nor an empty text is an epoch: they would stand for any", async () => {
+test("0 and an empty string are rejected as --if-epoch, because they would match any epoch", async () => {
   for (const [command, epoch] of [
     ["switchover", ""],
     ["failover", "0"],
@@ -122,13 +122,13 @@ test("neither 0 nor an empty text is an epoch: they would stand for any", async 
   }
 });
 
-test("an approval names no region: the best placed member claims", async () => {
+test("approve takes no region, because the best candidate claims", async () => {
   const run = await holdfast(["approve", "orders-db", "--to", "eu-west"]);
   assert.equal(run.code, exit.usage);
   assert.match(run.stderr, /unknown option '--to'/);
 });
 
-test("a user without a name is told by the number", (t) => {
+test("a user without a name is identified by UID", (t) => {
   if (process.geteuid?.() !== 0) return t.skip("only root can become somebody without a name");
   process.seteuid?.(12345);
   try {
@@ -138,7 +138,7 @@ test("a user without a name is told by the number", (t) => {
   }
 });
 
-test("a planned change says before it begins which logical slots it leaves behind", async (t) => {
+test("a switchover first lists the logical slots that it leaves behind", async (t) => {
   const member: MemberView = {
     name: "pg-west",
     region: "west",
@@ -170,7 +170,7 @@ test("a planned change says before it begins which logical slots it leaves behin
   assert.equal((await ask(t, [agent], "approve", "orders-db", "--no-wait")).stderr, "");
 });
 
-test("a person who orders a planned change reads first what it empties", async (t) => {
+test("a switchover or restart first lists the unlogged tables that it empties", async (t) => {
   const unlogged = "unlogged table orders.public.carts: each change of primary empties it";
   const primary = { member: "pg-west", region: "west" };
   const remarks = [{ key: "unlogged", urgency: "note", text: unlogged, isLostByChange: true } as const];

@@ -1,4 +1,4 @@
-/** `holdfast restore` with options that do not go together: nothing is done, and the message says which. */
+/** `holdfast restore` with conflicting options does nothing, and names them. */
 import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,7 +13,7 @@ import { holdfast } from "../../cli/run.ts";
 const root = mkdtempSync(join(tmpdir(), "holdfast-restore-cli-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
-test("a plan carries nothing out, two ways are refused, and a place that does not exist is not called whole", async () => {
+test("a restore plan changes nothing, conflicting modes are refused, and a missing destination is not reported as intact", async () => {
   const options = { root, profile: "fast", witness: false, store: "embedded", rtoMs: 5000 } as const;
   const { topologyFile, topologyText } = await layOut({ ...options, archive: archiveIn(root) });
   writeFileSync(topologyFile, topologyText);
@@ -46,7 +46,7 @@ test("a plan carries nothing out, two ways are refused, and a place that does no
   assert.deepEqual([code, stdout.split(":")[0]], [8, "own"]);
 });
 
-test("a folder of another region is not taken for mounted where this host has a place of its own at that path", () => {
+test("another region's directory is not assumed to be mounted if this host has its own destination at that path", () => {
   mkdirSync(join(root, "orders-db"), { recursive: true });
   const [own, other] = ["west", "north"].map(
     (region) => ({ name: region, to: { kind: "folder", region, path: root } }) as const,

@@ -1,4 +1,4 @@
-/** `holdfast routers` before a real agent with a real edge and a real HAProxy of one region. */
+/** `holdfast routers` against a real agent with a real edge and a real HAProxy in one region. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -23,7 +23,7 @@ interface Listed {
   readonly regions: readonly { readonly region: string; readonly view: RoutersView | null }[];
 }
 
-test("lists both data planes of a region, and tells by its exit code when one does not go by the table", {
+test("routers lists both data planes of a region, and its exit code shows when one does not follow the table", {
   skip,
 }, async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));

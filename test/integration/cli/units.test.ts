@@ -1,4 +1,4 @@
-/** The systemd units that Holdfast brings: systemd itself judges them, and what a person changed is kept. */
+/** Holdfast's systemd units pass systemd's own checks, and an operator's edits are kept. */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import {
@@ -43,7 +43,7 @@ function objectionsOfSystemd(folder: string): string {
   return status === 0 ? stderr : `${status}: ${stderr}`;
 }
 
-test("systemd has nothing against any unit, whatever the paths in it are", async (t) => {
+test("systemd accepts every unit, whatever paths it contains", async (t) => {
   const folder = folderFor(t);
   for (const unit of unitNames.flatMap((name) => makeUnits(name, { ...places, region: null })))
     installUnit(unit, folder);
@@ -77,13 +77,13 @@ test("systemd rates every sandboxed service as OK, and an upgrade keeps the sand
   }
 });
 
-test("what a unit starts is this holdfast", () => {
+test("a unit starts this installation's holdfast", () => {
   const [{ text } = { text: "" }] = makeUnits("edge", places);
   const [, node = "", program = ""] = /^ExecStart=(\S+) (\S+) edge run /m.exec(text) ?? [];
   assert.match(execFileSync(node, [program, "edge", "run", "--help"], { encoding: "utf8" }), /--region/);
 });
 
-test("a unit of an older version is replaced, one that was changed by hand only when told", async (t) => {
+test("a unit of an older version is replaced, and a manually edited one only with --force", async (t) => {
   const folder = folderFor(t);
   const install = (...args: readonly string[]) =>
     holdfast(["units", "agent", "edge", "--install", "--folder", folder, ...args]);
@@ -115,7 +115,7 @@ test("a unit of an older version is replaced, one that was changed by hand only 
   assert.ok(existsSync(edge));
 });
 
-test("each day has the hour of the nightly backup, also where clocks go forward", () => {
+test("the nightly backup's hour exists on every day, even when clocks go forward", () => {
   const [, timer] = makeUnits("backup", places);
   const [, calendar = ""] = /^OnCalendar=(.*)$/m.exec(timer?.text ?? "") ?? [];
   // Before the nights in which an hour is left out: between midnight and one, one and two, two and three, three and four.
@@ -133,7 +133,7 @@ test("each day has the hour of the nightly backup, also where clocks go forward"
   }
 });
 
-test("a witness gets the agent's unit only, and a region that is not in the file none", async () => {
+test("a witness gets only the agent's unit, and an unknown region gets none", async () => {
   const topology = fileURLToPath(
     new URL("../../../examples/topologies/two-regions-and-witness.yaml", import.meta.url),
   );

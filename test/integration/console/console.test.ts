@@ -1,4 +1,4 @@
-/** The console in a real browser, used as a person on call would: a region dies, and somebody decides. */
+/** The console in a real browser, as an on-call operator uses it: a region dies, and the operator decides. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -59,7 +59,7 @@ async function barriers(at: Page): Promise<readonly string[]> {
   return violations.map(({ id, nodes }) => `${id}: ${nodes[0]?.html}`);
 }
 
-test("the first page says who serves, and each page can be read by everybody", {
+test("the first page shows which region serves, and every page passes the accessibility checks", {
   timeout: 120_000,
 }, async () => {
   await page.getByRole("heading", { name: /Customers are served|Health checks pass/ }).waitFor();
@@ -72,7 +72,9 @@ test("the first page says who serves, and each page can be read by everybody", {
   }
 });
 
-test("who has no token is asked for it, and a wrong one is refused", { timeout: 120_000 }, async () => {
+test("a user without a token is asked for one, and a wrong token is refused", {
+  timeout: 120_000,
+}, async () => {
   const context = await browser.newContext();
   const stranger = await context.newPage();
   await stranger.goto(new URL("/", page.url()).href);
@@ -86,7 +88,7 @@ test("who has no token is asked for it, and a wrong one is refused", { timeout: 
   await context.close();
 });
 
-test("the outcome of one act is not shown for the next", { timeout: 120_000 }, async () => {
+test("the outcome of one action is not shown for the next", { timeout: 120_000 }, async () => {
   const there = await open(await addressAt("eu-west"));
   const record = JSON.stringify({ id: "r1", kind: "switchover", status: "running", detail: "step 1" });
   await there.route("**/v1/requests**", (route) =>
@@ -108,7 +110,7 @@ test("the outcome of one act is not shown for the next", { timeout: 120_000 }, a
   await there.close();
 });
 
-test("a person sees a region die, goes to another one, reads why, approves the failover, and files what is learnt", {
+test("an operator sees a region die, opens another region's console, approves the failover, and writes the review", {
   timeout: 180_000,
 }, async (t) => {
   const beganAt = performance.now();

@@ -1,4 +1,4 @@
-/** Which upstream a request goes to, and how upstreams are spared: over real sockets. */
+/** Upstream selection and protection, over real sockets. */
 import assert from "node:assert/strict";
 import { Agent, request } from "node:http";
 import { test } from "node:test";

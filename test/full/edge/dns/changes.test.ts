@@ -1,4 +1,4 @@
-/** Many changes, brought by two appliers of which one is stopped again and again: what clients see meanwhile. */
+/** What DNS clients see during many changes from two appliers, one of which is repeatedly suspended. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";

@@ -1,4 +1,4 @@
-/** Names that Knot and BIND serve: changed by several writers, of which one is late. */
+/** Dynamic updates of Knot and BIND by several writers, one of which is late. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";

@@ -93,7 +93,7 @@ async function startRegions(stack: AsyncDisposableStack, processes: number, post
   return { west, central, east, toService, toWest, toEast, authority, tableWith };
 }
 
-describe("bad links", { concurrency: true }, () => {
+describe("edges with failing links", { concurrency: true }, () => {
   for (const isEncrypted of [false, true])
     test(`SQL (TLS: ${isEncrypted}) and HTTP pass through a third edge while the link is cut, and return`, async () => {
       await using stack = new AsyncDisposableStack();

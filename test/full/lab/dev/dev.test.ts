@@ -62,7 +62,7 @@ services:
   web: { build: ., environment: { SHOP_DB_HOST: db, SHOP_DB_PORT: 5432 } }
 `;
 
-test("the loss of a region is judged by route, and nothing of it is left", {
+test("the loss of a region is judged per route, and dev leaves nothing behind", {
   timeout: 600_000,
 }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-service-"));
@@ -96,7 +96,7 @@ test("the loss of a region is judged by route, and nothing of it is left", {
   assert.deepEqual([root.startsWith(tmpdir()), existsSync(root)], [true, false]);
 });
 
-test("what cannot work is said before anything is started, with its mend", async (t) => {
+test("an unworkable setup is reported with its fix before anything starts", async (t) => {
   const taken = createServer().listen(0, "127.0.0.1");
   t.after(() => taken.close());
   await new Promise((resolve) => taken.once("listening", resolve));

@@ -1,4 +1,7 @@
-/** The workload on a real PostgreSQL: killed and started again it is valid, and it is not when somebody tampers with rows. */
+/**
+ * The workload on a real PostgreSQL: its history is valid across a kill and restart, and invalid if rows are
+ * tampered with.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -16,7 +19,7 @@ import { startPostgres } from "../../../examples/postgres.ts";
 const folder = mkdtempSync(join(tmpdir(), "hf-history-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-test("a history over a kill -9 of PostgreSQL is valid, and has operations of unknown outcome or failed", {
+test("a history across a kill -9 of PostgreSQL is valid, and includes failed or unknown operations", {
   timeout: 180_000,
 }, async () => {
   await using postgres = await startPostgres();
@@ -49,14 +52,14 @@ test("a history over a kill -9 of PostgreSQL is valid, and has operations of unk
   assert.ok(0 < verdict.outcomes.unknown + verdict.outcomes.failed, why);
 });
 
-test("a workload that dies early is told by its result, whenever that is asked for", async () => {
+test("a workload that dies early rejects its result, whenever that is awaited", async () => {
   const historyFile = join(folder, "dead.jsonl");
   const { result } = startWorkload({ run: "dead", places: [], historyFile }, ["false"]);
   await eventually("it is dead", 30_000, async () => inspect(result).includes("<rejected>"));
   await assert.rejects(result, /exit code 1/);
 });
 
-test("a workload that ended before it was told to stop has not seen the end", {
+test("a workload that finishes before it is stopped reports a problem", {
   timeout: 120_000,
 }, async () => {
   await using postgres = await startPostgres();

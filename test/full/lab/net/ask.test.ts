@@ -1,4 +1,4 @@
-/** What a scenario asks of the agents: the command's own words, whether they do it, refuse it, or fall silent. */
+/** Operator requests in a scenario, when the agents execute them, refuse them or do not respond. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
@@ -33,7 +33,7 @@ async function withAgent(answer: Answers, act: (stateFile: string) => Promise<vo
 }
 
 for (const status of ["succeeded", "refused"] as const)
-  test(`a failback that is ${status} is told as it was said`, async () => {
+  test(`a failback that is ${status} is reported with that status`, async () => {
     let asked: unknown;
     const answer: Answers = async (request, response) => {
       // What the command looks at before it asks.
@@ -53,7 +53,7 @@ for (const status of ["succeeded", "refused"] as const)
     );
   });
 
-test("a switchover that nothing comes of is unanswered when its time is over", async () => {
+test("a switchover without a result is reported as unanswered after its timeout", async () => {
   await withAgent(
     () => undefined,
     async (stateFile) => {
@@ -63,7 +63,7 @@ test("a switchover that nothing comes of is unanswered when its time is over", a
   );
 });
 
-test("a switchover that no agent takes is no answer, and says whom it was asked of", async () => {
+test("a switchover that no agent accepts throws an error that names the agents tried", async () => {
   await withAgent(
     (_, response) => response.writeHead(500).end(),
     async (stateFile) => {

@@ -1,4 +1,7 @@
-/** Real disks that break: what a writer is told, how long it waits, what is left, and that each fault ends by itself. */
+/**
+ * Real failing disks: the errors and delays that a writer sees, what data remains, and that each fault
+ * expires.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -194,7 +197,7 @@ withDisk("a lab that ends while a disk hangs leaves no shared memory of PostgreS
   assert.equal(tryTool("ipcrm", ["-m", `${segment}`]).kind, "failed", "the segment was still there");
 });
 
-test("a folder beside is nobody's disk", () => {
+test("removing the disks below a directory leaves ordinary files alone", () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-disk-"));
   try {
     writeFileSync(join(folder, "file"), "");

@@ -1,4 +1,4 @@
-/** The lab of somebody who is not root: theirs to break and to look at from another shell, and gone without a trace. */
+/** A lab of a non-root user: it can be broken and inspected from another shell, and leaves nothing behind. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { chmodSync, existsSync, readdirSync, readFileSync } from "node:fs";
@@ -32,14 +32,14 @@ for (const [what, settings, advice] of [
   ],
   ["nothing that a setting tells", { "user.max_user_namespaces": "9000" }, /container/],
 ] as const)
-  test(`who may make no namespaces because of ${what} is told what to do`, () => {
+  test(`a user who cannot create namespaces because of ${what} is told what to do`, () => {
     const told = adviceOn((name) => (settings as Record<string, string>)[name] ?? null);
     assert.match(told, advice);
     assert.match(told, /sudo.*"holdfast demo"/s);
     assert.equal(told.includes("9000"), false);
   });
 
-test("a folder of labs that others may write to is not believed, and a slot is claimed once", {
+test("a labs directory that others can write to is not trusted, and a slot is claimed only once", {
   timeout: 60_000,
 }, (context) => {
   using person = new Person();
@@ -53,7 +53,7 @@ test("a folder of labs that others may write to is not believed, and a slot is c
   assert.match(person.ask("scenarios/labs.ts", refused) as string, /writable by others.*TMPDIR/);
 });
 
-test("whoever is not root is refused a scenario whose disks break, before anything is started", {
+test("a non-root user is refused a scenario with disk faults before anything starts", {
   timeout: 120_000,
 }, (context) => {
   using person = new Person();
@@ -64,7 +64,7 @@ test("whoever is not root is refused a scenario whose disks break, before anythi
   assert.equal(existsSync(person.labsFolder), false);
 });
 
-test("where users may have no namespaces the lab says so, and what to do", {
+test("if user namespaces are disabled, the lab reports that with a remedy", {
   timeout: 120_000,
 }, (context) => {
   using person = new Person();
@@ -78,7 +78,7 @@ for (const [who, isReaperKilled] of [
   ["its reaper removes all of it", false],
   ["and its reaper too, `lab down` removes all of it", true],
 ] as const)
-  test(`when the lab of somebody who is not root is killed with SIGKILL, ${who}`, {
+  test(`when a non-root user's lab is killed with SIGKILL, ${who}`, {
     timeout: 300_000,
   }, async (context) => {
     using person = new Person();

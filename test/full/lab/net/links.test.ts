@@ -1,4 +1,7 @@
-/** Links that are really cut: which are named, by whom, and how soon; and who accuses nobody. */
+/**
+ * Really cut links: which are reported, by which regions and how soon, and that an isolated region reports
+ * none.
+ */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
@@ -14,7 +17,7 @@ import { isLeftOut } from "../../../lab/net/place-probe.ts";
 const main = fileURLToPath(new URL("../../../lab/net/beacons.ts", import.meta.url));
 const everything = { kind: "all", port: null } as const;
 
-test("every region names a cut and a lossy link, and one that was cut off accuses nobody", {
+test("every region reports a cut and a lossy link, and an isolated region reports none", {
   timeout: 90_000,
 }, async (context) => {
   if (isLeftOut(context)) return;

@@ -1,4 +1,4 @@
-/** A disk that stands still and a process that does not run are seen, and one that is merely busy is not. */
+/** A stalled disk and a suspended process are detected, and a merely busy process is not. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -17,7 +17,7 @@ import { isLeftOut } from "../../../lab/net/place-probe.ts";
 const standsMs = 800;
 const watchFile = new URL("../../../../src/lab/scenarios/machine-watch.ts", import.meta.url).href;
 
-test("a flush that a disk holds up is told with its moment", { timeout: 60_000 }, async (context) => {
+test("a flush delayed by the disk is reported with its time", { timeout: 60_000 }, async (context) => {
   if (isLeftOut(context)) return;
   const folder = mkdtempSync(join(tmpdir(), "holdfast-watch-"));
   const disk = join(folder, "disk");
@@ -39,7 +39,7 @@ test("a flush that a disk holds up is told with its moment", { timeout: 60_000 }
   }
 });
 
-test("a lab that is busy itself is not told as a machine that stands still", {
+test("a busy lab process is not reported as a stalled machine", {
   timeout: 60_000,
 }, async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-watch-"));
@@ -57,7 +57,7 @@ test("a lab that is busy itself is not told as a machine that stands still", {
   }
 });
 
-test("a process that is stopped is told, as one or the other", { timeout: 60_000 }, async () => {
+test("a suspended process is reported as a CPU or disk stall", { timeout: 60_000 }, async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-watch-"));
   const code = `
     const { MachineWatch } = await import(${JSON.stringify(watchFile)});

@@ -1,4 +1,4 @@
-/** Regions by name: known where the lab says so, lost and found again while a process runs, and nowhere else. */
+/** Region host names resolve only inside the lab, and can be lost and restored while a process runs. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { lookup } from "node:dns/promises";
@@ -19,7 +19,7 @@ const tell = () => lookup(process.argv[1], 4).then(({ address }) => address, () 
 });
 tell();`;
 
-test("a process loses the names of regions and finds them again, and the machine never knows them", {
+test("a process loses and regains the DNS names of regions, which never resolve on the host", {
   timeout: 60_000,
 }, async (context) => {
   if (isLeftOut(context)) return;

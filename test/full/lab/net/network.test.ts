@@ -1,4 +1,7 @@
-/** Real namespaces, real packets: what is cut, in which direction, until when, and that nothing is left. */
+/**
+ * Real namespaces and packets: what is cut, in which direction, for how long, and that nothing is left
+ * behind.
+ */
 import assert from "node:assert/strict";
 import type { ChildProcess } from "node:child_process";
 import { existsSync, mkdtempSync, rmSync } from "node:fs";
@@ -49,7 +52,7 @@ async function inNetwork(body: (setting: Setting) => Promise<void>): Promise<voi
   }
 }
 
-test("a cut swallows one direction between two places and nothing else", {
+test("a cut drops one direction between two hosts, and nothing else", {
   timeout: 60_000,
 }, async (context) => {
   if (isLeftOut(context)) return;
@@ -65,7 +68,7 @@ test("a cut swallows one direction between two places and nothing else", {
   });
 });
 
-test("a cut ends by itself, and one that is renewed lasts as long as the newer one", {
+test("a cut expires, and a renewed cut lasts until the later expiry", {
   timeout: 60_000,
 }, async (context) => {
   if (isLeftOut(context)) return;
@@ -83,7 +86,7 @@ test("a cut ends by itself, and one that is renewed lasts as long as the newer o
   });
 });
 
-test("of many packets as many get lost as was asked for", { timeout: 60_000 }, async (context) => {
+test("the measured packet loss matches the configured rate", { timeout: 60_000 }, async (context) => {
   if (isLeftOut(context)) return;
   await inNetwork(async ({ a, b }) => {
     dropPackets([{ from: a.place, to: b.place }], { kind: "loss", percent: 20 }, longMs);
@@ -94,7 +97,7 @@ test("of many packets as many get lost as was asked for", { timeout: 60_000 }, a
   });
 });
 
-test("losses of several shares on one way add up, each with its own end", {
+test("several loss rates on one link combine, and each expires separately", {
   timeout: 60_000,
 }, async (context) => {
   if (isLeftOut(context)) return;
@@ -137,7 +140,7 @@ test("a network that is removed leaves no namespace, no link and no process, wha
   await probe.close();
 });
 
-test("over the hub packets arrive, late by what was asked for, and a cut cuts there as well", {
+test("the hub delays packets by the configured time, and cuts apply there too", {
   timeout: 120_000,
 }, async (context) => {
   if (isLeftOut(context)) return;
@@ -174,7 +177,7 @@ test("over the hub packets arrive, late by what was asked for, and a cut cuts th
   }
 });
 
-test("a hub whose network could not be made is gone", { timeout: 60_000 }, async (context) => {
+test("a hub is removed if its network could not be created", { timeout: 60_000 }, async (context) => {
   if (isLeftOut(context)) return;
   // A slot that no lab takes, and a name that no namespace can have.
   const network = describeNetwork(9, ["a/b"]);

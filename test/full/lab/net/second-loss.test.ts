@@ -16,7 +16,7 @@ const always = ["lost", "doubled", "other", "overlap", "epoch-shared", "no-promo
 
 for (let round = 0; round < rounds; round++) {
   const kind = kinds[round % kinds.length];
-  test(`both members are lost, by a ${kind} (${round + 1}): the first that is back has every acknowledged write`, {
+  test(`both members are lost by a ${kind} (${round + 1}), and the first to return has every acknowledged write`, {
     timeout: 300_000,
   }, async (context) => {
     if (isLeftOut(context)) return;

@@ -1,4 +1,4 @@
-/** What can be read between regions, by the bytes on their network: everything in plain text, and nothing once all processes speak TLS. */
+/** Captures the traffic between regions: it is readable before TLS, and not once all processes use TLS. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-/** Wall clocks that the lab sets wrong: by how much, and what stays right. */
+/** Wall clocks that the lab skews: by how much, and what stays correct. */
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -35,7 +35,7 @@ for (const [way, byMs] of [
   ["ahead", hour],
   ["behind", -hour],
 ] as const)
-  test(`a process whose wall clock is set an hour ${way}, and right again, counts its spans on`, {
+  test(`a process whose wall clock is set an hour ${way} and then corrected keeps measuring durations correctly`, {
     timeout: 60_000,
   }, async (context) => {
     const library = libraryFor(context);
@@ -72,7 +72,7 @@ for (const [way, byMs] of [
     assert.deepEqual(left(), []);
   });
 
-test("a wrapped PostgreSQL is found as it is, and its server goes by the clock that is set", {
+test("a wrapped PostgreSQL is discovered normally, and its server uses the skewed clock", {
   timeout: 60_000,
 }, async (context) => {
   const library = libraryFor(context);

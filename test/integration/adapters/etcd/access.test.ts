@@ -1,4 +1,4 @@
-/** Who may reach the etcd store: TLS, client certificates, user names and passwords. */
+/** Access control of the etcd store: TLS, client certificates, user names and passwords. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { copyFile, mkdir, mkdtemp, readFile, rename, rm, symlink, writeFile } from "node:fs/promises";
@@ -17,7 +17,7 @@ import { eventually } from "../../../contract/store-place.ts";
 
 const deadline = () => AbortSignal.timeout(20_000);
 
-test("a member that demands client certificates serves who has one, and nobody else", {
+test("a member that requires client certificates serves only clients with a valid one", {
   timeout: 120_000,
 }, async (context) => {
   if (!hasEtcd) {
@@ -54,7 +54,7 @@ test("a member that demands client certificates serves who has one, and nobody e
   }
 });
 
-test("a cluster with authentication serves the user whose role has the prefix, and nobody else", {
+test("a cluster with authentication serves only the user whose role has the prefix", {
   timeout: 120_000,
 }, async (context) => {
   if (!hasEtcd) {
@@ -115,7 +115,7 @@ function shown(access: Access): Pick<EtcdStoreOptions, "access"> {
   return { access: () => Promise.resolve(access) };
 }
 
-test("a certificate that is renewed while the store is open is shown from then on, and never half of it", {
+test("a certificate renewed while the store is open is used from then on, and never half-written", {
   timeout: 60_000,
 }, async (context) => {
   if (!hasEtcd) {
@@ -202,7 +202,7 @@ test("a certificate that is renewed while the store is open is shown from then o
   }
 });
 
-test("files of two renewals are never used together, even if they fit", async () => {
+test("files from two renewals are never combined, even if they match", async () => {
   const first = { tls: { ca: "1", key: "1" } };
   const second = { tls: { ca: "2", key: "2" } };
   let found = [first];
@@ -218,7 +218,7 @@ test("files of two renewals are never used together, even if they fit", async ()
   assert.deepEqual([...seen], ["1 1", "2 2"]);
 });
 
-test("a password can be changed in etcd first or in the file first, and authentication be enabled late", {
+test("a password can be changed first in etcd or in the file, and authentication can be enabled later", {
   timeout: 60_000,
 }, async (context) => {
   if (!hasEtcd) {
@@ -277,7 +277,7 @@ test("a password can be changed in etcd first or in the file first, and authenti
   }
 });
 
-test("what etcd says without having written is known as that", () => {
+test("etcd errors that guarantee no write are distinguished from those with an unknown outcome", () => {
   const says = (text: string, code = Code.Unavailable) =>
     toFailure(new ConnectError(`etcdserver: ${text}`, code)).certain;
   for (const text of ["rpc not supported for learner", "no leader", "not capable", "too many requests"])

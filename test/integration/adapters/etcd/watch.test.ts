@@ -1,4 +1,4 @@
-/** The watch on an etcd that answers no progress request too early, as etcd does since 3.6.2: Debian's is older. */
+/** The watch on an etcd that ignores early progress requests, as etcd does since 3.6.2; Debian's is older. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http2";
@@ -9,7 +9,7 @@ import { KV, Maintenance, Watch } from "../../../../src/adapters/etcd/generated/
 
 const header = { clusterId: 1n, revision: 7n };
 
-test("a watch in which nothing happens is not silent", async () => {
+test("an idle watch still reports progress", async () => {
   await using etcd = await startQuietEtcd();
   const store = await openEtcdStore({ endpoints: [etcd.url], topology: "t" });
   try {

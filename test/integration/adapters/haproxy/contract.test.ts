@@ -61,7 +61,7 @@ async function newPlace({ origins }: RouterPlaceRequest): Promise<HaproxyPlace> 
 
 routerContract("haproxy", newPlace, skip);
 
-test("what somebody changed by hand at HAProxy is found and mended", { skip }, async () => {
+test("manual changes to HAProxy are detected and repaired", { skip }, async () => {
   await using west = await startOrigin((_request, response) => response.end("west"));
   await using central = await startOrigin((_request, response) => response.end("central"));
   const place = await newPlace({ origins: { west: west.port, central: central.port } });
@@ -82,7 +82,7 @@ test("what somebody changed by hand at HAProxy is found and mended", { skip }, a
   }
 });
 
-test("a slow answer is waited for, and a server that falls silent is left", { skip }, async () => {
+test("HAProxy waits for a slow response, and abandons an unresponsive server", { skip }, async () => {
   let isSilent = false;
   const asked: string[] = [];
   await using west = await startOrigin(async ({ method, url }, response) => {
@@ -112,7 +112,7 @@ test("a slow answer is waited for, and a server that falls silent is left", { sk
   }
 });
 
-test("what is under way in a region that is drained may finish", { skip }, async () => {
+test("requests in flight in a drained region may finish", { skip }, async () => {
   let finish: (() => void) | null = null;
   await using west = await startOrigin(({ url }, response) => {
     if (url === "/healthz") response.end();
@@ -138,7 +138,7 @@ test("what is under way in a region that is drained may finish", { skip }, async
   }
 });
 
-test("a table that names a place without a slot is refused", { skip }, async () => {
+test("a table with an endpoint that has no slot is refused", { skip }, async () => {
   const place = await newPlace({ origins: { west: 1 } });
   try {
     const router = await place.open();
@@ -153,7 +153,7 @@ test("a table that names a place without a slot is refused", { skip }, async () 
   }
 });
 
-test("with HAProxy gone the outcome is unknown, and the next start goes by the table", { skip }, async () => {
+test("with HAProxy down the outcome is unknown, and its next start uses the table", { skip }, async () => {
   await using west = await startOrigin((_request, response) => response.end("west"));
   const place = await newPlace({ origins: { west: west.port } });
   const router = await place.open();

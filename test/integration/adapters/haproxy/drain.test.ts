@@ -1,4 +1,4 @@
-/** A real HAProxy while a region is drained, in part and as a whole, and comes back: no read fails. */
+/** No read through a real HAProxy fails while a region is partly drained, fully drained and undrained. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
@@ -17,7 +17,7 @@ import { keys, signed } from "../../../edge/parts/tables.ts";
 
 const soon = () => AbortSignal.timeout(10_000);
 
-test("reads go on while their region is drained in part, then wholly, and is opened again", {
+test("reads continue while their region is partly drained, fully drained and undrained", {
   skip,
 }, async () => {
   const regions = ["west", "central"];

@@ -1,4 +1,4 @@
-/** Where a real HAProxy finds its servers: default ports, names that move, TLS, and answers that are quiet for a while. */
+/** How a real HAProxy finds its servers: default ports, changing DNS records, TLS, and idle responses. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import dns from "node:dns";
@@ -64,7 +64,7 @@ async function listenAt(host: string, port: number, listener: RequestListener, q
   };
 }
 
-test("a server may be at its scheme's own port, at an address of version 6, or at a name that nobody knows yet", {
+test("a server may use its scheme's default port, an IPv6 address, or a name that does not resolve yet", {
   skip,
 }, async () => {
   for (const url of [
@@ -80,7 +80,7 @@ test("a server may be at its scheme's own port, at an address of version 6, or a
   }
 });
 
-test("a server whose name moves is followed, and stays where it was while the name is not found", {
+test("a server follows its DNS record, and keeps its address while the name does not resolve", {
   skip,
 }, async () => {
   const port = await freePort();
@@ -117,7 +117,7 @@ test("a server whose name moves is followed, and stays where it was while the na
   }
 });
 
-test("TLS to a server is verified, by authority and name", { skip }, async () => {
+test("TLS to a server verifies the CA and the host name", { skip }, async () => {
   using home = folder();
   for (const { name, expected } of [
     { name: "localhost", expected: 200 },
@@ -149,7 +149,7 @@ test("TLS to a server is verified, by authority and name", { skip }, async () =>
   }
 });
 
-test("WebSockets and event streams may be quiet for longer than a try may take", { skip }, async () => {
+test("WebSockets and event streams may be idle for longer than the attempt timeout", { skip }, async () => {
   const port = await freePort();
   const quietMs = 1200;
   const stream: RequestListener = (_, response) => {

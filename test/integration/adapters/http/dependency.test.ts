@@ -1,4 +1,4 @@
-/** What a service needs of others: an answer that wants a login is a sign of life, and a fault of its own is none. */
+/** Dependency checks: a response that demands a login counts as up, and a server error does not. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -17,7 +17,7 @@ async function portOf(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-test("any status below 500 is a sign of life, and silence has a reason", async (t) => {
+test("any status below 500 counts as up, and a failed connection has a reason", async (t) => {
   const server = createServer(({ url }, response) => {
     if (url !== "/silent") response.writeHead(Number(url?.slice(1))).end();
   });
@@ -42,7 +42,7 @@ test("any status below 500 is a sign of life, and silence has a reason", async (
   assert.equal(await isUp(`tcp://127.0.0.1:${port}`), false);
 });
 
-test("the end of a certificate is known, and one that nobody vouches for is a fault", async (t) => {
+test("a certificate's expiry is reported, and an untrusted certificate is a failure", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "hf-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const { pem, keyFile, certFile } = makeCertificate(folder, "others", ["localhost"]);

@@ -1,4 +1,7 @@
-/** A move between two control stores: whole, or gone on with; never on both; refused where it could hurt. */
+/**
+ * A migration between two control stores completes or can be resumed, never leaves a lease in both, and is
+ * refused when unsafe.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { refuseIfMoved } from "../../../../src/adapters/migration/marker.ts";
@@ -40,7 +43,7 @@ function optionsOf(from: Store, to: Store, patch: Partial<MoveOptions> = {}): Mo
 
 const back = (options: MoveOptions): MoveOptions => ({ ...options, from: options.to, to: options.from });
 
-test("everything arrives with its content, votes excepted, and only there", async () => {
+test("every record except votes arrives unchanged, and the old store is refused afterwards", async () => {
   await using folder = newFolder();
   const [from, to] = [await folder.open("old.db"), await folder.open("new.db")];
   await put(from, usual);
@@ -56,7 +59,7 @@ test("everything arrives with its content, votes excepted, and only there", asyn
   assert.equal((await migrate(options)).kind, "moved-before");
 });
 
-test("a move back brings what has changed meanwhile, and leaves nothing older", async () => {
+test("a migration back carries the newer changes, and leaves no older record", async () => {
   await using folder = newFolder();
   const [from, to] = [await folder.open("old.db"), await folder.open("new.db")];
   await put(from, usual);
@@ -71,7 +74,7 @@ test("a move back brings what has changed meanwhile, and leaves nothing older", 
   await assert.rejects(refuseIfMoved(to, "new", deadline()), { code: "HOLDFAST_STORE_MOVED" });
 });
 
-test("killed before or after any of its writes, no lease is in both stores, none is lost, and the same command ends it", async () => {
+test("a migration killed around any write neither duplicates nor loses a lease, and the same command completes it", async () => {
   let points = 0;
   for (const lastIsDone of [false, true])
     for (let writes = 0; ; writes += 1) {
@@ -93,7 +96,7 @@ test("killed before or after any of its writes, no lease is in both stores, none
   assert.ok(40 <= points, `${points} points`);
 });
 
-test("killed anywhere before the leases are given, it can be taken back, also by a command that is killed", async () => {
+test("a migration killed before the leases are transferred can be undone, even if the undo is killed too", async () => {
   for (let writes = 1; ; writes += 1) {
     const [from, to] = [newMemory(), newMemory()];
     await put(from, usual);
@@ -110,7 +113,7 @@ test("killed anywhere before the leases are given, it can be taken back, also by
   }
 });
 
-test("a run that was overtaken by an undo ends nothing any more", async () => {
+test("a migration that an undo has overtaken fails without completing", async () => {
   await using folder = newFolder();
   const [from, to] = [await folder.open("old.db"), await folder.open("new.db")];
   await put(from, usual);
@@ -131,7 +134,7 @@ test("a run that was overtaken by an undo ends nothing any more", async () => {
   assert.deepEqual(await contents(to), {});
 });
 
-test("a run that stood still while it was taken back takes no lease afterwards, wherever it stood", async () => {
+test("a migration suspended at any point during an undo takes no lease afterwards", async () => {
   let points = 0;
   for (let at = 1; ; at += 1) {
     const [from, to] = [newMemory(), newMemory()];
@@ -163,7 +166,7 @@ test("a run that stood still while it was taken back takes no lease afterwards, 
   assert.ok(10 <= points, `${points} points`);
 });
 
-test("a record that was taken out is not somebody else's doing when the answer was lost", async () => {
+test("a removal whose response was lost is not mistaken for another writer's change", async () => {
   const [from, to] = [newMemory(), newMemory()];
   await put(from, usual);
   const unheard = new Set(["lease/orders-db", "migration/lease/orders-db"]);
@@ -179,7 +182,7 @@ test("a record that was taken out is not somebody else's doing when the answer w
   assert.deepEqual(await contents(to), moved);
 });
 
-test("an agent that beats in either store, also one that starts in the middle, stops the move", async () => {
+test("an agent with heartbeats in either store stops the migration, even if it starts midway", async () => {
   await using folder = newFolder();
   for (const where of ["old", "new"] as const) {
     const [from, to] = [await folder.open(`${where}-1.db`), await folder.open(`${where}-2.db`)];
@@ -202,7 +205,7 @@ test("an agent that beats in either store, also one that starts in the middle, s
   }
 });
 
-test("a lease that is renewed after it was copied is not taken: the move is taken back", async () => {
+test("a lease renewed after it was copied causes the migration to be undone", async () => {
   await using folder = newFolder();
   const [from, to] = [await folder.open("old.db"), await folder.open("new.db")];
   await put(from, usual);
@@ -284,7 +287,7 @@ const occupied: Readonly<Record<string, readonly [Readonly<Record<string, string
 };
 
 for (const [name, [records, because]] of Object.entries(occupied))
-  test(`a target that knows ${name} is not written over`, async () => {
+  test(`a target that has ${name} is not overwritten`, async () => {
     await using folder = newFolder();
     const [from, to] = [await folder.open("old.db"), await folder.open("new.db")];
     await put(from, usual);
@@ -297,7 +300,7 @@ for (const [name, [records, because]] of Object.entries(occupied))
     assert.deepEqual(await contents(to), records);
   });
 
-test("a store that was left is not moved again to a third one, nor back over newer epochs", async () => {
+test("an abandoned store is neither migrated to a third one nor copied back over newer epochs", async () => {
   await using folder = newFolder();
   const [from, to, third] = [
     await folder.open("old.db"),
@@ -326,7 +329,7 @@ test("a dry run writes nothing, also where there is no store yet", async () => {
   assert.deepEqual((await to.list("", deadline())).revision, 0);
 });
 
-test("the revisions that leases get are not soon those that seals of the old store name", async () => {
+test("migrated leases get revisions above those that the old store's seals refer to", async () => {
   await using folder = newFolder();
   const [from, to] = [await folder.open("old.db"), await folder.open("new.db")];
   for (let beat = 0; beat < 120; beat += 1)
@@ -353,7 +356,7 @@ async function noLeaseTwiceOrLost(from: Store, to: Store, when: string): Promise
   }
 }
 
-test("the lease of a released cluster moves too, also if the topology has its data store no more", async () => {
+test("a released cluster's lease migrates too, even if the topology no longer has its data store", async () => {
   const [from, to] = [newMemory(), newMemory()];
   const released = JSON.stringify(leaseOf("pg-x", 3, { phase: "released" }));
   await put(from, { ...usual, "lease/old-db": released });

@@ -1,4 +1,7 @@
-/** Messages as their receivers take them: a signed webhook, chat, pager, a real mail server, and a real Alertmanager. */
+/**
+ * Notifications as their receivers get them: a signed webhook, Slack, PagerDuty, a real mail server and a
+ * real Alertmanager.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHmac } from "node:crypto";
@@ -71,7 +74,7 @@ async function send(channel: Channel, what = notice): Promise<SendOutcome> {
   return opened.messenger.send(what, never);
 }
 
-test("a webhook gets the notice as JSON, with an id and a signature that it can check", async () => {
+test("a webhook gets the notification as JSON, with an ID and a verifiable signature", async () => {
   using hook = await receiver();
   const secretFile = fileWith("secret", "a secret");
   assert.deepEqual(await send({ kind: "webhook", url: `${hook.url}/a`, secretFile }), { kind: "sent" });
@@ -83,7 +86,7 @@ test("a webhook gets the notice as JSON, with an id and a signature that it can 
   assert.equal(signature, createHmac("sha256", "a secret").update(`${time}.${taken?.body}`).digest("hex"));
 });
 
-test("a redirect is told with where it leads, and a file without an address by its name", async () => {
+test("a redirect is reported with its target, and a file without a URL by its name", async () => {
   using hook = await receiver(301);
   const moved = JSON.stringify(await send({ kind: "slack", urlFile: fileWith("moved", hook.url) }));
   assert.match(moved, /answered 301: it redirects to https:\/\/hooks\.example\.com, /);
@@ -91,7 +94,7 @@ test("a redirect is told with where it leads, and a file without an address by i
   assert.match(JSON.stringify(unset), /unset contains no URL/);
 });
 
-test("what a receiver refuses is told without its address, which may be a secret", async () => {
+test("a receiver's rejection is reported without its URL, which may be a secret", async () => {
   using hook = await receiver(404);
   const urlFile = fileWith("slack", `${hook.url}/services/T0/B0/secret`);
   const refused = await send({ kind: "slack", urlFile });
@@ -101,7 +104,7 @@ test("what a receiver refuses is told without its address, which may be a secret
   assert.match(missing.kind === "failed" ? missing.because : "", /nowhere: no such file/);
 });
 
-test("a chat that knows no blocks gets the text alone", async () => {
+test("a chat server without block support gets plain text", async () => {
   using hook = await receiver(200);
   const urlFile = fileWith("text-only", `${hook.url}/text-only`);
   assert.deepEqual(await send({ kind: "slack", urlFile }), { kind: "sent" });
@@ -128,7 +131,7 @@ test("names cannot become markup in a chat", async () => {
   assert.match(blocks[0]?.text.text ?? "", /writes to <orders> are \*not\* served$/);
 });
 
-test("all messages of an alarm are one alert of the pager, which ends with it", async () => {
+test("all notifications of an alert form one PagerDuty alert, which resolves with it", async () => {
   using hook = await receiver();
   const keyFile = fileWith("key", "R0UT1NG");
   for (const about of ["opened", "acknowledged", "over"] as const)
@@ -142,7 +145,7 @@ test("all messages of an alarm are one alert of the pager, which ends with it", 
   assert.equal(hook.taken[0]?.path, "/v2/enqueue");
 });
 
-test("an alarm that grows is another alert of the pager, and all of them end together", async () => {
+test("an escalated alert opens another PagerDuty alert, and all of them resolve together", async () => {
   using hook = await receiver();
   const keyFile = fileWith("grown-key", "R0UT1NG");
   const sent = [{ about: "opened" }, { about: "worse", alert: 2 }, { about: "over", alert: 2 }] as const;
@@ -159,7 +162,7 @@ test("an alarm that grows is another alert of the pager, and all of them end tog
   );
 });
 
-test("an alarm that grew fifty times has ten alerts of the pager at most, and none is left", async () => {
+test("fifty escalations keep at most ten PagerDuty alerts open, and all are resolved", async () => {
   using hook = await receiver();
   const keyFile = fileWith("old-key", "R0UT1NG");
   const grown = Array.from({ length: 49 }, (_, at) => ({ about: "worse", alert: at + 2 }) as const);
@@ -189,7 +192,7 @@ const links = [
   { region: "eu-north", url: "http://10.3.0.7:7070/alarm/alarm-1/on-call/0123456789abcdef0123456789abcdef" },
 ];
 
-test("each message has a link to acknowledge it at another region than the one that sent it", async () => {
+test("each notification has an acknowledgement link to a region other than the sender", async () => {
   using hook = await receiver(202);
   const open = { ...notice, acknowledge: links };
   await send({ kind: "webhook", url: hook.url }, open);
@@ -202,7 +205,7 @@ test("each message has a link to acknowledge it at another region than the one t
   assert.equal(pager.links[2].href, url);
 });
 
-test("a mail server gets one thread for one alarm", async () => {
+test("the emails of one alert form one thread", async () => {
   const mails: string[] = [];
   const server = new SMTPServer({
     authOptional: true,
@@ -287,7 +290,7 @@ test("a host with a short name greets a mail server with its address", async (t)
   assert.deepEqual(server.greetings, ["[10.1.0.5]", "[10.1.0.5]", "db1.example.com"]);
 });
 
-test("a recipient who is refused for now gets the mail later, and the others only once", async () => {
+test("a temporarily refused recipient gets the mail later, and the others only once", async () => {
   await using server = await relay(["b@example.com", "b@example.com"]);
   const recipients = ["a@example.com", "On call <b@example.com>"];
   const from = "Holdfast <holdfast@example.com>";
@@ -306,7 +309,7 @@ test("a recipient who is refused for now gets the mail later, and the others onl
   assert.deepEqual(server.mails, ["encrypted to a@example.com", "encrypted to b@example.com"]);
 });
 
-test("Alertmanager takes conditions, and drops them when they are over", { timeout: 60_000 }, async () => {
+test("Alertmanager accepts conditions, and drops them when they resolve", { timeout: 60_000 }, async () => {
   const [port = 0] = await findFreePorts(1);
   const url = `http://127.0.0.1:${port}`;
   const config = fileWith("alertmanager.yml", "route: {receiver: nobody}\nreceivers: [{name: nobody}]");

@@ -1,4 +1,6 @@
-/** Places of an archive, a folder and a real store that speaks S3: what every one must do, also while it is disturbed. */
+/**
+ * The contract of archive destinations, against a directory and a real S3 server, including during faults.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
@@ -16,7 +18,7 @@ const root = mkdtempSync(join(tmpdir(), "holdfast-objects-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 const within = () => AbortSignal.timeout(60_000);
 
-test("a folder keeps each object under one name with one content, and leaves nothing half written", async () => {
+test("a directory never overwrites an object, and leaves no partial file", async () => {
   const place = new PackedObjects(new DirectoryObjects(root, "orders-db"));
   await keepsItsPromises(place);
   assert.deepEqual(readdirSync(join(root, "orders-db", "a")), ["timeline.json"], "nor an empty folder");
@@ -27,7 +29,7 @@ test("a folder keeps each object under one name with one content, and leaves not
   assert.deepEqual(readdirSync(unfinished), ["being-written"]);
 });
 
-test("a folder whose disk is not mounted is an error and no empty archive", async () => {
+test("a directory whose disk is not mounted is an error, not an empty archive", async () => {
   const place = new DirectoryObjects(join(root, "unmounted"), "orders-db");
   for (const act of [
     () => place.get("a"),
@@ -38,7 +40,7 @@ test("a folder whose disk is not mounted is an error and no empty archive", asyn
   assert.equal(existsSync(join(root, "unmounted")), false);
 });
 
-test("a mount that never answers costs a process one thread, and its callers no longer than they wait", async () => {
+test("a hung mount blocks only one thread, and callers time out", async () => {
   const base = mkdtempSync(join(root, "hung-"));
   mkdirSync(join(base, "orders-db"));
   const pipe = join(base, "orders-db", "a");
@@ -55,7 +57,7 @@ test("a mount that never answers costs a process one thread, and its callers no 
   assert.equal(await place.put("b", Buffer.from("b"), within()), "stored");
 });
 
-test("a bucket keeps the same promises, and an answer that is late, cut or an error is never taken for an absent object", {
+test("a bucket keeps the same contract, and a late, truncated or failed response never means an absent object", {
   skip: whyNoS3 || false,
   timeout: 120_000,
 }, async () => {

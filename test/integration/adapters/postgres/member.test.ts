@@ -1,4 +1,7 @@
-/** What is particular to a PostgreSQL member on one host: whose folder it is, who adopts it, what makes it fail. */
+/**
+ * A PostgreSQL member on one host: ownership of its data directory, adoption by a new agent, and its failure
+ * modes.
+ */
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -25,7 +28,7 @@ const refused = (code: string) => (error: unknown) => error instanceof DatabaseE
 const [first] = await installations();
 const binDir = (first as { binDir: string }).binDir;
 
-void test("a replica's name is its own in each epoch, whatever PostgreSQL forgets of it", () => {
+void test("a standby's name is unique per epoch, even after PostgreSQL normalizes it", () => {
   const names = ["pg-a", "PG-A", "pg_a", "pg a", `pg-${"x".repeat(80)}`, `pg-${"x".repeat(79)}y`];
   const all = [
     ...names.map((name) => standbyName(name, 7)),
@@ -40,7 +43,7 @@ void test("a replica's name is its own in each epoch, whatever PostgreSQL forget
   );
 });
 
-void test("where nothing is found, the error says where it looked and what to do", async () => {
+void test("if no PostgreSQL is found, the error lists the searched directories and a remedy", async () => {
   const account = findOsUser(undefined);
   const looked = await discover({ binDir: "/nonexistent", account });
   assert.equal(looked.found, null);
@@ -55,7 +58,7 @@ void test("where nothing is found, the error says where it looked and what to do
   assert.deepEqual(await discover({ account }), await discover({ account }));
 });
 
-void test("a data folder of another topology, member or origin is refused", async () => {
+void test("a data directory of another topology, member or origin is refused", async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   await lab.open("pg-a");
   await assert.rejects(lab.open("pg-a", { topology: "another" }), refused("HOLDFAST_PG_FOREIGN_DATA"));
@@ -68,7 +71,7 @@ void test("a data folder of another topology, member or origin is refused", asyn
   await assert.rejects(lab.open("pg-a", { runAs: "no-such-user" }), refused("HOLDFAST_PG_USER"));
 });
 
-void test("a publication is remembered on disk, only rises, and is of the epoch that it was seen in", {
+void test("a publication number is persisted, never decreases, and belongs to its epoch", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -84,7 +87,7 @@ void test("a publication is remembered on disk, only rises, and is of the epoch 
   ok(await database.end(within(3000)));
 });
 
-void test("when the postmaster dies its busy sessions end as well, and the agent is told", {
+void test("when the postmaster dies, its busy sessions are killed and the agent is notified", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -106,7 +109,7 @@ void test("when the postmaster dies its busy sessions end as well, and the agent
   await until(() => (isTold && findTree(place).length === 0 ? true : undefined), 10, within(5000));
 });
 
-void test("a setting that the promises rest on is not overridden", async () => {
+void test("a setting that the guarantees depend on cannot be overridden", async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   await assert.rejects(lab.open("pg-a", { settings: { fsync: "off" } }), refused("HOLDFAST_PG_SETTING"));
 });
@@ -141,7 +144,7 @@ void test("a member outlives its agent, and the next agent adopts it as it is", 
   ok(await heir.end(within(3000)));
 });
 
-void test("only the postmaster standing still is hung already; whose postmaster died is stopped, and can be ended and started", {
+void test("a suspended postmaster counts as hung, and a dead one as stopped, which can be cleaned up and restarted", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -185,7 +188,7 @@ void test("only the postmaster standing still is hung already; whose postmaster 
   assert.deepEqual(findTree(lab.treePlace("pg-a")), []);
 });
 
-void test("the application may make tables, and may not end or cancel what waits", {
+void test("the application may create tables, but may not terminate or cancel waiting sessions", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -201,7 +204,7 @@ void test("the application may make tables, and may not end or cancel what waits
   await assert.rejects(lab.client("pg-a", "holdfast"), { code: "28000" });
 });
 
-void test("a port that is taken is told as such", { timeout: 60_000 }, async () => {
+void test("a port in use is reported as such", { timeout: 60_000 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const squatter = createServer();
   try {
@@ -219,7 +222,7 @@ void test("a port that is taken is told as such", { timeout: 60_000 }, async () 
   }
 });
 
-void test("a seed that is cut off, or finds the disk full, is never started and leaves nothing", {
+void test("a seed that is interrupted or finds the disk full is never started, and leaves nothing", {
   timeout: 90_000,
 }, async (t) => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b", "pg-c"]);
@@ -276,7 +279,7 @@ void test("a seed that is cut off, or finds the disk full, is never started and 
   }
 });
 
-void test("two members promoted from the same position to the same timeline are told apart", {
+void test("two members promoted from the same position to the same timeline are distinguished", {
   timeout: 90_000,
 }, async () => {
   await using lab = await Lab.make(binDir);
@@ -324,7 +327,7 @@ void test("two members promoted from the same position to the same timeline are 
   );
 });
 
-void test("a sealed standby that is told where the promotion forked streams the new timeline from the first", {
+void test("a sealed standby that is given the promotion's fork point streams the new timeline immediately", {
   timeout: 90_000,
 }, async () => {
   await using lab = await Lab.make(binDir);
@@ -369,7 +372,7 @@ void test("a sealed standby that is told where the promotion forked streams the 
   assert.deepEqual([last.timeline, last.fork?.parent], [3, timeline]);
 });
 
-void test("in a planned change nobody is disturbed by vain connections to the member that stops", {
+void test("in a switchover, standbys make no futile connections to the stopping member", {
   timeout: 90_000,
 }, async () => {
   await using lab = await Lab.make(binDir);
@@ -413,7 +416,7 @@ void test("in a planned change nobody is disturbed by vain connections to the me
   assert.doesNotMatch(arrived(), /receiver process/);
 });
 
-void test("who connects while a member stops and then says nothing does not hold it up", {
+void test("an idle connection made while a member stops does not delay the shutdown", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -434,7 +437,7 @@ void test("who connects while a member stops and then says nothing does not hold
   }
 });
 
-void test("the role that a power cut left as zeros is written anew at the next start", {
+void test("a role file that a power cut filled with zeros is rewritten at the next start", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -451,7 +454,7 @@ void test("the role that a power cut left as zeros is written anew at the next s
   await client.end();
 });
 
-void test("who never came in has lost nobody: a server that starts is not looked at without end", async () => {
+void test("a session that never connected reports no lost connection", async () => {
   let lost = 0;
   const session = new Session(
     () => [{ host: "/nowhere", port: 1 }],
@@ -461,7 +464,7 @@ void test("who never came in has lost nobody: a server that starts is not looked
   assert.equal(lost, 0);
 });
 
-void test("a server that dies says so at once, and is seen as stopped while it still ends", {
+void test("a server's death is reported immediately, and it counts as stopped while it is still exiting", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -480,7 +483,7 @@ void test("a server that dies says so at once, and is seen as stopped while it s
   }
 });
 
-void test("a server that is late for a look answers the next one: it is not asked for another process meanwhile", {
+void test("a server that misses an inspection responds to the next one on the same connection", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -519,7 +522,7 @@ void test("a primary finds out whether a standby that still counts as streaming 
   ok(await a.confirmFlush!("pg-b", 3000, within(10_000)));
 });
 
-void test("a planned end takes no shutdown where everybody has everything, and one where somebody waits for it", {
+void test("a planned stop skips the shutdown if all standbys have all WAL, and performs it if a consumer waits for it", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir);

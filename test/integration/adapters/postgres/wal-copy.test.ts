@@ -1,4 +1,4 @@
-/** A copy of the WAL alone, on real members: commits wait for it, and a standby gets from it what it lacks. */
+/** A WAL-only copy with real members: commits wait for it, and a standby fetches its missing WAL from it. */
 import assert from "node:assert/strict";
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { appendFile, truncate } from "node:fs/promises";
@@ -40,7 +40,7 @@ function take(member: Database, copy: Database, position: number) {
 }
 
 for (const { name, binDir } of await installations())
-  test(`${name}: a standby that was away gets every acknowledged write from the copy of the WAL, and leads`, {
+  test(`${name}: a standby that was down gets every acknowledged write from the WAL copy, and becomes primary`, {
     timeout: 180_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"], walCopy);
@@ -146,7 +146,7 @@ for (const { name, binDir } of await installations())
     await copy.close();
   });
 
-test("what a copy has of another cluster is set aside whole, and it begins with the new one", {
+test("a WAL copy sets aside another cluster's WAL, and starts over with the new cluster", {
   timeout: 120_000,
 }, async () => {
   const [installed] = await installations();
@@ -185,7 +185,7 @@ test("what a copy has of another cluster is set aside whole, and it begins with 
   await ahead.close();
 });
 
-test("a new copy begins in a segment with several forks, of which the primary has the newest file alone", {
+test("a new WAL copy can start in a segment with several forks, of which the primary has only the newest file", {
   timeout: 120_000,
 }, async () => {
   const [installed] = await installations();
@@ -211,7 +211,7 @@ test("a new copy begins in a segment with several forks, of which the primary ha
   }
 });
 
-test("a copy that follows nobody yet does not ask what members need: its agent may still be starting", async (t) => {
+test("a WAL copy without an upstream does not ask which WAL members need, because its agent may still be starting", async (t) => {
   await using lab = await Lab.make("", [], walCopy);
   // A start that has taken a minute.
   const now = performance.now() + 60_000;
@@ -228,7 +228,7 @@ test("a copy that follows nobody yet does not ask what members need: its agent m
   await copy.close();
 });
 
-test("copies whose WAL the primary has removed do not count as streaming while they try again and again", {
+test("standbys whose WAL the primary has removed do not count as streaming while they retry", {
   timeout: 60_000,
 }, async () => {
   const [{ binDir } = assert.fail()] = await installations();

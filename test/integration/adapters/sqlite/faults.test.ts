@@ -1,4 +1,4 @@
-/** What the SQLite store says and does when its file, its folder or its disk is wrong. */
+/** How the SQLite store handles faults of its file, directory or disk. */
 import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -55,7 +55,7 @@ test("a database of another program is not opened, and not changed", async () =>
     });
 });
 
-test("a file that is no database is not opened, and not changed", async () => {
+test("a file that is not a database is neither opened nor changed", async () => {
   await inFolder(async (path) => {
     const garbage = "regions: [eu-west]\n".repeat(1000);
     await writeFile(path, garbage);
@@ -84,7 +84,7 @@ test("a file damaged while it is open fails reads and writes with a clear error,
   });
 });
 
-test("a file that is emptied while it is open is not made anew", async () => {
+test("a file that is truncated while open is not reinitialized", async () => {
   await inFolder(async (path) => {
     const store = await open({ path, topology: "shop" });
     assert.equal((await store.compareAndSwap("a", 0, "1", deadline())).kind, "succeeded");
@@ -98,13 +98,13 @@ test("a file that is emptied while it is open is not made anew", async () => {
   });
 });
 
-test("a folder that is not there is named", async () => {
+test("a missing directory is named in the error", async () => {
   await inFolder((path) =>
     refusesToOpen(join(path, "none", "control.db"), "HOLDFAST_STORE_UNREACHABLE", /its directory exists/),
   );
 });
 
-test("a folder that cannot be written is named", async (context) => {
+test("an unwritable directory is named in the error", async (context) => {
   await inFolder(async (path, folder) => {
     if (!isRoot) {
       await chmod(folder, 0o555);
@@ -127,7 +127,7 @@ test("a folder that cannot be written is named", async (context) => {
   });
 });
 
-test("a full disk stops writes, not reads, and writes go on when there is space", async (context) => {
+test("a full disk stops writes but not reads, and writes resume once there is space", async (context) => {
   await inFolder(async (_, folder) => {
     await withTmpfs(context, folder, "1m", async (mount) => {
       const store = await open({ path: join(mount, "control.db"), topology: "shop" });
@@ -155,7 +155,7 @@ test("a full disk stops writes, not reads, and writes go on when there is space"
   });
 });
 
-test("a file that is moved away takes no more writes, and is gone on with when it is back", async () => {
+test("a file that is moved away accepts no writes until it is moved back", async () => {
   await inFolder(async (path) => {
     const store = await open({ path, topology: "shop" });
     const { events, stop } = follow(store);
@@ -177,7 +177,7 @@ test("a file that is moved away takes no more writes, and is gone on with when i
   });
 });
 
-test("a file that is replaced by another of the same topology is told as a snapshot", async () => {
+test("a file replaced by another of the same topology produces a snapshot event", async () => {
   await inFolder(async (path) => {
     const other = await open({ path: `${path}.new`, topology: "shop" });
     for (const key of ["x", "y", "z"]) await other.compareAndSwap(key, 0, "1", deadline());
@@ -195,7 +195,7 @@ test("a file that is replaced by another of the same topology is told as a snaps
   });
 });
 
-test("eight that open a new file at once make one store", async () => {
+test("eight concurrent opens of a new file create one store", async () => {
   await inFolder(async (path) => {
     const stores = await Promise.all(Array.from({ length: 8 }, () => open({ path, topology: "shop" })));
     const outcomes = await Promise.all(stores.map((store) => store.compareAndSwap("a", 0, "1", deadline())));
@@ -205,7 +205,7 @@ test("eight that open a new file at once make one store", async () => {
   });
 });
 
-test("opening a locked file ends at its timeout and says who to look for", async () => {
+test("opening a locked file fails with HOLDFAST_STORE_TIMEOUT at its timeout", async () => {
   const place = await newSqlitePlace();
   await (await place.open()).close();
   const { over } = await place.lose(3000);
@@ -220,7 +220,7 @@ test("opening a locked file ends at its timeout and says who to look for", async
   await place.remove();
 });
 
-test("a lock lasts for what it was asked, and ends when its process dies", async () => {
+test("a lock lasts for its requested time, and is released when its process dies", async () => {
   const place = await newSqlitePlace();
   const store = await place.open();
   await assert.rejects(lockStore(place.path, { forMs: 0 }), RangeError);
@@ -237,7 +237,7 @@ test("a lock lasts for what it was asked, and ends when its process dies", async
   await place.remove();
 });
 
-test("writes from a killed process are whole or not there, and the file stays sound", async () => {
+test("writes from a killed process are atomic, and the file passes its integrity check", async () => {
   const place = await newSqlitePlace();
   const writer = `
     const { openSqliteStore } = await import(${JSON.stringify(new URL("../../../../src/adapters/sqlite/sqlite.ts", import.meta.url).href)});
@@ -265,7 +265,7 @@ test("writes from a killed process are whole or not there, and the file stays so
   await place.remove();
 });
 
-test("the change log stays within its revisions", async () => {
+test("the change log keeps only its configured number of revisions", async () => {
   await inFolder(async (path) => {
     const store = await open({ path, topology: "shop", keepRevisions: 10 });
     let revision = 0;

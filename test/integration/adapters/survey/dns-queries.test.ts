@@ -1,4 +1,4 @@
-/** Questions to name servers that are not there. */
+/** DNS queries to servers that are unreachable. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +7,7 @@ import { findParentServer, queryDnsServer } from "../../../../src/adapters/adapt
 import { missing, startKnot } from "../../../edge/dns/parts/peers.ts";
 import { folder } from "../../../edge/parts/edges.ts";
 
-test("a name server that no datagram can be sent to is silent, with the reason", async () => {
+test("a DNS server that no datagram can be sent to is reported as unresponsive, with the reason", async () => {
   // No such host can exist, so nobody is asked for it.
   const server = { host: "a..b", port: 53 };
   const told = await queryDnsServer({ server, name: "example.com", type: "A" });
@@ -15,7 +15,7 @@ test("a name server that no datagram can be sent to is silent, with the reason",
   assert.match(told.kind === "silent" ? told.because : "", /^its host name (is unknown|cannot be resolved)$/);
 });
 
-test("a resolver leads to a name server of the zone above a domain", { skip: missing("knotd") }, async () => {
+test("a resolver is used to find a DNS server of the parent zone", { skip: missing("knotd") }, async () => {
   using dir = folder();
   const text = "@ 60 SOA ns hostmaster 1 60 60 60 60\n@ 60 NS gone\n@ 60 NS ns\nns 60 AAAA 2001:db8::53\n";
   writeFileSync(join(dir.path, "example.zone"), text);

@@ -1,4 +1,7 @@
-/** TLS entrances as clients find them: a port that accepts connections is no entrance while its certificate has ended. */
+/**
+ * TLS listeners as clients see them: a port that accepts connections is still down if its certificate has
+ * expired.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
@@ -29,12 +32,12 @@ async function look(name: string) {
   }
 }
 
-test("a certificate of one's own authority is good, for its names", async () => {
+test("a certificate from a private CA is accepted, but only for its own names", async () => {
   assert.deepEqual((await look("shop.example.com")).problem, "");
   assert.match((await look("other.example.com")).problem, /other\.example\.com/);
 });
 
-test("a certificate that has ended lets nobody in", async (t) => {
+test("an expired certificate fails the probe", async (t) => {
   t.mock.timers.enable({ apis: ["Date"], now: Date.now() + 2 * 86_400_000 });
   const { ok, problem } = await look("shop.example.com");
   assert.equal(ok, false);

@@ -1,4 +1,4 @@
-/** A revoked certificate stays refused in every region, while the authority that issued it gives way to another. OpenSSL judges. */
+/** A revoked certificate stays refused in every region while its CA is rotated, as verified by OpenSSL. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
@@ -26,7 +26,7 @@ const root = mkdtempSync(join(tmpdir(), "hf-revocation-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
 
-test("every authority that counts has a list, and a process makes another certificate for itself", async () => {
+test("every trusted CA has a revocation list, and a revoked process issues itself a new certificate", async () => {
   const west = new SecretsDirectory(join(root, "west"));
   await makeTrust(join(west.directory, "trust"), "orders");
   cpSync(west.directory, join(root, "north"), { recursive: true });
@@ -102,7 +102,7 @@ test("every authority that counts has a list, and a process makes another certif
   assert.equal(newest?.certificate.checkIssued(new X509Certificate(readCa(trust)?.certificate ?? "")), true);
 });
 
-test("a host whose clock is a day behind still believes the others after a revocation", async () => {
+test("a host whose clock is a day behind still trusts the others after a revocation", async () => {
   const dayMs = 24 * 3_600_000;
   const made = Date.now() - 5 * dayMs;
   const authority = await createCa("orders", made);

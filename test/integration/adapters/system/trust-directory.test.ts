@@ -1,4 +1,6 @@
-/** Certificates of processes, in real TLS connections: who is believed, who is refused, and what is said of it. */
+/**
+ * Process certificates in real TLS connections: which are trusted, which are refused, and with what reason.
+ */
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -56,7 +58,7 @@ async function greet(server: Credentials, client: Credentials | null): Promise<P
   }
 }
 
-test("a process makes its certificate from the authority in its folder, and keeps it until it is due", async () => {
+test("a process issues its certificate from the CA in its directory, and keeps it until renewal is due", async () => {
   const trust = join(folder, "own");
   assert.equal(await openCredentials(trust, { identity: west, hosts: [] }), null);
   const authority = await makeTrust(trust, "orders");
@@ -74,7 +76,7 @@ test("a process makes its certificate from the authority in its folder, and keep
   assert.match(moved?.certificate.subjectAltName ?? "", /10\.1\.0\.8/);
 });
 
-test("without the authority's key a certificate is used as it is, and a missing one is named", async () => {
+test("without the CA's key an existing certificate is used unchanged, and a missing one is reported", async () => {
   const trust = join(folder, "theirs");
   const authority = await makeTrust(trust, "orders");
   const { certificate, key } = await issueLeaf(authority, { identity: edge, hosts: [] });
@@ -88,7 +90,7 @@ test("without the authority's key a certificate is used as it is, and a missing 
   assert.deepEqual((await openCredentials(trust, { identity: edge, hosts: ["x"] }))?.identity, edge);
 });
 
-test("a certificate that cannot be written is used all the same", async () => {
+test("a certificate that cannot be saved is still used", async () => {
   const trust = join(folder, "full");
   await makeTrust(trust, "orders");
   // Neither read nor replaced, by root too.
@@ -96,7 +98,7 @@ test("a certificate that cannot be written is used all the same", async () => {
   assert.deepEqual((await openCredentials(trust, { identity: west, hosts: [] }))?.identity, west);
 });
 
-test("the other side of a connection is known by region and role, or refused with the reason", async () => {
+test("a connection's peer is identified by region and role, or refused with the reason", async () => {
   const authority = await createCa("orders");
   const other = await createCa("orders");
   const make = async (by: typeof authority, identity: Identity, at = Date.now(), revoked = "") => {
@@ -121,7 +123,7 @@ test("the other side of a connection is known by region and role, or refused wit
   assert.equal((await greet(strict, await make(authority, edge))).kind, "known");
 });
 
-test("a process of another region, role, name or topology is told apart", () => {
+test("a process of another region, role, name or topology is reported as a mismatch", () => {
   assert.equal(
     identityMismatch(west, { topology: "orders", roles: ["agent"], regions: ["eu-west", "eu-north"] }),
     "",
@@ -138,7 +140,7 @@ test("a process of another region, role, name or topology is told apart", () => 
   assert.match(identityMismatch(west, { topology: "shop" }), /of the topology orders/);
 });
 
-test("a name in a certificate that is no process of ours is nobody", () => {
+test("a certificate name that is not a Holdfast process yields no identity", () => {
   const named = (subjectAltName: string) => identityIn({ subjectAltName });
   assert.deepEqual(named(`DNS:a.example, URI:${uriOf(edge)}, IP Address:10.0.0.1`), edge);
   for (const text of [

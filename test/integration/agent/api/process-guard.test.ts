@@ -1,4 +1,4 @@
-/** Which processes an agent answers, by the certificates that they show in real TLS connections. */
+/** Which processes an agent responds to, by the certificates that they present in real TLS connections. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { createSecureContext } from "node:tls";
@@ -60,7 +60,7 @@ async function ask(shown: ClientCredentials | null, path: string, body?: object)
 
 const question = (from: string) => ({ from, dataStore: "orders-db", epoch: 1, revision: 1 });
 
-test("the shared token counts beside a certificate of an agent or a command line alone", async () => {
+test("the shared token is valid only with an agent's or an operator's certificate", async () => {
   const operator = { topology: "orders", region: "any", role: "operator", name: "host" } as const;
   assert.equal(await ask(await credentials(operator), "/v1/status"), "answered");
   const nobody = { context: createSecureContext({ ca: authority.certificate }) };
@@ -76,7 +76,7 @@ test("the shared token counts beside a certificate of an agent or a command line
   );
 });
 
-test("an agent speaks for its own region only", async () => {
+test("an agent can send peer requests only for its own region", async () => {
   const north = await credentials(agentOf("orders", "eu-north"));
   assert.equal(await ask(north, "/v1/peer", question("eu-north")), "answered");
   assert.match(
@@ -87,7 +87,7 @@ test("an agent speaks for its own region only", async () => {
   assert.match(await ask(other, "/v1/peer", question("eu-north")), /of the topology shop/);
 });
 
-test("plain text is answered until every process speaks TLS; health always is", async () => {
+test("plaintext is accepted until every process uses TLS, and always for health checks", async () => {
   assert.equal(await ask(null, "/v1/status"), "answered");
   live.isRequired = true;
   assert.match(await ask(null, "/v1/status"), /sent in plain text/);

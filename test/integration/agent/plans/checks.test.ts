@@ -1,4 +1,4 @@
-/** What the steps of plans need, tried against a real Prometheus and real files, and told to all agents once a day. */
+/** Daily checks of what plan steps need, against a real Prometheus and real files, shared with all agents. */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -45,7 +45,7 @@ function hostOf(topology: Topology, region: string) {
   return { measurements, check: () => checkPlans(options) };
 }
 
-test("a real Prometheus is asked: a number beyond its bounds is waited for, and only a query without an answer would fail", {
+test("a Prometheus value out of bounds is only awaited, and only a query without a single result fails the check", {
   timeout: 120_000,
 }, async (t) => {
   const [port] = await findFreePorts(1);
@@ -87,7 +87,7 @@ test("a real Prometheus is asked: a number beyond its bounds is waited for, and 
   assert.deepEqual(failing, ["several", "empty", "wrong"]);
 });
 
-test("each day every agent learns of a command that no host allows, or not the one that has to run it", async (t) => {
+test("the daily check tells every agent of a command that the required host does not allow", async (t) => {
   const store = await openSharedStore(root);
   t.after(() => store.close());
   const command = (run: string, region: string | null): UserAction => ({

@@ -1,4 +1,4 @@
-/** What an edge answers to an authority, and when it asks for the next certificate. */
+/** How an edge responds to ACME challenges, and when it renews its certificate. */
 import assert from "node:assert/strict";
 import { createPrivateKey, createPublicKey } from "node:crypto";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-/** Certificates that edges order by themselves, from a real authority that may ask any of them. */
+/** Edges order their own certificates from a real ACME CA, which may validate at any of them. */
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-/** The SQL of production ends histories as the core says: `replay.ts` plays more of them. */
+/** The production SQL merges histories exactly as the core does; `replay.ts` runs more of them. */
 import { test } from "node:test";
 import { replay } from "../../../../adapters/postgres/active-active/replay.ts";
 import { makeRegions } from "../../../../adapters/postgres/active-active/world.ts";
@@ -6,7 +6,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { rules } from "../../../../core/active-active/history.ts";
 
 for (const { name, binDir } of await installations())
-  test(`${name} joins random histories of each rule as the core does`, async () => {
+  test(`${name} merges random histories of each rule as the core does`, async () => {
     await using lab = await Lab.make(binDir, ["pg-a"], undefined, true);
     await lab.cluster(0);
     const regions = await makeRegions(lab);

@@ -1,4 +1,7 @@
-/** A member copies a primary that others run, and takes its writes over: nothing is missing, and the old one writes no more. */
+/**
+ * A member replicates from an external primary and takes over its writes: nothing is lost, and the old
+ * primary stops writing.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -18,7 +21,7 @@ import {
 import { Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 
-test("a copy of a primary that others run takes over with every acknowledged write", {
+test("a standby of an external primary takes over with every acknowledged write", {
   timeout: 120_000,
 }, async () => {
   const { old, from } = await makeOldPrimary();
@@ -48,7 +51,7 @@ test("a copy of a primary that others run takes over with every acknowledged wri
   await admin.end();
 });
 
-test("what prevents a copy is found before anything is changed, each with the command that removes it", {
+test("obstacles to replication are found before anything changes, each with the command that removes it", {
   timeout: 60_000,
 }, async () => {
   const { old, from } = await makeOldPrimary(
@@ -75,7 +78,9 @@ test("what prevents a copy is found before anything is changed, each with the co
   );
 });
 
-test("logical replication slots do not go along, and the report says so", { timeout: 60_000 }, async () => {
+test("logical replication slots are not carried over, and the report says so", {
+  timeout: 60_000,
+}, async () => {
   const { old, from } = await makeOldPrimary("wal_level = logical\n");
   await using _old = old;
   const admin = await old.admin();

@@ -89,11 +89,11 @@ const rows = await fill(lab, "pg-b", 10);
 upTo = await shipAll(b, place, upTo, signal);
 await b.end(signal);
 
-test("a base backup during which the primary made a checkpoint is restored from its own beginning", async () => {
+test("a base backup that spans a checkpoint of the primary is restored from its own start", async () => {
   assert.equal(await restoredRows(lab, place, await planRestore(place, null, signal), signal), rows);
 });
 
-test("a database that was dropped just after the moment is there, although PostgreSQL removes it before the commit", async () => {
+test("a database dropped just after the target time is restored, although PostgreSQL removes its files before the commit", async () => {
   const plan = await planRestore(place, beforeDrop, signal);
   const request = { place, plan, folder: join(lab.root, "undropped"), binDir, runAs: undefined, clock };
   await using server = (await restoreFromArchive({ ...request, onProgress: () => undefined }, signal)).server;
@@ -102,7 +102,7 @@ test("a database that was dropped just after the moment is there, although Postg
   await client.end();
 });
 
-test("data of a moment just before a failover descends from the first timeline, has a new number, and names no member", async () => {
+test("a restore to just before a failover descends from the first timeline, gets a new number, and names no member", async () => {
   const plan = await planRestore(place, beforeFailover, signal);
   const folder = join(lab.root, "early");
   assert.equal(await restoredRows(lab, place, plan, signal, folder), 5020);
@@ -110,7 +110,7 @@ test("data of a moment just before a failover descends from the first timeline, 
   assert.ok(!existsSync(join(folder, "data", "holdfast.member.json")));
 });
 
-test("an interrupted restore goes on where it was, and says how much is left (RESTORE-3)", async () => {
+test("an interrupted restore resumes where it stopped, and reports the remaining time (RESTORE-3)", async () => {
   const plan = await planRestore(place, null, signal);
   const told: RestoreProgress[] = [];
   const request = { plan, folder: join(lab.root, "again"), binDir, runAs: undefined, clock };
@@ -135,7 +135,7 @@ test("an interrupted restore goes on where it was, and says how much is left (RE
   assert.equal(await restoredRows(lab, onlyWal, plan, signal, request.folder), rows);
 });
 
-test("a record or a history that is missing is named, and no restore ends before a timeline whose record is missing", async () => {
+test("a missing record or history file is named, and no restore stops short because of a missing timeline record", async () => {
   const [first = "", newest = ""] = (await place.list("timelines/", signal)).map(({ name }) => name);
   const history = `wal/${upTo.timeline}/00000002.history`;
   const found = await Promise.all(
@@ -155,7 +155,7 @@ test("a record or a history that is missing is named, and no restore ends before
   assert.deepEqual(found, [true, true, true, true]);
 });
 
-test("the commands of the guide restore it without Holdfast", {
+test("the guide's commands restore the archive without Holdfast", {
   skip: findProgram("zstd") === null && "needs zstd",
 }, async () => {
   const page = readFileSync(

@@ -1,4 +1,7 @@
-/** Members start again with other settings: less of what is coupled on the primary first, and nobody's replay stops. */
+/**
+ * Restarts with other settings: coupled settings are lowered on the primary first, and no standby's replay
+ * stops.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
@@ -7,7 +10,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 
 for (const { name, binDir } of await installations())
-  void test(`${name}: fewer connections, on the primary in its place and then on its standby`, {
+  void test(`${name}: max_connections is lowered on the primary in place, and then on its standby`, {
     timeout: 180_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

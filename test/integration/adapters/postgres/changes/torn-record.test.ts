@@ -1,4 +1,7 @@
-/** A primary that is killed leaves its standbys a part of its last record. Nobody replays that, and it keeps nobody from the next primary. */
+/**
+ * A killed primary leaves its standbys a partial last record. It is never replayed, and does not stop them
+ * from following the next primary.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
@@ -8,7 +11,7 @@ const pageBytes = 8192;
 
 for (const { name, binDir } of await installations())
   for (const way of ["unseen", "after a comparison"])
-    void test(`${name}: a standby with a part of a record follows the next primary ${way}`, {
+    void test(`${name}: a standby with a partial record follows the next primary ${way}`, {
       timeout: 90_000,
     }, async () => {
       await using lab = await Lab.make(binDir);

@@ -1,4 +1,4 @@
-/** The users' archive of WAL has no gap after the loss of a primary that could not reach it. */
+/** A user's own WAL archive has no gap after the loss of a primary that could not reach it. */
 import assert from "node:assert/strict";
 import {
   chmodSync,
@@ -22,7 +22,7 @@ for (const [where, shm] of [
   ["its data", null],
   ["a disk of its own", "/dev/shm"],
 ] as const)
-  test(`what a lost primary had not archived is archived when it comes back as a standby, with WAL on ${where}`, async (t) => {
+  test(`WAL that a lost primary had not archived is archived when it rejoins as a standby, with WAL on ${where}`, async (t) => {
     const [installation] = await installations();
     assert.ok(installation);
     await using lab = await Lab.make(installation.binDir, ["pg-a", "pg-b"]);

@@ -1,4 +1,4 @@
-/** Our reader of WAL tells the same commits as pg_waldump, and ends where the WAL does. */
+/** The WAL reader lists the same commits as pg_waldump, and stops at the end of the WAL. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync } from "node:fs";
@@ -16,14 +16,14 @@ import type { Database } from "../../../../../src/ports/database.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { eventually, ok, within } from "../../../../contract/database.ts";
 
-void test("the checksum of the check string is the standard's", () => {
+void test("CRC-32C matches the standard's check values", () => {
   // RFC 3720 appendix B.4: 32 bytes of zeros; and the usual check value of "123456789".
   assert.equal(crc32c(Buffer.alloc(32)), 0x8a9136aa);
   assert.equal(crc32c(Buffer.from("123456789")), 0xe3069283);
   assert.equal(crc32c(Buffer.from("56789"), crc32c(Buffer.from("1234"))), 0xe3069283);
 });
 
-void test("names of segments are PostgreSQL's", () => {
+void test("segment names match PostgreSQL's", () => {
   assert.equal(segmentName(2, parseLsn("0/3000000"), 16 * 1024 * 1024), "000000020000000000000003");
   assert.equal(segmentName(16, parseLsn("2/FF000010"), 16 * 1024 * 1024), "0000001000000002000000FF");
 });

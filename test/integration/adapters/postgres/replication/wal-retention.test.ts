@@ -10,7 +10,7 @@ import { ok, within } from "../../../../contract/database.ts";
 
 const MB = 2 ** 20;
 
-test("a standby behind a slow link goes on streaming while more than wal_keep_size is loaded", async () => {
+test("a standby behind a slow link keeps streaming while more than wal_keep_size is written", async () => {
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a", "pg-b"]);

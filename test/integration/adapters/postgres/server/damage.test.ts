@@ -1,4 +1,4 @@
-/** What is known of a copy whose pages fail their checksum, and until when. */
+/** How checksum failures of a member are recorded, and when the record is cleared. */
 import assert from "node:assert/strict";
 import { closeSync, openSync, readFileSync, readSync, writeSync } from "node:fs";
 import { join } from "node:path";

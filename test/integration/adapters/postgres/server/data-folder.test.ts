@@ -1,4 +1,4 @@
-/** What people keep in, or where, a member's data folder is never harmed, and a folder that is a mount or a link stays one. */
+/** Users' files in or near a data directory are never harmed, and a mount or symlink stays one. */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import {

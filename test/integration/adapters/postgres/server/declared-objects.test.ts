@@ -1,4 +1,7 @@
-/** A new cluster is made as its topology wants it, and what is added there later is made on the running primary. */
+/**
+ * A new cluster gets the objects that its topology declares, and later additions are created on the running
+ * primary.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Client } from "pg";

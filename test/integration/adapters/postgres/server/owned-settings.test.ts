@@ -1,4 +1,7 @@
-/** What Holdfast's promises rest on stays as it was set, and what people may set against them is named for as long as it stands. */
+/**
+ * Settings that the guarantees depend on are kept, and user settings that undermine them are reported while
+ * they apply.
+ */
 import assert from "node:assert/strict";
 import { appendFileSync } from "node:fs";
 import { test } from "node:test";

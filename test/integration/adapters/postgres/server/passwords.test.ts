@@ -1,4 +1,7 @@
-/** New passwords in one region after the other: nobody is locked out on the way, and a refused login is no hung server. */
+/**
+ * Rotating passwords region by region locks out no client, and a refused login does not count as a hung
+ * server.
+ */
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

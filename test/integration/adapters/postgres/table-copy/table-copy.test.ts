@@ -1,4 +1,7 @@
-/** Tables that are copied from one restored server to another, which stands for the primary: each comes back as what it was. */
+/**
+ * Tables copied from a restored server to another, which stands in for the primary, keep their full
+ * definition.
+ */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync } from "node:fs";
@@ -91,7 +94,7 @@ test("a partitioned table has its partitions, and a partition comes with the sta
   assert.deepEqual(await where(), ["early", "early", "late_all"]);
 });
 
-test("sequences go on by their own steps, and text is compared as before", async () => {
+test("sequences keep their increments, and columns keep their collation", async () => {
   await ask(
     from,
     `create table bills (down int generated always as identity (increment -2), up int, note text collate "C");
@@ -103,24 +106,24 @@ test("sequences go on by their own steps, and text is compared as before", async
   assert.deepEqual(added, [-3, 20, '"C"']);
 });
 
-test("an unlogged table is not said to have been empty", async () => {
+test("an unlogged table is reported as unarchived, not as empty", async () => {
   await ask(from, "create unlogged table carts (n int)");
   assert.match((await copy("public.carts")).remark, /no archive has its rows/);
   assert.deepEqual(await ask(to, "select relpersistence from pg_class where relname = 'carts'"), ["u"]);
 });
 
-test("an unlogged table that was made after the base backup counts from the start", async () => {
+test("an unlogged table created after the base backup restarts its sequences", async () => {
   await ask(to, "drop table hits");
   await copy("public.hits");
   assert.deepEqual(await ask(to, "insert into hits default values returning id, n"), [1, 1]);
 });
 
-test("a name with capitals is found without the quotes, which a shell takes away", async () => {
+test("a mixed-case name is found without the quotes that a shell removes", async () => {
   await ask(from, 'create table "User" as select 1 as n');
   assert.equal((await copy("public.User")).table, '"public"."User"');
 });
 
-test("foreign keys that other tables have lost with it are named, with the statement that adds them", async () => {
+test("foreign keys that other tables lost with the table are listed, with the statement that restores them", async () => {
   await ask(from, "create table shops (id int primary key); create table stock (shop int references shops)");
   await ask(to, "create table stock (shop int)");
   const { remark } = await copy("public.shops");
@@ -130,7 +133,7 @@ test("foreign keys that other tables have lost with it are named, with the state
 
 const pgDump = join(binDir, "pg_dump");
 
-test("after DROP SCHEMA a table is what it was, with all that it stood on", async () => {
+test("after DROP SCHEMA a table is restored with everything that it depends on", async () => {
   await askBoth(
     "create role keeper login; create role clerk; grant connect, create on database orders to keeper",
   );
@@ -198,7 +201,7 @@ test("a table that was renamed keeps its sequence and the names of its indexes",
   assert.deepEqual(await ask(to, "select pg_get_serial_sequence('bids', 'id')"), ["public.bids_id_seq"]);
 });
 
-test("tables that refer to each other come back one after the other", async () => {
+test("tables that reference each other can be restored one after the other", async () => {
   await ask(
     from,
     `create table teams (id int primary key, boss int); create table staff (id int primary key, team int references teams);
@@ -214,7 +217,7 @@ test("tables that refer to each other come back one after the other", async () =
   assert.deepEqual(await ask(to, keys), [true, true]);
 });
 
-test("rows whose parents are gone since come back, and are named", async () => {
+test("rows whose parent rows were deleted since are restored and reported", async () => {
   await askBoth("create table buyers (id int primary key)");
   await ask(
     from,
@@ -225,7 +228,7 @@ test("rows whose parents are gone since come back, and are named", async () => {
   assert.match(remark, /^Failed: alter table public.visits validate .*Key \(buyer\)=\(7\) is not present/);
 });
 
-test("a parent does not take the rows of the tables that inherit from it", async () => {
+test("an inheritance parent does not get its children's rows", async () => {
   await ask(
     from,
     `create table logs (n int check (0 < n)); create table logs_old (why text) inherits (logs);
@@ -236,7 +239,7 @@ test("a parent does not take the rows of the tables that inherit from it", async
   assert.deepEqual(await ask(to, "select n from logs order by n"), [1, 2]);
 });
 
-test("what was defined on a single partition comes back, and what all have comes once", async () => {
+test("objects defined on a single partition are restored, and inherited ones only once", async () => {
   await askBoth("create table kinds (id int primary key)");
   await ask(
     from,
@@ -255,7 +258,7 @@ test("what was defined on a single partition comes back, and what all have comes
   assert.deepEqual(await ask(to, parts), await ask(from, parts));
 });
 
-test("views, functions and publications that went with it are named, and a view is not taken for a table", async () => {
+test("dropped views, functions and publications are listed, and a view is not mistaken for a table", async () => {
   await ask(
     from,
     `create table notes (n int); create view few as table notes; create publication feed for table notes;
@@ -271,7 +274,7 @@ test("views, functions and publications that went with it are named, and a view 
   await assert.rejects(copy("few"), /orders.public.few is a view/);
 });
 
-test("what cannot be made for a table is told, and nothing of it stays", async () => {
+test("a table whose dependency cannot be created is reported, and leaves nothing behind", async () => {
   await ask(
     from,
     `create schema lost; create collation lost.plain from "C"; create table lost.things (n text collate lost.plain)`,
@@ -306,7 +309,7 @@ test("a table is found in any database, whose encoding and settings change no va
   await assert.rejects(copy("nights"), /no table nights in any of its databases \(old, orders, postgres\)/);
 });
 
-test("many rows come whole, and one that the primary refuses ends the copy", {
+test("a large table is copied completely, and a row that the primary rejects aborts the copy", {
   timeout: 60_000,
 }, async () => {
   await askBoth("create domain weight as int");
@@ -321,7 +324,7 @@ test("many rows come whole, and one that the primary refuses ends the copy", {
   await assert.rejects(copy("loads"), /was not copied: value for domain public.weight violates/);
 });
 
-test("a primary or a copy that does not answer is told with what to do", async () => {
+test("an unresponsive primary or restored copy is reported with a remedy", async () => {
   const table = await findTable(from, "notes", null, signal);
   const nowhere = { socketDir: lab.root, port: 5432 };
   await assert.rejects(
@@ -332,7 +335,7 @@ test("a primary or a copy that does not answer is told with what to do", async (
   await assert.rejects(findTable(nowhere, "notes", null, signal), /cannot read the restored copy: .* --end/);
 });
 
-test("revoked privileges, disabled rules and the settings of partitions come back", async () => {
+test("revoked privileges, disabled rules and partition settings are restored", async () => {
   await askBoth("create role ledger_owner; create role ledger_reader");
   await ask(
     from,
