@@ -1,6 +1,6 @@
 /**
- * Loaded first by the process of a test file: as it ends, it writes down for how long it, and all that it started and ended,
- * have had a processor. Beside others, the time that a file takes says little of what it costs.
+ * Loaded first in a test file's process. At exit, it records the CPU time of the process and its finished
+ * children, because elapsed time says little about a file's cost when it runs in parallel with others.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { isMainThread } from "node:worker_threads";

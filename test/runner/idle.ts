@@ -1,4 +1,4 @@
-/** How much of the processors' time nobody needed. */
+/** The share of CPU time that was idle. */
 import { cpus } from "node:os";
 
 /** A function that returns the share since this call, from 0 to 1, of all work on this machine. */

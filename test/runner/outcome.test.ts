@@ -1,4 +1,4 @@
-/** Counts of a run: what is wrong beside the tests' own results is a failure too. */
+/** The counts of a run: problems outside the tests' own results also count as failures. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { hasFailed, noOutcome, sumOf } from "./outcome.ts";

@@ -1,4 +1,4 @@
-/** What came of a job, and of all of them together. */
+/** The outcome of one job, and the sum of all outcomes. */
 import { relative } from "node:path";
 import type { TestEvent } from "node:test/reporters";
 

@@ -1,8 +1,9 @@
 /**
- * A network of its own for each test file, so that no port of one is in the way of another. And System V memory of its own: every
- * PostgreSQL that is killed leaves a segment, of which a host has 4,096.
+ * Gives each test file its own network namespace, so that ports do not conflict, and its own System V memory:
+ * every killed PostgreSQL leaves a segment, and a host has only 4,096.
  *
- * Node's runner starts files with `process.execPath` and has no option for a command before it: that becomes a script.
+ * Node's runner starts files with `process.execPath` and has no option for a wrapper command, so that path is
+ * replaced with a script.
  */
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";

@@ -1,6 +1,6 @@
 /**
- * Where all that tests make lies: in memory where there is plenty, since most of what they wait for there is a disk.
- * What a loss of power takes is tested on disks of their own, wherever these lie.
+ * The directory for all files that tests create. It is in memory if there is enough, because tests mostly
+ * wait for the disk. Power loss is tested on separate disks, wherever those are stored.
  */
 import {
   accessSync,

@@ -1,4 +1,4 @@
-/** Runs jobs side by side, as many as the machine bears, and tells of each as a whole: no lines of two are mixed. */
+/** Runs as many jobs in parallel as the machine allows, and prints each job's output as one block. */
 import { chmodSync, cpSync, existsSync, lstatSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { basename, join } from "node:path";
 import { run } from "node:test";

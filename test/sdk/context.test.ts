@@ -1,4 +1,7 @@
-/** What the edge told, wherever it is asked for: under each framework, through our own edge, and on to other services. */
+/**
+ * The request context from the edge: under each framework, through a real edge, and propagated to other
+ * services.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type IncomingHttpHeaders } from "node:http";
@@ -76,7 +79,7 @@ for (const [framework, start] of Object.entries(frameworks))
     assert.deepEqual(await ask({}, "GET"), untold);
   });
 
-test("outside of a request there is no context, and inside it is kept over waits", async () => {
+test("there is no context outside a request, and inside one it survives awaits", async () => {
   assert.equal(requestContext(), null);
   await runInContext(fields, async () => {
     await sleep(1);
@@ -89,7 +92,7 @@ test("outside of a request there is no context, and inside it is kept over waits
   assert.equal(requestContext(), null);
 });
 
-test("what is no number, no mode and no trace is not made one", () => {
+test("invalid numbers, modes and traces are ignored", () => {
   const odd = {
     "x-holdfast-generation": "1e3",
     "x-holdfast-epoch": "-1",
@@ -104,7 +107,7 @@ test("what is no number, no mode and no trace is not made one", () => {
   );
 });
 
-test("listeners hear each request until they stop", () => {
+test("listeners are called for each request until they unsubscribe", () => {
   const heard: (number | null)[] = [];
   const stop = onRequestContext(({ level }) => heard.push(level));
   runInContext(fields, () => undefined);
@@ -113,7 +116,7 @@ test("listeners hear each request until they stop", () => {
   assert.deepEqual(heard, [2]);
 });
 
-test("traces are passed on only if they are sound, as the W3C says", () => {
+test("only valid W3C trace headers are propagated", () => {
   const id = "4bf92f3577b34da6a3ce929d0e0e4736";
   const span = "00f067aa0ba902b7";
   const rows: readonly [string, string | null][] = [
@@ -159,7 +162,7 @@ function members(count: number, length: number): string {
   );
 }
 
-test("tracedFetch passes the trace on, and never over what the caller set", async (t) => {
+test("tracedFetch propagates the trace, and never overrides the caller's headers", async (t) => {
   const seen: IncomingHttpHeaders[] = [];
   const server = createServer((request, response) => {
     seen.push(request.headers);

@@ -1,4 +1,4 @@
-/** What the guide of the SDK says, compared with what there is. */
+/** Compares the SDK guide with the code. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -16,7 +16,7 @@ test("the guide names everything that the SDK exports but its listeners", () => 
   assert.deepEqual(untold, ["onRequestContext"]);
 });
 
-test("one page names each header that the edge gives a service, and each word of x-holdfast-retry", () => {
+test("one page lists each header that the edge sends to a service, and each value of x-holdfast-retry", () => {
   const read = (file: string) => readFileSync(new URL(`../../${file}`, import.meta.url), "utf8");
   const page = read("docs/guide/application-requirements.md");
   const sources = read("src/edge/requests/outgoing-request.ts") + read("src/sdk/context.ts");

@@ -1,4 +1,4 @@
-/** What is read as a key, and which requests count as the same. */
+/** Parsing idempotency keys, and which requests count as identical. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -31,7 +31,7 @@ test("keys are read with and without quotation marks, and nothing else is a key"
   }
 });
 
-test("a key and its scope never run together, whatever they are", () => {
+test("different pairs of scope and key never have the same ID", () => {
   const text = fc.string({ maxLength: 6, unit: fc.constantFrom("a", "1", ":", "") });
   fc.assert(
     fc.property(text, text, text, text, (scope, key, otherScope, otherKey) => {
@@ -41,7 +41,7 @@ test("a key and its scope never run together, whatever they are", () => {
   );
 });
 
-test("a lock's name fits PostgreSQL's bigint, on both sides of zero", () => {
+test("a lock ID fits PostgreSQL's signed bigint", () => {
   assert.equal(lockOf("0".repeat(64)), 0n);
   assert.equal(lockOf("f".repeat(64)), -1n);
   assert.equal(lockOf(`7${"f".repeat(63)}`), 2n ** 63n - 1n);

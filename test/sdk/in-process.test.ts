@@ -1,4 +1,4 @@
-/** Keys in memory, and what services hand over that is not quite as described. */
+/** In-memory idempotency keys, and unusual values that services pass to the SDK. */
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";
@@ -22,7 +22,7 @@ function ask(given: Partial<Call>, answer: unknown = { status: 201 }) {
   return idempotency.perform({ ...call, ...given }, () => answer as Answer);
 }
 
-test("a key is done once, and free again after a failure", async () => {
+test("a key runs once, and is free again after a failure", async () => {
   const idempotency = memoryIdempotency<pg.PoolClient>(() => null);
   let done = 0;
   const work = async () => ({ status: 201, body: { done: ++done } });
@@ -37,7 +37,7 @@ test("a key is done once, and free again after a failure", async () => {
   assert.equal(await idempotency.sweep(), 2);
 });
 
-test("an answer that says to come again is not what a repeat hears", async () => {
+test("a response that invites a retry is not stored", async () => {
   const idempotency = memoryIdempotency<pg.PoolClient>(() => null);
   const heard: number[] = [];
   for (const status of [429, 408, 425, 503, 402, 201])
@@ -45,7 +45,7 @@ test("an answer that says to come again is not what a repeat hears", async () =>
   assert.deepEqual(heard, [429, 408, 425, 503, 402, 402]);
 });
 
-test("JSON with its names in another order is the same request, one digit more is another", async () => {
+test("JSON with reordered keys is the same request, and a changed digit is a different one", async () => {
   const json = "application/json";
   const idempotency = memoryIdempotency<pg.PoolClient>(() => null);
   const ask = async (body: unknown, contentType: string | null, key: string) =>
@@ -71,7 +71,7 @@ test("JSON with its names in another order is the same request, one digit more i
   assert.deepEqual([await ask(tea, "text/plain", "d"), await ask(same, "text/plain", "d")], [201, 422]);
 });
 
-test("an account by its number is a scope, and the account of nobody is none", async () => {
+test("a numeric account is a valid scope, and a missing one is an error", async () => {
   assert.equal((await ask({ scope: untyped(42) })).status, 201);
   for (const scope of [undefined, null, {}])
     await assert.rejects(ask({ scope: untyped(scope) }), /scopeOf returned .*the key's owner/);
@@ -89,13 +89,13 @@ test("headers may be numbers or missing, as frameworks allow", async () => {
   ]);
 });
 
-test("an answer that cannot be kept is refused with what to do, not sent in part", async () => {
+test("a response that cannot be stored is refused with a remedy, not sent partially", async () => {
   await assert.rejects(ask({}, null), /returned no response: return/);
   for (const body of [new Map([["a", 1]]), { photo: new Blob(["a"]) }, Readable.from(["a"])])
     await assert.rejects(ask({}, { status: 200, body }), /JSON cannot represent/);
 });
 
-test("an answer may hold an error, which shows nothing of itself", async () => {
+test("an Error in a response body is serialized without its message", async () => {
   const { status, body } = await ask(
     {},
     { status: 409, body: { error: new Error("a secret"), left: new Number(0) } },
@@ -103,14 +103,14 @@ test("an answer may hold an error, which shows nothing of itself", async () => {
   assert.deepEqual([status, body.toString()], [409, '{"error":{},"left":0}']);
 });
 
-test("a body that hides what it holds is refused, one without anything is not", async () => {
+test("a request body with opaque content is refused, and an empty one is accepted", async () => {
   for (const body of [new FormData(), { photo: new Blob(["a"]) }, Readable.from(["a"])])
     await assert.rejects(ask({ body }), /contentOf/);
   for (const body of [undefined, null, {}, [], new Date(), { at: new Date(), none: null }, Buffer.alloc(0)])
     assert.equal((await ask({ body })).status, 201);
 });
 
-test("a form that the framework has parsed before is still the same form", async () => {
+test("a form that the framework has already parsed is still recognized as the same request", async () => {
   const idempotency = memoryIdempotency<pg.PoolClient>(() => null);
   const app = new Hono();
   app.use(async (c, next) => {
@@ -126,7 +126,7 @@ test("a form that the framework has parsed before is still the same form", async
   assert.deepEqual([await send("tea"), await send("tea"), await send("coffee")], [201, 201, 422]);
 });
 
-test("a mistake in what connects is told, and not taken for an outage", async () => {
+test("an invalid connect option throws an error, and is not treated as an outage", async () => {
   const pool = new pg.Pool();
   const idempotency = createIdempotency({ connect: pool.connect as () => Promise<pg.PoolClient> });
   await assert.rejects(

@@ -85,7 +85,7 @@ test("a change of level is an event that names the flags that changed, once", as
   ]);
 });
 
-test("FLAG-3: what an edge with an older table says does not bring an older level back", async () => {
+test("FLAG-3: an edge with an older table does not restore an older level", async () => {
   const { flags, changes } = await openClient();
   const rows: readonly [number, number, number, number][] = [
     [1, 10, 1, 1],
@@ -130,7 +130,7 @@ test("without levels of its own a service has the features of the topology", asy
   );
 });
 
-test("flags that no edge would write are no flags", async () => {
+test("malformed flags are ignored", async () => {
   const { client } = await openClient();
   for (const wrong of ["lite=1", "LITE=?1", "lite=?1;", "lite=?2", ",", "a b"])
     await runInContext({ "x-holdfast-level": "0", "x-holdfast-flags": wrong }, async () =>
@@ -138,14 +138,14 @@ test("flags that no edge would write are no flags", async () => {
     );
 });
 
-test("a provider that was replaced hears no more", async () => {
+test("a replaced provider receives no more updates", async () => {
   const { flags, changes } = await openClient();
   await flags.onClose();
   runInContext(edgeSays({ level: 3 }), () => undefined);
   assert.deepEqual([flags.level, changes.length], [0, 0]);
 });
 
-test("levels that are none are refused", () => {
+test("invalid levels are refused", () => {
   for (const wrong of [{ [-1]: {} }, { 1.5: {} }, { 101: {} }, { high: {} } as never])
     assert.throws(() => levelFlags(wrong), RangeError);
   assert.throws(() => levelFlags({}).setLevel(-1), RangeError);

@@ -1,4 +1,4 @@
-/** Which texts begin or end a transaction: as people, drivers and ORMs write them. */
+/** Which SQL texts begin or finish a transaction, as users, drivers and ORMs write them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { parseTransactionControl } from "../../src/sdk/transaction-words.ts";

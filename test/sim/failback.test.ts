@@ -1,4 +1,7 @@
-/** FAILBACK-1 to FAILBACK-3, in a simulated world: when a role that a failover moved is given back unasked, and when it is not. */
+/**
+ * FAILBACK-1 to FAILBACK-3 in a simulated world: when the primary role returns automatically after a
+ * failover.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
@@ -47,26 +50,26 @@ function leadersAfter(faults: readonly Fault[], failsBack = true): readonly stri
 
 const loss = fault("kill-region", 15, 0, 8);
 
-test("a region that comes back is given its role back once all has been calm, and only where the file asks for it", () => {
+test("a returning region gets its role back after a quiet period, and only if the topology enables failback", () => {
   const [first, heir, last, ...more] = leadersAfter([loss]);
   assert.deepEqual([first, last, more], ["west", "west", []]);
   assert.notEqual(heir, "west");
   assert.deepEqual(leadersAfter([loss], false), [first, heir]);
 });
 
-test("nothing is given back while a region is missing", () => {
+test("no failback happens while a region is missing", () => {
   const leaders = leadersAfter([loss, fault("kill-region", 24, 2, 64)]);
   assert.notEqual(leaders.at(-1), "west");
 });
 
-test("a second time on the same day it waits for a person", () => {
+test("a second failback on the same day waits for an operator", () => {
   const leaders = leadersAfter([loss, fault("kill-region", 50, 0, 8)]);
   assert.equal(leaders.length, 4);
   assert.equal(leaders[2], "west");
   assert.notEqual(leaders[3], "west");
 });
 
-test("where a person asked for the change nothing is given back, also when that member crashes and leads again", () => {
+test("an operator's switchover is not failed back, even if that member crashes and becomes primary again", () => {
   const asked = fault("switchover", 15, 1);
   assert.deepEqual(leadersAfter([asked]), ["west", "central"]);
   const others = [fault("pause-postgres", 30, 0, 8), fault("pause-postgres", 30, 2, 8)];
@@ -74,7 +77,7 @@ test("where a person asked for the change nothing is given back, also when that 
   assert.deepEqual(again, ["west", "central", "central"]);
 });
 
-test("a region that a person has drained gets its role back when that has ended, and serves nobody before", () => {
+test("a drained region gets its role back only after the drain, and serves no requests until then", () => {
   const simulated = new World(world);
   new FaultInjector(simulated).plan([loss]);
   const order = { number: 1, percent: 100, by: "clerk", why: "", at: 0, forMs: 0, ended: null };
@@ -94,7 +97,7 @@ test("a region that a person has drained gets its role back when that has ended,
   assert.deepEqual(seen(), [true, "active"]);
 });
 
-test("commits wait for no copy in a region in maintenance, and another region takes over without it", () => {
+test("commits do not wait for a standby in a region in maintenance, and another region takes over without it", () => {
   const simulated = new World(world);
   new FaultInjector(simulated).plan([fault("kill-region", 40, 0, 60)]);
   const order = { number: 1, percent: 100, by: "clerk", why: "", at: 0, forMs: 0, ended: null };

@@ -1,4 +1,4 @@
-/** What a lease that fits its host is worth when a region dies, and that a busy host gets a longer one. */
+/** The failover time with a fitted lease when a region dies, and the longer lease of a busy host. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ProfileName } from "../../src/core/model/profile.ts";
@@ -32,13 +32,13 @@ function withoutWritesMs(profile: ProfileName, faults: readonly Fault[]): number
 
 const loss = fault("kill-region", seconds(30), { a: -1, lasts: seconds(15) });
 
-test("a region that dies costs the time of the profile fast where agents were punctual", () => {
+test("with punctual agents, a region loss takes as long as with the profile fast", () => {
   const fitted = withoutWritesMs("fitted", [loss]);
   assert.ok(fitted < 2200, `${fitted} ms`);
   assert.ok(4000 < withoutWritesMs("balanced", [loss]));
 });
 
-test("FIT-2: the renewal that an agent sends as it wakes from a stall names the longer lease already", () => {
+test("FIT-2: the first renewal after an agent's stall already carries the longer lease", () => {
   // The second stall begins before a further renewal is due, and is longer than the shortest lease.
   const stalls = [
     fault("pause-agent", seconds(15), { a: -1, lasts: millis(900) }),
@@ -47,7 +47,7 @@ test("FIT-2: the renewal that an agent sends as it wakes from a stall names the 
   assert.ok(4000 < withoutWritesMs("fitted", [...stalls, loss]));
 });
 
-test("FIT-2: where an agent was late a moment ago, it costs the time of a longer lease, and no change before", () => {
+test("FIT-2: after a recently late agent, a failover takes a longer lease, and no change happens before it", () => {
   const busy = [300, 600, 900].map((ms, index) =>
     fault("pause-agent", seconds(15 + 3 * index), { a: -1, lasts: millis(ms) }),
   );

@@ -1,7 +1,7 @@
 /**
- * `npm run sim:mutants [-- --budget N] [-- words of a name]`: each mutant, the invariant that finds it out, and how many
- * seeds that took, counted from the first. `--keep` writes the seed that found each to `mutants.seeds.json`, where the tests
- * begin to look.
+ * `npm run sim:mutants [-- --budget N] [-- words of a name]`: lists each mutant, the invariant that detects
+ * it, and how many seeds that took from the first. `--keep` writes each detecting seed to
+ * `mutants.seeds.json`, where the tests start their search.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";

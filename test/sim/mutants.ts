@@ -1,4 +1,6 @@
-/** Deliberate faults in the machine, one a row: what is changed where, and which invariants may find it out. */
+/**
+ * Deliberate faults in the machine, one per row: what is changed where, and which invariants may detect it.
+ */
 
 import { hostMutants } from "./host-mutants.ts";
 import { rpoMutants } from "./rpo-mutants.ts";

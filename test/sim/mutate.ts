@@ -1,4 +1,7 @@
-/** A mutant in, what the hunt says of it out: the core is changed on its way into one file, and simulated from there. */
+/**
+ * Runs the seed search against a mutant: the core is changed while it is bundled into one file, and simulated
+ * from there.
+ */
 
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

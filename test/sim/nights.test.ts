@@ -1,4 +1,6 @@
-/** Nights of a person who was woken: what each agent says of the situation, held against the writes that clients get through. */
+/**
+ * On-call scenarios: compares each agent's summary of the situation with the writes that clients complete.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { withAccount } from "../../src/agent/status/outlook.ts";
@@ -81,7 +83,7 @@ const nights: Readonly<Record<string, Night>> = {
 const knownS = 3;
 
 for (const [name, { shape, faults, store = "embedded", unseenS, ends: end }] of Object.entries(nights))
-  test(`${name}: nobody is sent to bed while writes wait, and the last word is ${end}`, () => {
+  test(`${name}: no agent defers action until morning while writes wait, and the final advice is ${end}`, () => {
     const world = new World({
       seed: 7,
       store,
@@ -142,7 +144,7 @@ test("the incident counts the time in which a primary kept its lease with a full
   assert.ok(1 < longestS && Math.abs(toldS - longestS) < 1, `${toldS} s were told, of ${longestS} s`);
 });
 
-test("the cause of a failover begins with what became of the primary", () => {
+test("the cause of a failover starts with what happened to the primary", () => {
   const causeOf = (kind: FaultKind) => {
     const world = new World({
       seed: 7,

@@ -1,4 +1,7 @@
-/** Planned changes and single crashes pause writes for less than a second, however many copies there are and however long a lease is. */
+/**
+ * Switchovers and single crashes pause writes for less than a second, for any number of standbys and any
+ * lease length.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nothingAblated } from "../../src/sim/ablation.ts";
@@ -48,11 +51,11 @@ const longestPause = (shape: Partial<Shape>, ...faults: readonly Fault[]) => {
 };
 
 for (const [name, shape] of shapes)
-  test(`${name}: a switchover, and the crash of a PostgreSQL`, () => {
+  test(`${name}: a switchover and a PostgreSQL crash each pause writes for less than a second`, () => {
     assert.ok(longestPause(shape, fault("switchover", 20, 1), fault("switchover", 40, 0)) < 1000);
     assert.ok(longestPause(shape, fault("kill-postgres", 20, 0)) < 1000);
   });
 
-test("three copies, of which one is away: a switchover between the others", () => {
+test("with one of three members down, a switchover between the others pauses writes for less than a second", () => {
   assert.ok(longestPause({}, fault("kill-region", 3, 2, 60), fault("switchover", 40, 1)) < 1000);
 });

@@ -1,11 +1,11 @@
-/** Events come out in the order of their time, and of their adding where that is the same. */
+/** The simulator's queue orders events by time, and then by insertion. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
 import { Random } from "../../src/core/model/primitives/random.ts";
 import { Queue } from "../../src/sim/queue.ts";
 
-test("acts come out by time, and those of one instant in the order in which they went in", () => {
+test("events are popped by time, and simultaneous ones in insertion order", () => {
   fc.assert(
     fc.property(fc.array(fc.integer({ min: 0, max: 20 }), { maxLength: 300 }), (times) => {
       const queue = new Queue();
@@ -22,7 +22,7 @@ test("acts come out by time, and those of one instant in the order in which they
   );
 });
 
-test("what is put in while others come out keeps the order too", () => {
+test("events pushed while others are popped also keep their order", () => {
   const queue = new Queue();
   const chance = new Random(1, "queue");
   let now = 0;
@@ -41,7 +41,7 @@ test("what is put in while others come out keeps the order too", () => {
   assert.ok(now > 0);
 });
 
-test("a stream of chance depends on its seed and its purpose, and on nothing else", () => {
+test("a random stream depends only on its seed and its purpose", () => {
   const draw = (seed: number, purpose: string) => {
     const chance = new Random(seed, purpose);
     return Array.from({ length: 8 }, () => chance.next()).join();

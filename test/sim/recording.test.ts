@@ -1,4 +1,4 @@
-/** What an agent recorded in a simulated world comes out the same when it is run again. */
+/** An agent's recording from a simulated world replays with identical results. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -76,7 +76,7 @@ function replayAll(lines: readonly string[]): { readonly steps: number; readonly
   return { steps: replay.steps, because: "" };
 }
 
-test("what was recorded through incidents comes out the same, to the letter", () => {
+test("recordings of incidents replay exactly", () => {
   for (const seed of [3, 4, 8, 15]) {
     const lines = recordingOf(seed, Number.POSITIVE_INFINITY);
     const { steps, because } = replayAll(lines);
@@ -85,7 +85,7 @@ test("what was recorded through incidents comes out the same, to the letter", ()
   }
 });
 
-test("a recording that begins in the middle of a life, with a state, comes out the same too", () => {
+test("a recording that starts with a state in the middle of a run also replays exactly", () => {
   const lines = recordingOf(4, 100);
   const states = lines.filter((line) => line.startsWith('{"kind":"state"')).length;
   assert.ok(states >= 2, `${states} states`);
@@ -96,14 +96,14 @@ test("a recording that begins in the middle of a life, with a state, comes out t
   assert.ok(tail.steps > 100);
 });
 
-test("a recording that was tampered with does not come out the same", () => {
+test("a modified recording does not replay identically", () => {
   const lines = recordingOf(4, Number.POSITIVE_INFINITY);
   const index = lines.findIndex((line) => line.includes('"write-replied"') && line.includes('"succeeded"'));
   const other = lines.map((line, at) => (at === index ? line.replace('"succeeded"', '"conflict"') : line));
   assert.notEqual(replayAll(other).because, "");
 });
 
-test("a step without a start is no recording, and neither is a torn line", () => {
+test("a step without a start entry, and a truncated line, are rejected", () => {
   const event: AgentEvent = { kind: "woken", at: 5, wall: 6 };
   const entry = stepEntry(event, [], hasher);
   assert.equal(replayEntry(emptyReplay, entry, hasher).kind, "malformed");
@@ -112,7 +112,7 @@ test("a step without a start is no recording, and neither is a torn line", () =>
   assert.equal(decodeEntry("null").kind, "malformed");
 });
 
-test("a state survives its line: what JSON has not, such as an instant that never comes, is kept", () => {
+test("a state round-trips through its line, including values that JSON lacks, such as Infinity", () => {
   const { topology } = new World(planFor(1).world);
   const state = initialState({ self: "west", boot: "west-1", topology, at: 10 });
   const { state: next } = transition(state, { kind: "woken", at: 11, wall: 12 }, hasher);

@@ -1,4 +1,7 @@
-/** Rolling restarts in a simulated world in which something is lost: whom they wait for, whom they pass over, and what people read. */
+/**
+ * Rolling restarts in a simulated world with failures: which members they wait for or skip, and what they
+ * report.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type LeaseRecord, type RequestRecord, recordKeys } from "../../src/core/model/record.ts";
@@ -46,7 +49,7 @@ function worldWith(faults: readonly Fault[], shape: Partial<Shape> = {}) {
 const lost = { lasts: forever };
 const four = { members: 4 };
 
-test("a member that is gone is passed over, and the result says so", () => {
+test("a lost member is skipped, and the result says so", () => {
   const { at } = worldWith([fault("kill-region", 10, 3, lost), fault("restart", 60)], four);
   const { status, detail } = at(100);
   assert.equal(status, "succeeded", detail);
@@ -54,14 +57,14 @@ test("a member that is gone is passed over, and the result says so", () => {
   assert.match(detail, /pg-north was skipped, because .* silent/);
 });
 
-test("a member that is lost just before its turn is passed over, too", () => {
+test("a member that is lost just before its turn is skipped too", () => {
   const { at } = worldWith([fault("kill-region", 10.3, 1, lost), fault("restart", 10)], four);
   const { status, detail } = at(90);
   assert.equal(status, "succeeded", detail);
   assert.match(detail, /pg-central was skipped/);
 });
 
-test("the primary's region is lost in the middle: the next primary's agent restarts the others", () => {
+test("if the primary's region is lost midway, the next primary's agent restarts the others", () => {
   const { at, lease } = worldWith([fault("restart", 10), fault("kill-region", 11, 0, lost)], four);
   const { status, detail } = at(120);
   assert.equal(status, "succeeded", detail);
@@ -69,7 +72,7 @@ test("the primary's region is lost in the middle: the next primary's agent resta
   assert.notEqual(lease().holder, "pg-west");
 });
 
-test("while a copy is being made nothing restarts, and the request is refused after a minute", () => {
+test("nothing restarts while a standby is rejoining, and the request is refused after a minute", () => {
   const { world, at } = worldWith([fault("restart", 20)]);
   world.run(seconds(15));
   const copy = world.members.get("pg-east");
@@ -83,7 +86,7 @@ test("while a copy is being made nothing restarts, and the request is refused af
   assert.match(detail, /pg-east is rejoining as a standby/);
 });
 
-test("a primary that was ended in its restart, and leads again, does not restart once more", () => {
+test("a primary that is killed during its restart and becomes primary again is not restarted twice", () => {
   // It does not come back in time, and nobody else can lead.
   const faults = [fault("restart", 10), fault("pause-postgres", 10.7, 0, { lasts: seconds(30) })];
   const { world, at } = worldWith(faults, { members: 1, witnesses: 2, acknowledgements: 0 });
@@ -94,7 +97,7 @@ test("a primary that was ended in its restart, and leads again, does not restart
   assert.equal(restarts?.length, 1);
 });
 
-test("a primary that is lost while it restarts in its place does not end the restart of the others", () => {
+test("losing a primary during its in-place restart does not stop the restart of the others", () => {
   const inPlace = fault("restart", 10, 0, { size: 1 });
   for (const lostAt of [10.75, 10.85, 10.95]) {
     const { at, lease } = worldWith([inPlace, fault("kill-region", lostAt, 0, { lasts: seconds(20) })]);

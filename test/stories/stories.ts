@@ -1,4 +1,7 @@
-/** Schedules that tell most, each with the sentence that it must bear out: their transcripts are kept beside this file. */
+/**
+ * Instructive fault schedules, each with the statement that it must demonstrate. Their transcripts are stored
+ * next to this file.
+ */
 import { nothingAblated } from "../../src/sim/ablation.ts";
 import type { Fault } from "../../src/sim/fault.ts";
 import { millis, seconds } from "../../src/sim/kernel.ts";

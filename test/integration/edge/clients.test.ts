@@ -1,4 +1,4 @@
-/** Clients that are slow, silent, greedy or mad: they cost a connection for a while, and nobody else anything. */
+/** Slow, silent, greedy or malformed clients cost one connection for a while, and affect no other client. */
 import assert from "node:assert/strict";
 import type { Socket } from "node:net";
 import { test } from "node:test";

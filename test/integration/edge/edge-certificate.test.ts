@@ -1,4 +1,7 @@
-/** The certificate of an edge: brought by its agent, for a new key after a revocation, or put beside it by people and their tools. */
+/**
+ * An edge's certificate: delivered by its agent, reissued for a new key after a revocation, or installed by
+ * operators and their tools.
+ */
 import assert from "node:assert/strict";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Clients over HTTP/2: the same rules as over HTTP/1.1, and what a client can do without end is ended. */
+/** HTTP/2 clients follow the same rules as HTTP/1.1 clients, and unbounded client behaviour is cut off. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
@@ -122,7 +122,7 @@ test("bodies of every size arrive whole both ways, many at once on one connectio
   assert.equal(head.text, "");
 });
 
-test("held, repeated elsewhere, stale and refused: as over HTTP/1.1", async () => {
+test("HTTP/2 requests are held, retried, served stale and refused as over HTTP/1.1", async () => {
   using state = folder();
   const west = await startOrigin((_request, response) => {
     response.setHeader("cache-control", "max-age=60");

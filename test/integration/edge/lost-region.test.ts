@@ -1,4 +1,4 @@
-/** A region is lost while its clients hold row locks: the gate ends their sessions, and nobody else's. */
+/** A region is lost while its clients hold row locks: the gate closes their sessions, and no others. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { SessionInfo } from "../../../src/core/model/session.ts";

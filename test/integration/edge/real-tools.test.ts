@@ -1,4 +1,7 @@
-/** PostgreSQL's own programs behave through edge and gate as they do on a direct connection, in what they say first above all. */
+/**
+ * PostgreSQL's own programs behave through edge and gate as on a direct connection, especially during
+ * startup.
+ */
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { existsSync } from "node:fs";

@@ -1,4 +1,7 @@
-/** With no control plane at all: what served goes on serving, unchanged, and an edge that restarts serves from its disk (P7, TABLE-4). */
+/**
+ * Without a control plane, an edge keeps serving unchanged, and a restarted edge serves from its disk (P7,
+ * TABLE-4).
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -32,7 +35,7 @@ async function startControlPlane(admin: string, generation: number, ports: reado
   };
 }
 
-test("the control plane is killed for the whole run: nothing that clients see changes", async () => {
+test("clients see no change while the control plane is down", async () => {
   await using west = await startOrigin((_request, response) => response.end("west"));
   await using central = await startOrigin((_request, response) => response.end("central"));
   using state = folder();

@@ -1,4 +1,4 @@
-/** Upstreams that die, freeze and change under load: what is safe to repeat never fails (P5). */
+/** Upstreams that die, freeze and change under load: no idempotent request fails (P5). */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";

@@ -1,4 +1,4 @@
-/** Clients over TLS: which certificate they see, and that a change of it is noticed by nobody who is connected. */
+/** TLS clients: which certificate they get, and that replacing it disturbs no open connection. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { generateKeyPairSync, X509Certificate } from "node:crypto";

@@ -1,4 +1,4 @@
-/** Certificates and keys as authorities, mails and Windows hand them out. */
+/** Certificates and keys in the formats that CAs, email and Windows deliver. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -49,7 +49,7 @@ const [root, middle, own, key] = ["root.crt", "middle.crt", "shop.example.crt", 
 const now = Date.now();
 const whole = pairOf(Buffer.concat([own, middle, root]), key);
 
-test("a chain is shown in its order, whatever the order of the file, its encoding and what stands between", () => {
+test("a chain is served in the correct order, whatever the file's order, encoding or extra text", () => {
   assert.deepEqual(whole.warningsAt(now), []);
   assert.equal(whole.certificate.subjectAltName, "DNS:shop.example");
   const windows = Buffer.from(
@@ -69,7 +69,7 @@ test("a chain is shown in its order, whatever the order of the file, its encodin
   assert.equal(pairOf(read("own.der"), key).certificate.fingerprint256, whole.certificate.fingerprint256);
 });
 
-test("what clients will refuse is told: a missing link, a time, a name that is nowhere", () => {
+test("a missing intermediate, a wrong validity period and a missing host name each raise a warning", () => {
   const [alone, ...more] = pairOf(own, key).warningsAt(now);
   assert.deepEqual(more, []);
   assert.match(alone?.message ?? "", /certificate of "middle", which signed it, is not in the file/);
@@ -82,7 +82,7 @@ test("what clients will refuse is told: a missing link, a time, a name that is n
   assert.match(pairOf(root, read("root.key")).warningsAt(now)[0]?.message ?? "", /no host in subjectAltName/);
 });
 
-test("an intermediate certificate that ends before the one that it signed is named", () => {
+test("an intermediate certificate that expires before its leaf is reported", () => {
   signed("renewed.example", "middle", "subjectAltName=DNS:renewed.example", 90);
   const renewed = pairOf(Buffer.concat([read("renewed.example.crt"), middle]), read("renewed.example.key"));
   assert.deepEqual(renewed.warningsAt(Date.now()), []);
@@ -91,7 +91,7 @@ test("an intermediate certificate that ends before the one that it signed is nam
   assert.match(expired?.message ?? "", /certificate of "middle" in the same file has expired, on /);
 });
 
-test("what cannot be used is told with its mend, and nothing of the key", () => {
+test("an unusable certificate or key is reported with a fix, without revealing the key", () => {
   openssl("pkey", "-in", "shop.example.key", "-aes256", "-passout", "pass:hush", "-out", "locked.key");
   const rows: readonly (readonly [cert: Buffer, key: Buffer, because: RegExp])[] = [
     [own, read("locked.key"), /has a passphrase.*openssl pkey -in/],

@@ -1,4 +1,4 @@
-/** Who comes first where the processor is short, and who does not come along. */
+/** Which processes get a higher CPU priority, and which do not inherit it. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -10,7 +10,7 @@ import { raiseOwnPriority } from "../../../src/host/priority.ts";
 
 const account = { ...findOsUser(undefined), switches: false };
 
-test("an agent comes first where it may, and the PostgreSQL that it starts does not", async () => {
+test("an agent raises its priority where permitted, and the PostgreSQL that it starts does not inherit it", async () => {
   const before = getPriority();
   raiseOwnPriority();
   // An unprivileged process stays where it was.
@@ -34,7 +34,7 @@ const skip = existsSync("/proc/self/autogroup")
   ? false
   : "this system does not share its processors among sessions";
 
-test("a session is put first by whoever leads it, and left alone by others", { skip }, async () => {
+test("only a session leader raises its session's priority", { skip }, async () => {
   const module = new URL("../../../src/host/priority.ts", import.meta.url).href;
   const script = `const { raiseOwnPriority } = await import("${module}"); raiseOwnPriority();
     console.log(require("node:fs").readFileSync("/proc/self/autogroup", "utf8").trim().split(" ").at(-1));`;

@@ -1,4 +1,7 @@
-/** The way to services of others: through a real proxy, with the authorities that the host trusts, and with a login in the address. */
+/**
+ * Outbound requests to third-party services: through a real proxy, with the host's trusted CAs, and with
+ * credentials in the URL.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -27,7 +30,7 @@ afterEach(() => {
     else process.env[name] = before[name];
 });
 
-test("the environment names the proxy, and what is reached without it", () => {
+test("the environment selects the proxy, and the hosts that bypass it", () => {
   const env = {
     HTTPS_PROXY: "http://proxy.shop.example:3128",
     http_proxy: "10.0.0.9:8080",
@@ -117,7 +120,7 @@ async function startService(dir: string, host: string) {
   return { certFile, logins, at: url(server, host, "https"), [Symbol.dispose]: () => end(server) };
 }
 
-test("messages, names, people and spans leave by the proxy, and trust the authority of the company", async () => {
+test("notifications, DNS updates, logins and spans use the proxy, and trust the company's CA", async () => {
   using dir = folder();
   using proxy = await startProxy();
   using service = await startService(dir.path, "service.example");

@@ -1,4 +1,4 @@
-/** A cluster that exists is adopted and given back by the commands alone, beside a real agent, fencer and edge. */
+/** An existing cluster is adopted and released through the CLI alone, with a real agent, fencer and edge. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -41,7 +41,7 @@ function done({ code, stdout, stderr }: Run): void {
   assert.equal(code, 0, stdout + stderr);
 }
 
-test("holdfast adopt leads clients of a running cluster to an edge, holdfast release leads them back, and both again", {
+test("holdfast adopt moves a running cluster's clients to an edge, release moves them back, and both can be repeated", {
   timeout: 180_000,
 }, async () => {
   await using old = await OldCluster.make();

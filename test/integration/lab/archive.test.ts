@@ -1,4 +1,7 @@
-/** An archive under load: a region dies, one stands still, a primary hands over, and every moment can still be restored, from each place. */
+/**
+ * An archive under load: a region dies, one freezes, and a primary switches over. Any time can still be
+ * restored from each destination.
+ */
 
 import assert from "node:assert/strict";
 import { execFile, execFileSync, spawn } from "node:child_process";
@@ -98,7 +101,7 @@ async function write(url: string, rows: Row[], signal: AbortSignal): Promise<voi
 
 for (const { name, binDir } of installed)
   thoroughTest(
-    `${name}: with a region killed, one frozen and a switchover under load, any moment is restored from a folder and from a bucket, with all that was acknowledged and nothing later`,
+    `${name}: after a region kill, a freeze and a switchover under load, any time is restored exactly from a directory and from a bucket`,
     {
       timeout: 600_000,
     },
@@ -176,7 +179,7 @@ const steps = [
 ] as const;
 
 thoroughTest(
-  "an agent that is killed in the middle of each step leaves no gap, and the archive is proven afterwards",
+  "an agent killed during each step leaves no gap, and a trial restore passes afterwards",
   {
     skip: whyNoS3 || false,
     timeout: 600_000,
@@ -278,7 +281,7 @@ async function untilRestorable(
   while (!(await mayRestore())) await sleep(200, undefined, { signal });
 }
 
-test("under load, a data store begins again as of a moment in all regions, and takes back what it had", {
+test("under load, a data store is restored in place in all regions, and the restore can be undone", {
   timeout: 400_000,
 }, async (t) => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-in-place-"));
@@ -372,7 +375,7 @@ test("under load, a data store begins again as of a moment in all regions, and t
 });
 
 thoroughTest(
-  "a region that is lost while it restores leaves the request to the next primary",
+  "if a region is lost during its restore, the next primary handles the request",
   {
     timeout: 300_000,
   },
@@ -439,7 +442,7 @@ thoroughTest(
 );
 
 thoroughTest(
-  "after the loss of every member and of the control store, the data store begins anew from its archive alone",
+  "after the loss of every member and the control store, the data store is restored from its archive alone",
   {
     timeout: 300_000,
   },

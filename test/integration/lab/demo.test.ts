@@ -1,11 +1,11 @@
-/** `holdfast demo` as a user runs it: what it proves, and that nothing of it is left however it ends. */
+/** `holdfast demo` as a user runs it: what it proves, and that it leaves nothing behind however it exits. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { assertDrill, gently } from "../../lab/demo-drill.ts";
 import { DemoProcess } from "../../lab/demo-process.ts";
 import { thoroughTest } from "../../thorough.ts";
 
-test("a region that is frozen and wakes up never writes beside its successor", { timeout: 400_000 }, () =>
+test("a frozen region that resumes never writes alongside its successor", { timeout: 400_000 }, () =>
   assertDrill("region-freeze"),
 );
 

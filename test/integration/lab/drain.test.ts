@@ -1,4 +1,4 @@
-/** A region is drained under load, stays so whatever fails, is taken out for maintenance, and comes back. */
+/** A region is drained under load, stays drained through failures, enters maintenance, and returns. */
 
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -74,7 +74,7 @@ async function answering(): Promise<ReadonlySet<string>> {
   return seen;
 }
 
-test("under load a region is drained, taken out, and brought back: nothing is lost, and no repeatable request fails", {
+test("draining, maintaining and returning a region under load loses no write, and fails no idempotent request", {
   timeout: 300_000,
 }, async () => {
   const region = await leader();
@@ -133,7 +133,7 @@ test("under load a region is drained, taken out, and brought back: nothing is lo
 });
 
 thoroughTest(
-  "a drained region gets no requests again through restarts, a failover and a new topology",
+  "a drained region stays drained through restarts, a failover and a new topology",
   {
     timeout: 300_000,
   },

@@ -1,7 +1,6 @@
 /**
- * The power fails in all regions at once, and comes back: every process id that was written down is somebody else's by then.
- *
- * `POWER_CUTS=10 npm test -- lab/power-cut` plays it ten times in a row.
+ * The power fails in all regions at once and returns, after which every recorded process ID belongs to
+ * another process. `POWER_CUTS=10 npm test -- lab/power-cut` runs it ten times in a row.
  */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";

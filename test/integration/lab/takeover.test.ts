@@ -1,4 +1,4 @@
-/** One world of three regions, asked, drilled and hurt from outside: what must hold while somebody takes over. */
+/** Three regions that are queried, drilled and faulted from outside: what must hold during a takeover. */
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
@@ -38,7 +38,7 @@ after(
   { timeout: 60_000 },
 );
 
-test("status says who serves, and what happens if that region dies now", async () => {
+test("status shows which region serves, and what happens if it dies now", async () => {
   const run = await command("status");
   assert.equal(run.code, 0, run.stderr);
   const { holder, epoch } = lease();
@@ -48,7 +48,7 @@ test("status says who serves, and what happens if that region dies now", async (
   assert.match(run.stdout, sentence);
 });
 
-test("an agent that gets SIGHUP, with which other servers read their files again, goes on", async () => {
+test("an agent keeps running after SIGHUP", async () => {
   const region = regionOf(lease().holder);
   const agent = pidOf(region, "agent");
   process.kill(agent, "SIGHUP");
@@ -56,7 +56,7 @@ test("an agent that gets SIGHUP, with which other servers read their files again
   assert.equal(pidOf(region, "agent"), agent);
 });
 
-test("a command for another epoch is refused, one for a region that is not there too, and nothing changes", async () => {
+test("a command for another epoch or an unknown region is refused, and changes nothing", async () => {
   const { epoch } = lease();
   const old = await command("switchover", "--if-epoch", "99");
   assert.equal(old.code, 5, `${old.stdout}${old.stderr}`);
@@ -81,7 +81,7 @@ test("while commits of a role wait for no standby, status says so and promises n
   await setup.end();
 });
 
-test("switchover names the tables that it empties; it and failback hand the data store over and back", async () => {
+test("switchover lists the tables that it empties, and failback returns the primary", async () => {
   const first = regionOf(lease().holder);
   const to = first === "eu-central" ? "eu-north" : "eu-central";
   const setup = await client(gateOf(lease().holder));
@@ -138,7 +138,7 @@ test("a transaction that was open before a region froze cannot commit once anoth
   );
 });
 
-test("with its agent frozen PostgreSQL is gone before the lease ends, and another region takes over", {
+test("a frozen agent's PostgreSQL is killed before the lease expires, and another region takes over", {
   timeout: 120_000,
 }, async () => {
   const { holder, epoch } = lease();
@@ -191,7 +191,7 @@ for (const [index, afterMs] of offsets.entries())
   );
 
 thoroughTest(
-  "with the control store lost for a while nobody is promoted, reads and writes go on, and all is as before",
+  "a temporary loss of the control store promotes no member, and reads and writes continue",
   {
     timeout: 120_000,
   },

@@ -1,4 +1,7 @@
-/** Alert rules, budgets and the dashboard: Prometheus takes them, and each metric in them is one that our processes have. */
+/**
+ * Alert rules, budgets and the dashboard are accepted by Prometheus, and use only metrics that Holdfast
+ * exports.
+ */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -36,7 +39,7 @@ function promtool(args: readonly string[], input = ""): void {
   assert.equal(status, 0, `${error?.message ?? ""}${stdout}${stderr}`);
 }
 
-test("each metric of the rules and of the dashboard is one that agents or edges have", () => {
+test("every metric in the rules and the dashboard is exported by agents or edges", () => {
   const texts = {
     alerts: readFileSync(join(root, "monitoring/alerts.yml"), "utf8"),
     dashboard: readFileSync(join(root, "monitoring/dashboard.json"), "utf8"),
@@ -54,7 +57,7 @@ test("each metric of the rules and of the dashboard is one that agents or edges 
   }
 });
 
-test("Prometheus takes the rules, the budgets and the metrics, and the rules do what their tests say", () => {
+test("promtool accepts the rules, budgets and metrics, and the rule tests pass", () => {
   const budgets = join(folder, "slo.yml");
   writeFileSync(budgets, prometheusRules(topology));
   promtool(["check", "rules", "alerts.yml", budgets]);

@@ -34,7 +34,7 @@ interface Rules {
   };
 }
 
-test("Prometheus takes metrics and rules as they are, and Alertmanager what fires", {
+test("Prometheus loads the metrics and rules unchanged, and Alertmanager receives the firing alerts", {
   timeout: 90_000,
 }, async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-prometheus-"));

@@ -1,4 +1,4 @@
-/** The runner of these tests: every file is run once, those that run side by side do not meet, and each ends. */
+/** The test runner: every file runs once, parallel files are isolated, and each one terminates. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { globSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -98,7 +98,7 @@ test("a file that starts a deployment is never planned as a light job", () => {
   assert.equal(demo?.load, 3);
 });
 
-test("jobs begin beside others up to what the machine can do, and one at a time in its own network", () => {
+test("jobs run in parallel up to the machine's capacity, and those that need the whole machine one at a time", () => {
   const job = (load: number, network: Job["network"] = "own"): Job => ({
     name: "some file",
     files: [],
@@ -114,7 +114,7 @@ test("jobs begin beside others up to what the machine can do, and one at a time 
   assert.equal(mayBegin(job(1, "machine"), [job(1, "machine")], 4), false);
 });
 
-test("files side by side take the same port, one that hangs is ended, and what is left behind is named", (context) => {
+test("parallel files can use the same port, a hung file is killed, and leftovers are reported", (context) => {
   const folder = mkdtempSync(join(tmpdir(), "runner-"));
   context.after(() => rmSync(folder, { recursive: true, force: true }));
   const networks = join(folder, "networks");

@@ -1,4 +1,7 @@
-/** Errors of the service's own database on ordinary routes: 503 for the edge, which holds and repeats; others as ever. */
+/**
+ * Database errors on ordinary routes become a 503 that the edge holds and retries; other errors are
+ * unchanged.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
@@ -117,7 +120,7 @@ const frameworks: Readonly<Record<string, () => Promise<Server>>> = {
 };
 
 for (const [framework, start] of Object.entries(frameworks))
-  test(`${framework}: a database that is away for now is 503 with a word for the edge, a mistake is 500`, async (t) => {
+  test(`${framework}: a temporarily unavailable database gives 503 with a retry header, and a bug gives 500`, async (t) => {
     t.mock.method(console, "error", () => undefined);
     const server = await start();
     if (!server.listening) await once(server.listen(0, "127.0.0.1"), "listening");
@@ -131,7 +134,7 @@ for (const [framework, start] of Object.entries(frameworks))
     }
   });
 
-test("PostgreSQL dies and returns: clients of an ordinary route see a late answer, and no error", async () => {
+test("while PostgreSQL restarts, clients of an ordinary route see a late response and no error", async () => {
   const own = new pg.Pool({ connectionString: postgres.url, max: 4, connectionTimeoutMillis: 300 });
   own.on("error", () => {});
   const state = folder();

@@ -1,4 +1,7 @@
-/** A service with the SDK behind our own edge: what it is told, and what its clients see of a failover. */
+/**
+ * A service with the SDK behind a Holdfast edge: the context that it gets, and what its clients see of a
+ * failover.
+ */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { test } from "node:test";
@@ -35,7 +38,7 @@ async function startBehindEdge(listener: Listener, limits: Partial<typeof rules>
 
 const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 
-test("a service is told by the edge, and by nobody who pretends to be one", async () => {
+test("a service gets its context from the edge, and not from a client that imitates one", async () => {
   const fields: string[] = [];
   await using behind = await startBehindEdge((request, response) =>
     runInContext(request.headers, () => {
@@ -62,7 +65,7 @@ test("a service is told by the edge, and by nobody who pretends to be one", asyn
   assert.deepEqual(unknown, []);
 });
 
-test("PostgreSQL dies and returns: the client of the edge sees one late answer, and there is one row", async () => {
+test("while PostgreSQL restarts, the edge's client gets one late response, and one row is written", async () => {
   await using postgres = await startPostgres();
   await postgres.sql(idempotencyMigration());
   await postgres.sql("CREATE TABLE things (name text NOT NULL)");

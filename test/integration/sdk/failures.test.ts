@@ -1,4 +1,7 @@
-/** Keys when things die: services in mid-request, PostgreSQL, standbys, sessions; and several processes at once. */
+/**
+ * Idempotency keys when services, PostgreSQL, standbys or sessions fail mid-request, and with several
+ * processes at once.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { randomUUID } from "node:crypto";
@@ -94,7 +97,7 @@ async function rowsOf(name: string): Promise<number> {
 const fieldOf = (reply: Reply, name: string) => reply.headers.find(([one]) => one === name)?.[1] ?? null;
 const codeOf = (reply: Reply) => (JSON.parse(reply.body.toString()) as { code?: string }).code;
 
-test("nothing is begun for who has gone, unless another waits for the same", async () => {
+test("no work starts for a disconnected client, unless another waits on the same key", async () => {
   const { idempotency } = aProcess();
   const busy = await Promise.all(Array.from({ length: 4 }, () => pool.connect()));
   const ask = (key: string, isThere: boolean) =>
@@ -137,7 +140,7 @@ async function startCrashing(dies: "before" | "after" | "never") {
   };
 }
 
-test("a service killed between commit and answer: the repeat elsewhere gets the answer that was never sent", async () => {
+test("if a service is killed between commit and response, a retry elsewhere gets the stored response", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
   const first = await startCrashing("after");
   await assert.rejects(first.post(key, name));
@@ -161,7 +164,7 @@ test("a service killed between commit and answer: the repeat elsewhere gets the 
   }
 });
 
-test("a service killed before its commit: nothing is done, and the repeat does it", async () => {
+test("if a service is killed before its commit, nothing is written and the retry does the work", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
   const first = await startCrashing("before");
   await assert.rejects(first.post(key, name));
@@ -172,7 +175,7 @@ test("a service killed before its commit: nothing is done, and the repeat does i
   assert.equal(await rowsOf(name), 1);
 });
 
-test("repeats at several processes have one effect and one answer", async () => {
+test("retries at several processes have one effect and one response", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
   const processes = Array.from({ length: 8 }, () => aProcess({ waitMs: 20_000 }));
   const replies = await Promise.all(
@@ -185,7 +188,7 @@ test("repeats at several processes have one effect and one answer", async () => 
   assert.equal(await rowsOf(name), 1);
 });
 
-test("a failure that several repeats share is nobody's replay", async () => {
+test("a failure shared by several retries is not marked as a replay", async () => {
   const one = aProcess({ connect: () => Promise.reject(new Error("no session")) });
   const key = randomUUID();
   for (const reply of await Promise.all([1, 2, 3].map(() => one.ask(key, "x")))) {
@@ -194,7 +197,7 @@ test("a failure that several repeats share is nobody's replay", async () => {
   }
 });
 
-test("while the first is under way a repeat gets 409 and when to come back, here and elsewhere; later its answer", async () => {
+test("a retry gets 409 with Retry-After while the first request runs, at any process, and its response afterwards", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
   const go = Promise.withResolvers<void>();
   const begun = Promise.withResolvers<void>();
@@ -222,7 +225,7 @@ test("while the first is under way a repeat gets 409 and when to come back, here
   assert.equal(await rowsOf(name), 1);
 });
 
-test("another request under a key that is in flight waits for what becomes of it", async () => {
+test("a different request under an in-flight key waits for that key's outcome", async () => {
   for (const isKept of [true, false]) {
     const [key, name, other] = [randomUUID(), randomUUID(), randomUUID()];
     const go = Promise.withResolvers<void>();
@@ -247,7 +250,7 @@ test("another request under a key that is in flight waits for what becomes of it
   }
 });
 
-test("a commit that waits for its standbys is unknown, is not told as in flight, and is confirmed when they are there", async () => {
+test("a commit that waits for standbys has an unknown outcome, and is confirmed once they acknowledge it", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
   await postgres.sql("ALTER SYSTEM SET synchronous_standby_names = 'nobody'");
   await postgres.sql("SELECT pg_reload_conf()");
@@ -271,7 +274,7 @@ test("a commit that waits for its standbys is unknown, is not told as in flight,
   assert.equal(await rowsOf(name), 1);
 });
 
-test("a remembered answer is confirmed only by a commit of its own, which waits for standbys too", async () => {
+test("a stored response is replayed only after its own commit, which also waits for standbys", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
   assert.equal((await aProcess().ask(key, name)).status, 201);
   await postgres.sql("ALTER SYSTEM SET synchronous_standby_names = 'nobody'");
@@ -305,7 +308,7 @@ test("a remembered answer is confirmed only by a commit of its own, which waits 
   await until("commits are free", async () => (await aProcess().ask(key, name)).status === 201);
 });
 
-test("a session that dies in mid-work has done nothing, and says so", async () => {
+test("a session that dies mid-handler gives 503 with nothing-done", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
   const dying = inserting(name, async (session) => {
     const { rows } = await session.query("SELECT pg_backend_pid() AS pid");
@@ -318,7 +321,7 @@ test("a session that dies in mid-work has done nothing, and says so", async () =
   assert.equal(await rowsOf(name), 1);
 });
 
-test("a PostgreSQL that is gone has done nothing; after it is back the key is still good", async () => {
+test("a request while PostgreSQL is down does nothing, and its key is usable afterwards", async () => {
   const [key, name, known] = [randomUUID(), randomUUID(), randomUUID()];
   const told = await aProcess().ask(known, known);
   await postgres.kill();
@@ -331,7 +334,7 @@ test("a PostgreSQL that is gone has done nothing; after it is back the key is st
   assert.deepEqual([await rowsOf(name), await rowsOf(known)], [1, 1]);
 });
 
-test("a member that does not take writes is not worked on", async () => {
+test("a handler does not run on a read-only member", async () => {
   const name = randomUUID();
   const readOnly = inserting(name, (session) => session.query("SELECT 1"));
   let pid = 0;
@@ -349,7 +352,7 @@ test("a member that does not take writes is not worked on", async () => {
   });
 });
 
-test("work that takes too long is given up and rolled back, though it never ends", async () => {
+test("a handler that never finishes times out and is rolled back", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
   const reply = await aProcess({ workWithinMs: 100 }).ask(
     key,
@@ -361,7 +364,7 @@ test("work that takes too long is given up and rolled back, though it never ends
   assert.equal(await rowsOf(name), 1);
 });
 
-test("a repeat whose JSON has another order is known elsewhere too, and an answer that 0.2.0 has kept is good", async () => {
+test("a retry with reordered JSON matches at another process, and a response stored by 0.2.0 is replayed", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
   const ask = (body: unknown) =>
     aProcess().idempotency.perform({ method: "POST", path: "/", key, body, scope: "" }, inserting(name));
@@ -378,7 +381,7 @@ test("a repeat whose JSON has another order is known elsewhere too, and an answe
   assert.equal(await rowsOf(name), 1);
 });
 
-test("a service that is stopped in mid-work does not keep its key locked", async () => {
+test("a service suspended mid-handler does not keep its key locked", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
   // As a stopped process looks to PostgreSQL: a transaction that says nothing more, for 2 s beyond the work's own deadline.
   const ended = Promise.withResolvers<void>();
@@ -398,14 +401,14 @@ test("a service that is stopped in mid-work does not keep its key locked", async
   assert.equal(await rowsOf(name), 1);
 });
 
-test("work that ends its transaction is a mistake that is told, not an answer", async () => {
+test("a handler that commits or rolls back the SDK's transaction throws an error", async () => {
   for (const text of ["COMMIT", "ROLLBACK"]) {
     const ending = inserting(randomUUID(), (session) => session.query(text));
     await assert.rejects(aProcess().ask(randomUUID(), "x", ending), /leave COMMIT and ROLLBACK to the SDK/);
   }
 });
 
-test("work that swallows an error of PostgreSQL is not committed", async () => {
+test("a handler that swallows a PostgreSQL error is not committed", async () => {
   const name = randomUUID();
   const swallowing = inserting(name, (session) => session.query("SELECT 1/0").catch(() => undefined));
   await assert.rejects(
@@ -420,7 +423,7 @@ test("work that swallows an error of PostgreSQL is not committed", async () => {
   assert.equal(await rowsOf(name), 0);
 });
 
-test("work that catches an error of PostgreSQL and refuses is heard, and its key stays free", async () => {
+test("a handler that catches a PostgreSQL error can return a refusal, and its key stays free", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
   const refusing = (session: pg.PoolClient) =>
     session.query("SELECT 1/0").then(
@@ -435,7 +438,7 @@ test("work that catches an error of PostgreSQL and refuses is heard, and its key
   assert.equal(await rowsOf(name), 1);
 });
 
-test("the victim of a deadlock has done nothing, and may come again", async () => {
+test("a deadlock victim gets 503 with Retry-After", async () => {
   const reply = await aProcess().ask(randomUUID(), "x", async (session) => {
     await session.query("DO $$ BEGIN RAISE EXCEPTION 'deadlock detected' USING ERRCODE = '40P01'; END $$");
     return { status: 200 };
@@ -444,7 +447,7 @@ test("the victim of a deadlock has done nothing, and may come again", async () =
   assert.deepEqual([fieldOf(reply, "retry-after"), fieldOf(reply, "x-holdfast-retry")], ["1", null]);
 });
 
-test("a role or a database that is not there is a mistake that is told, not an outage", async () => {
+test("a missing role or database throws an error, and is not treated as an outage", async () => {
   for (const [url, said] of [
     [postgres.url.replace("holdfast@", "nobody@"), /role "nobody" does not exist/],
     [`${postgres.url}2`, /database "postgres2" does not exist/],
@@ -458,12 +461,12 @@ test("a role or a database that is not there is a mistake that is told, not an o
   }
 });
 
-test("a missing table says what to run", async () => {
+test("the error for a missing table names the migration to run", async () => {
   const asked = aProcess({ table: "nowhere_keys" }).ask(randomUUID(), "x");
   await assert.rejects(asked, /nowhere_keys is missing: run the SQL of idempotencyMigration/);
 });
 
-test("a role that owns no more than its tables can use keys", async (t) => {
+test("a role that owns only its tables can use idempotency keys", async (t) => {
   await postgres.sql("CREATE ROLE modest LOGIN");
   await postgres.sql("GRANT SELECT, INSERT, UPDATE, DELETE ON idempotency_keys, things TO modest");
   const modest = new pg.Pool({ connectionString: postgres.url.replace("holdfast@", "modest@"), max: 2 });
@@ -475,7 +478,7 @@ test("a role that owns no more than its tables can use keys", async (t) => {
   assert.equal(await one.idempotency.sweep(), 0);
 });
 
-test("a key past its time is as new, and forgotten in bounded steps", async () => {
+test("an expired key is treated as new, and is swept in bounded batches", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
   const one = aProcess({ keepMs: 60_000 });
   await one.ask(key, name);
@@ -496,7 +499,7 @@ test("a key past its time is as new, and forgotten in bounded steps", async () =
   assert.equal(Number(before?.rows) - Number(after?.rows), 2500);
 });
 
-test("a session that is reset while old keys are forgotten ends that, and not the service", async () => {
+test("a connection reset during a sweep fails the sweep, not the service", async () => {
   const connect = async () => {
     const session = await pool.connect();
     const { stream } = (session as unknown as { connection: { stream: Socket } }).connection;

@@ -1,4 +1,7 @@
-/** Keys under each framework, with real requests and a real PostgreSQL: one effect, one answer. */
+/**
+ * Idempotency keys under each framework, with real requests and a real PostgreSQL: one effect and one
+ * response.
+ */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, before, test } from "node:test";
@@ -72,7 +75,7 @@ function post(service: TestService, thing: unknown, headers: Record<string, stri
 }
 
 for (const [framework, start] of Object.entries(frameworks)) {
-  test(`${framework}: what comes under one key is done once, and answered alike`, async (t) => {
+  test(`${framework}: requests with one key run once, and get the same response`, async (t) => {
     const idempotency = createIdempotency(patient);
     const service = await start({ idempotency, work: insert });
     t.after(() => service.close());
@@ -94,7 +97,7 @@ for (const [framework, start] of Object.entries(frameworks)) {
     assert.equal(await namesOf(name), 1);
   });
 
-  test(`${framework}: 200 repeats at once have one effect and one answer`, async (t) => {
+  test(`${framework}: 200 concurrent retries have one effect and one response`, async (t) => {
     const idempotency = createIdempotency(patient);
     const service = await start({ idempotency, work: insert });
     t.after(() => service.close());
@@ -111,7 +114,7 @@ for (const [framework, start] of Object.entries(frameworks)) {
     assert.equal(await namesOf(name), 1);
   });
 
-  test(`${framework}: another request under the same key is refused, and another account's is its own`, async (t) => {
+  test(`${framework}: a different request under the same key is refused, and keys are separate per account`, async (t) => {
     const idempotency = createIdempotency(patient);
     const service = await start({ idempotency, work: insert });
     t.after(() => service.close());
@@ -153,7 +156,7 @@ for (const [framework, start] of Object.entries(frameworks)) {
     assert.equal(await namesOf(name), 0);
   });
 
-  test(`${framework}: a form is known by what it holds, not by its boundary`, async (t) => {
+  test(`${framework}: a multipart form is identified by its content, not by its boundary`, async (t) => {
     const idempotency = createIdempotency(patient);
     const name = randomUUID();
     const work = (session: pg.PoolClient) => insert(session, JSON.stringify({ name }));
@@ -174,7 +177,7 @@ for (const [framework, start] of Object.entries(frameworks)) {
     assert.equal(await namesOf(name), 1);
   });
 
-  test(`${framework}: bytes of all kinds are kept as they were`, async (t) => {
+  test(`${framework}: binary and empty responses are replayed unchanged`, async (t) => {
     const idempotency = createIdempotency(patient);
     const service = await start({ idempotency, work: insert });
     t.after(() => service.close());
@@ -191,7 +194,7 @@ for (const [framework, start] of Object.entries(frameworks)) {
     }
   });
 
-  test(`${framework}: work that fails leaves no row, no key and no session behind`, async (t) => {
+  test(`${framework}: a failed handler leaves no row, key or session behind`, async (t) => {
     const idempotency = createIdempotency(patient);
     const service = await start({ idempotency, work: insert });
     t.after(() => service.close());
@@ -213,7 +216,7 @@ for (const [framework, start] of Object.entries(frameworks)) {
   });
 }
 
-test("a refusal by the work itself is an answer, and kept", async (t) => {
+test("a handler's own refusal is stored and replayed", async (t) => {
   const idempotency = createIdempotency(patient);
   const service = await frameworks["node:http"]({ idempotency, work: insert });
   t.after(() => service.close());
@@ -226,7 +229,7 @@ test("a refusal by the work itself is an answer, and kept", async (t) => {
   assert.equal(await namesOf(name), 1);
 });
 
-test("where no key is required, what comes without one is done each time", async (t) => {
+test("if keys are optional, a request without one runs every time", async (t) => {
   const idempotency = createIdempotency(patient);
   const service = await frameworks.Hono({ idempotency, work: insert, required: false });
   t.after(() => service.close());
@@ -237,7 +240,7 @@ test("where no key is required, what comes without one is done each time", async
   assert.equal(await namesOf(name), 2);
 });
 
-test("a body beyond the limit is refused by whoever reads it, and a session is not even asked for", async (t) => {
+test("a body over the limit is refused before a session is requested", async (t) => {
   const connect = () => Promise.reject(new Error("not to be asked"));
   const idempotency = createIdempotency<pg.PoolClient>({ connect, requestMaxBytes: 1_000 });
   for (const start of [frameworks["node:http"], frameworks["Express without a parser"], frameworks.Hono]) {

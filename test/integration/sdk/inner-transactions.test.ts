@@ -1,4 +1,4 @@
-/** What a work, or the ORM in it, does with transactions of its own: it never commits, nor undoes, what the SDK answers for. */
+/** Transactions that a handler or its ORM opens never commit or roll back the SDK's own transaction. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, before, test } from "node:test";
@@ -48,7 +48,7 @@ const spellings = [
   ["/* shop */ BEGIN", "-- done\n commit work", "rollback transaction;"],
 ] as const;
 
-test("a transaction of the work's own is done once with the key, however often it is asked for", async () => {
+test("a handler's inner transaction runs once per key, however often it is retried", async () => {
   for (const [begin, commit] of spellings) {
     const [key, name] = [randomUUID(), randomUUID()];
     const work: Work<pg.PoolClient> = async (session) => {
@@ -62,7 +62,7 @@ test("a transaction of the work's own is done once with the key, however often i
   }
 });
 
-test("what comes after a transaction of the work's own can still undo it", async () => {
+test("a failure after an inner COMMIT still rolls it back", async () => {
   const name = randomUUID();
   const failing = ask(randomUUID(), async (session) => {
     await session.query("BEGIN");
@@ -74,7 +74,7 @@ test("what comes after a transaction of the work's own can still undo it", async
   assert.equal(await rowsOf(name), 0);
 });
 
-test("a transaction that the work undoes takes only its own statements with it", async () => {
+test("an inner ROLLBACK undoes only its own statements", async () => {
   for (const [begin, , rollback] of spellings) {
     const [kept, undone] = [randomUUID(), randomUUID()];
     const reply = await ask(randomUUID(), async (session) => {
@@ -90,7 +90,7 @@ test("a transaction that the work undoes takes only its own statements with it",
   }
 });
 
-test("statements that are sent without a pause keep their order", async () => {
+test("statements sent without awaiting keep their order", async () => {
   const name = randomUUID();
   const reply = await ask(randomUUID(), async (session) => {
     await Promise.all([session.query("BEGIN"), session.query(add, [name]), session.query("COMMIT")]);
@@ -100,7 +100,7 @@ test("statements that are sent without a pause keep their order", async () => {
   assert.equal(await rowsOf(name), 1);
 });
 
-test("transactions that are begun at once follow one another", async () => {
+test("concurrent inner transactions run one after another", async () => {
   const names = Array.from({ length: 5 }, () => randomUUID());
   const reply = await ask(randomUUID(), async (session) => {
     const one = async (name: string, index: number) => {
@@ -115,7 +115,7 @@ test("transactions that are begun at once follow one another", async () => {
   assert.deepEqual(await Promise.all(names.map(rowsOf)), [1, 1, 0, 1, 1]);
 });
 
-test("what would end the transaction of the SDK is refused before it is sent", async () => {
+test("a statement that would finish the SDK's transaction is refused before it is sent", async () => {
   for (const text of [
     "COMMIT",
     "rollback;",
@@ -135,7 +135,7 @@ test("what would end the transaction of the SDK is refused before it is sent", a
   }
 });
 
-test("an isolation that cannot be had is refused, and says what there is", async () => {
+test("an unavailable isolation level is refused, and the error names the available one", async () => {
   await ask(randomUUID(), async (session) => {
     await assert.rejects(
       async () => await session.query("BEGIN TRANSACTION ISOLATION LEVEL SERIALIZABLE"),
@@ -145,7 +145,7 @@ test("an isolation that cannot be had is refused, and says what there is", async
   });
 });
 
-test("words of transactions in values, names and comments are no transactions", async () => {
+test("transaction keywords in values, names and comments are ignored", async () => {
   const texts = [
     "SELECT 'a; COMMIT; b' AS x, CASE WHEN true THEN 1 END AS \"end; rollback\" -- ; commit",
     "SELECT $$; COMMIT;$$, $a$ ; ROLLBACK; $a$, E'\\'; COMMIT;' /* ; END; */; SELECT 2",
@@ -159,7 +159,7 @@ test("words of transactions in values, names and comments are no transactions", 
   assert.equal(reply.status, 201);
 });
 
-test("a transaction that nobody ended, and a statement after the answer, are mistakes that are told", async () => {
+test("an unfinished inner transaction, or a statement after the response, throws an error", async () => {
   const name = randomUUID();
   const open = ask(randomUUID(), async (session) => {
     await session.query("BEGIN");
@@ -179,7 +179,7 @@ test("a transaction that nobody ended, and a statement after the answer, are mis
   assert.equal(await rowsOf(name), 0);
 });
 
-test("a work that gives its session back, as ORMs do, keeps it to the end", async () => {
+test("a handler that releases its session, as ORMs do, keeps it until it returns", async () => {
   const name = randomUUID();
   const reply = await ask(randomUUID(), async (session) => {
     session.release();
@@ -192,7 +192,7 @@ test("a work that gives its session back, as ORMs do, keeps it to the end", asyn
   assert.equal(pool.totalCount - pool.idleCount, 0);
 });
 
-test("a joined pool leads into the work, and elsewhere and afterwards is the pool", async () => {
+test("a joined pool uses the handler's transaction inside it, and is an ordinary pool elsewhere", async () => {
   const joined = joinWork(pool);
   assert.ok(joined instanceof pg.Pool);
   const [inside, undone, apart, after] = Array.from({ length: 4 }, () => randomUUID());
@@ -230,7 +230,7 @@ test("a joined pool leads into the work, and elsewhere and afterwards is the poo
   assert.equal(pool.totalCount - pool.idleCount, 0);
 });
 
-test("an ORM's session that led to a standby is not used again, and one that ended is not missing", async () => {
+test("an ORM's session to a standby is discarded, and a closed one does not shrink the pool", async () => {
   const joined = joinWork(pool);
   const [first] = (await joined.query("SELECT pg_backend_pid() AS pid")).rows;
   const session = await joined.connect();

@@ -1,11 +1,11 @@
-/** The same seed tells the same story, whatever was run before it. */
+/** The same seed gives the same run, whatever ran before it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Coverage } from "../../../src/sim/coverage.ts";
 import { run } from "../../../src/sim/run.ts";
 import { planFor } from "../../../src/sim/swarm.ts";
 
-test("one seed is one run, to the letter, with its story and without", () => {
+test("a seed gives exactly the same run, with or without tracing", () => {
   for (let seed = 1; seed <= 12; seed++) {
     const once = run(planFor(seed));
     const again = run(planFor(seed, true), new Coverage());
@@ -16,12 +16,12 @@ test("one seed is one run, to the letter, with its story and without", () => {
   }
 });
 
-test("two seeds are two runs", () => {
+test("different seeds give different runs", () => {
   const digests = new Set([1, 2, 3, 4, 5, 6].map((seed) => run(planFor(seed)).digest));
   assert.equal(digests.size, 6);
 });
 
-test("no clock and no chance but the world's: Date, Math.random and timers are never asked", () => {
+test("the simulator never calls Date, Math.random or real timers", () => {
   const kept = { now: Date.now, random: Math.random, timeout: globalThis.setTimeout };
   const refuse = () => {
     throw new Error("the simulator asked the real world");

@@ -1,4 +1,4 @@
-/** `holdfast replay` as a person runs it: on a recording that is whole, torn, tampered with, or none. */
+/** `holdfast replay` as an operator runs it: on a complete, truncated, modified or invalid recording. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
@@ -47,26 +47,26 @@ function replay(lines: readonly string[], ...flags: readonly string[]) {
   return { status, output: stdout + stderr };
 }
 
-test("holdfast incident replay says that every step came out the same", () => {
+test("holdfast incident replay reports that every step gave the same commands", () => {
   const { status, output } = replay([...recording(), ""]);
   assert.match(output, /5 steps gave the same commands/);
   assert.equal(status, 0);
 });
 
-test("holdfast incident replay --story tells what led to commands", () => {
+test("holdfast incident replay --story shows the events that caused commands", () => {
   const { output } = replay(recording(), "--story");
   assert.match(output, /"kind":"store-loaded"/);
   assert.match(output, /-> {"kind":"write"/);
 });
 
-test("a step that comes out otherwise ends it, with the line and what comes out now", () => {
+test("a differing step stops the replay, and reports its line and the new result", () => {
   const lines = recording().map((line) => line.replace('"at":2500', '"at":1031'));
   const { status, output } = replay(lines);
   assert.match(output, /recording\.jsonl:6: step 5 differs/);
   assert.equal(status, 1);
 });
 
-test("what another version decided otherwise is told as that, and what this one recorded after it is still run", () => {
+test("a difference caused by another version is reported as such, and later steps are still replayed", () => {
   // 0.1.0 named no version.
   const older = recording().map((line) => line.replace(/"version":"[^"]+",/, ""));
   assert.equal(replay(older).status, 0);
@@ -79,7 +79,7 @@ test("what another version decided otherwise is told as that, and what this one 
   assert.equal(replay([...otherwise, ...tampered]).status, 1);
 });
 
-test("a last line that is torn is told and forgiven, one in the middle is not", () => {
+test("a truncated last line is reported and tolerated, and one in the middle is an error", () => {
   const torn = replay([...recording(), '{"kind":"step","eve']);
   assert.match(torn.output, /5 steps gave the same commands; the last line is incomplete/);
   assert.equal(torn.status, 0);
@@ -88,7 +88,7 @@ test("a last line that is torn is told and forgiven, one in the middle is not", 
   assert.equal(middle.status, 3);
 });
 
-test("a journal that was turned over is run from its first state on, packed or not", () => {
+test("a rotated journal is replayed from its first state, compressed or not", () => {
   const [start, ...steps] = recording();
   const text = [...steps.slice(0, 2), start, ...steps].join("\n");
   const file = join(folder, "journal.jsonl.3.gz");
@@ -99,7 +99,7 @@ test("a journal that was turned over is run from its first state on, packed or n
   assert.equal(status, 0);
 });
 
-test("what is no recording is refused", () => {
+test("a file that is not a recording is refused", () => {
   assert.equal(replay(["hello"]).status, 3);
   assert.equal(replay([]).status, 3);
   assert.equal(replay(recording().slice(1)).status, 3);

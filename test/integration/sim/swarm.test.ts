@@ -1,4 +1,7 @@
-/** A bounded hunt for every change, a larger one with `npm run test:full`; the long ones are run by `npm run sim`. */
+/**
+ * A bounded seed search for every change, and a larger one with `npm run test:full`; `npm run sim` runs the
+ * long ones.
+ */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -33,7 +36,7 @@ function plansToRun(): readonly Plan[] {
   return plans;
 }
 
-test(`${seeds} seeds break no invariant, and reach what they must reach`, (context) => {
+test(`${seeds} seeds break no invariant, and reach their coverage targets`, (context) => {
   const plans = plansToRun();
   const report = hunt(
     (index) => plans[index] ?? assert.fail(),

@@ -1,4 +1,7 @@
-/** A service that dies (SIGKILL) right before or right after its COMMIT, before it can answer: `node crashing.ts before|after|never`. */
+/**
+ * A service that dies (SIGKILL) just before or after its COMMIT, before it can respond: `node crashing.ts
+ * before|after|never`.
+ */
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";

@@ -1,4 +1,7 @@
-/** ORMs whose sessions end in mid-transaction, more often than the pool has sessions: prints whether each still answers. */
+/**
+ * ORMs whose sessions close mid-transaction more often than the pool has sessions: prints whether each still
+ * responds.
+ */
 import { joinWork } from "@holdfast/sdk";
 import { PrismaPg } from "@prisma/adapter-pg";
 import { sql } from "drizzle-orm";

@@ -1,4 +1,7 @@
-/** Work under a key by each ORM, with transactions of its own: prints how many rows three tries and a failure left. */
+/**
+ * Runs a handler with inner transactions under a key in each ORM: prints the row counts after three attempts
+ * and a failure.
+ */
 import { randomUUID } from "node:crypto";
 import { createIdempotency, idempotencyMigration, joinWork } from "@holdfast/sdk";
 import { PrismaPg } from "@prisma/adapter-pg";

@@ -1,4 +1,4 @@
-/** The SDK as services in TypeScript write it: the types of each framework arrive in the route without a word of the service's. */
+/** The SDK as TypeScript services use it: each framework's types reach the route without annotations. */
 
 import { createServer } from "node:http";
 import {

@@ -1,4 +1,7 @@
-/** Balancers that name the client by the PROXY protocol: HAProxy's `send-proxy`, nginx's `proxy_protocol`, and those of clouds. */
+/**
+ * Load balancers that pass the client address by the PROXY protocol: HAProxy's `send-proxy`, nginx's
+ * `proxy_protocol`, and cloud balancers.
+ */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";

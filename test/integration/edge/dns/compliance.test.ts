@@ -1,7 +1,7 @@
 /**
- * What resolvers rely on in any name server: the probes of RFC 8906 section 8, which ISC's EDNS compliance tester sends too.
- *
- * `dig` asks a real edge, and Knot as well: a probe that Knot fails would be wrong itself.
+ * What resolvers expect of any DNS server: the probes of RFC 8906 section 8, which ISC's EDNS compliance
+ * tester also sends. `dig` queries a real edge, and Knot as a control: a probe that Knot fails would itself
+ * be wrong.
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";

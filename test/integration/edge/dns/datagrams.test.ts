@@ -1,4 +1,4 @@
-/** Datagrams that come at the same moment: each gets its own answer, whether Node takes it or a batch. */
+/** Concurrent datagrams each get their own response, whether Node or a batch reads them. */
 import assert from "node:assert/strict";
 import { createSocket } from "node:dgram";
 import { once } from "node:events";

@@ -1,4 +1,4 @@
-/** The DNS of a real edge: beside Knot with the same zone, and through a resolver of the real world. */
+/** A real edge's DNS server, compared with Knot on the same zone, and queried through a real resolver. */
 import assert from "node:assert/strict";
 import { Resolver } from "node:dns/promises";
 import { mkdirSync, writeFileSync } from "node:fs";

@@ -1,4 +1,7 @@
-/** Names at Route 53 and Cloudflare, played by servers on this machine: changed by several writers, of which one is late. */
+/**
+ * DNS records at Route 53 and Cloudflare, simulated by local servers, changed by several writers of which one
+ * is late.
+ */
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** Servers of others that hold a copy of the zone: they follow every change, and answer when all of ours are dead. */
+/** Third-party secondaries follow every change of the zone, and respond while all edges are down. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { generateKeyPairSync } from "node:crypto";

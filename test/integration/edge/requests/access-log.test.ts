@@ -1,4 +1,4 @@
-/** The access log: what a line tells, and that nobody waits for it. */
+/** The access log: the fields of a line, and that no request waits for it. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";

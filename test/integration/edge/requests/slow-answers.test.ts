@@ -1,4 +1,4 @@
-/** Answers that take their time, and services that have stopped answering: the first are waited for, the others are left. */
+/** An edge waits for slow responses, and abandons services that have stopped responding. */
 import assert from "node:assert/strict";
 import type { ServerResponse } from "node:http";
 import { test } from "node:test";

@@ -1,4 +1,4 @@
-/** Clients and services that begin something and do not finish it, or not soon. */
+/** Clients and services that leave a request or response unfinished, or finish it late. */
 import assert from "node:assert/strict";
 import { connect } from "node:http2";
 import { text } from "node:stream/consumers";

@@ -1,4 +1,4 @@
-/** Connections from an edge to the gate of another region end when the certificate there counts no more. */
+/** Connections from an edge to another region's gate close when the gate's certificate is no longer valid. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket } from "node:net";

@@ -1,4 +1,4 @@
-/** A login through the console, as far as the agent has a part in it: who may begin and end one, and what its cookie is worth. */
+/** The agent's part in a console login: who may start and finish one, and where its cookie is valid. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -15,7 +15,7 @@ import { claimsOf } from "../../../../src/features/auth/identity-provider.ts";
 import { browse, startProvider } from "../../../cli/identity-provider.ts";
 import { openRegion, openSharedStore } from "../../../features/auth/region.ts";
 
-test("a login through the console gives a cookie that counts on its own pages alone", async (t) => {
+test("a console login sets a cookie that is valid only for the console's own pages", async (t) => {
   const root = mkdtempSync(join(tmpdir(), "hf-"));
   t.after(() => rmSync(root, { recursive: true, force: true }));
   const store = await openSharedStore(root);
@@ -71,7 +71,7 @@ test("a login through the console gives a cookie that counts on its own pages al
   assert.equal((await ask("GET", "/v1/me", `${name}=${west.secrets.token}`, "", null)).status, 401);
 });
 
-test("a crowd that logs in does not make the agent ask the identity provider without end", async (t) => {
+test("concurrent logins at the identity provider are limited", async (t) => {
   const silent = createServer();
   await once(silent.listen(0, "127.0.0.1"), "listening");
   t.after(() => silent.close());
@@ -89,7 +89,7 @@ function cookieOf(response: Response, named = "holdfast-"): string {
   return line.split(";")[0] ?? "";
 }
 
-test("a provider that wants a secret of every client gets it from the agent, and people never see it", async (t) => {
+test("a provider that requires a client secret gets it from the agent, and users never see it", async (t) => {
   const root = mkdtempSync(join(tmpdir(), "hf-"));
   t.after(() => rmSync(root, { recursive: true, force: true }));
   const store = await openSharedStore(root);
@@ -133,7 +133,7 @@ test("a provider that wants a secret of every client gets it from the agent, and
   assert.equal(JSON.parse(told).name, "sre@example.com");
 });
 
-test("a provider that calls itself otherwise is told with its own name", async (t) => {
+test("an issuer mismatch is reported with the provider's own issuer", async (t) => {
   const provider = await startProvider("holdfast");
   t.after(() => provider.close());
   const place = { issuer: provider.issuer.replace("127.0.0.1", "localhost"), clientId: "holdfast" };
@@ -141,7 +141,7 @@ test("a provider that calls itself otherwise is told with its own name", async (
   assert.equal(why, `the provider identifies itself as ${provider.issuer}: use exactly that as the issuer`);
 });
 
-test("a login may bring two large tokens", async (t) => {
+test("a login request may carry two large tokens", async (t) => {
   const root = mkdtempSync(join(tmpdir(), "hf-"));
   t.after(() => rmSync(root, { recursive: true, force: true }));
   const store = await openSharedStore(root);
@@ -155,7 +155,7 @@ test("a login may bring two large tokens", async (t) => {
   assert.equal(status, 401, JSON.stringify(json));
 });
 
-test("a page that answers in the provider's place is told with its address and status", async (t) => {
+test("an HTML page in place of the provider's response is reported with its URL and status", async (t) => {
   const server = createServer((_request, response) =>
     response.writeHead(403, { "content-type": "text/html" }).end("<h1>Forbidden</h1>"),
   ).listen(0, "127.0.0.1");
@@ -166,7 +166,7 @@ test("a page that answers in the provider's place is told with its address and s
   assert.match(why, /openid-configuration answered with status 403 and text\/html/);
 });
 
-test("a provider that signs with the client's secret is told to take a key", async () => {
+test("a provider that signs with the client secret causes advice to use a signing key", async () => {
   const provider = { issuer: "http://127.0.0.1:9", clientId: "holdfast", claim: "email", groups: {} };
   const idToken = `${Buffer.from('{"alg":"HS256"}').toString("base64url")}.e30.c2lnbmVk`;
   await assert.rejects(claimsOf(systemClock, provider, { idToken }), /give the client a signing key/);

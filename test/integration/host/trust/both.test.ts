@@ -1,4 +1,4 @@
-/** Processes that speak TLS and plain text at one address, with real sockets. */
+/** Processes that accept TLS and plaintext on one address, with real sockets. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -86,14 +86,14 @@ async function ask(port: number, dispatcher: Agent): Promise<string> {
   return answer.body.text();
 }
 
-test("one address answers in TLS and in plain text", async () => {
+test("one address accepts both TLS and plaintext", async () => {
   const port = await serve(new LiveTrust(west));
   assert.equal(await ask(port, clientOf(new LiveTrust(north))), "eu-north");
   assert.equal(await ask(port, clientOf(new LiveTrust(null))), "plain");
   assert.match(await ask(port, clientOf(new LiveTrust(expired))), /has expired/);
 });
 
-test("a server without certificates is spoken to in plain text, until every process speaks TLS", async () => {
+test("a server without certificates is reached in plaintext, until every process uses TLS", async () => {
   const port = await serve(null);
   const trust = new LiveTrust(north);
   assert.equal(await ask(port, clientOf(trust)), "plain");
@@ -101,7 +101,7 @@ test("a server without certificates is spoken to in plain text, until every proc
   await assert.rejects(ask(port, clientOf(trust)));
 });
 
-test("a connection in plain text ends as soon as every process speaks TLS, before another token passes", async () => {
+test("a plaintext connection closes as soon as TLS is required, before another token is sent", async () => {
   const trust = new LiveTrust(west);
   const port = await serve(trust);
   const socket = connect(port, "127.0.0.1");
@@ -118,7 +118,7 @@ test("a connection in plain text ends as soon as every process speaks TLS, befor
   await closed;
 });
 
-test("a server that is not the wanted one, or whose certificate has ended, is told nothing", async () => {
+test("nothing is sent to a server with the wrong identity or an expired certificate", async () => {
   const port = await serve(new LiveTrust(west));
   const wanted = { topology: "orders", regions: ["eu-central"] };
   await assert.rejects(ask(port, clientOf(new LiveTrust(north), wanted)), /belongs to the agent of eu-west/);
@@ -129,7 +129,7 @@ test("a server that is not the wanted one, or whose certificate has ended, is to
   });
 });
 
-test("who was believed comes back without a new judgement, also after its certificate was renewed", async () => {
+test("a trusted peer resumes its session without a new verification, even after a certificate renewal", async () => {
   const trust = new LiveTrust(west);
   const port = await serve(trust);
   const dialer = new Dialer(new LiveTrust(north));
@@ -157,7 +157,7 @@ test("who was believed comes back without a new judgement, also after its certif
   assert.deepEqual(await visit(), [false, "its certificate was revoked"]);
 });
 
-test("a connection that is kept open ends when the other side's certificate is revoked, also a resumed one", async () => {
+test("an open connection closes when the peer's certificate is revoked, even if it was resumed", async () => {
   const server = await serve(new LiveTrust(west));
   const place = { host: "127.0.0.1", port: server };
   const trust = new LiveTrust(north);
@@ -177,7 +177,7 @@ test("a connection that is kept open ends when the other side's certificate is r
   await assert.rejects(dialTo(dialer, place), /was revoked/);
 });
 
-test("connections whose certificate an old authority signed end when that is retired, at both sides", async () => {
+test("connections with certificates of an old CA close on both sides when it is retired", async () => {
   const next = await createCa("orders");
   const authorities = authority.certificate + next.certificate;
   const renewed = async ({ identity }: Credentials) => {
@@ -211,7 +211,7 @@ test("connections whose certificate an old authority signed end when that is ret
   assert.deepEqual(haveEnded(), [true, true, false]);
 });
 
-test("a process that missed a change of authority still reaches those beside it that missed it too, for a while", async (t) => {
+test("processes that both missed a CA rotation can still reach each other for a while", async (t) => {
   const port = await serve(new LiveTrust(west));
   const trust = new LiveTrust(north);
   const overlap = overlapOf(trust, 15_000);
@@ -255,7 +255,7 @@ function dialTo(dialer: Dialer, place: { readonly host: string; readonly port: n
   );
 }
 
-test("a certificate that is revoked during its handshake lets nobody in", async () => {
+test("a certificate revoked during its handshake is refused", async () => {
   const trust = new LiveTrust(west);
   const between = await holdBack(await serve(trust));
   const socket = await dialTo(new Dialer(new LiveTrust(north)), between.place);
@@ -275,7 +275,7 @@ test("a certificate that is revoked during its handshake lets nobody in", async 
   assert.equal(text, "");
 });
 
-test("a connection that breaks is no sign that its server speaks plain text", async () => {
+test("a broken connection does not cause a fallback to plaintext", async () => {
   const port = await serve(new LiveTrust(west));
   const dialer = new Dialer(new LiveTrust(north));
   const dial = () => dialTo(dialer, { host: "127.0.0.1", port });
@@ -288,7 +288,7 @@ test("a connection that breaks is no sign that its server speaks plain text", as
   second.destroy();
 });
 
-test("a server that ends does not wait for those who have said nothing, or half a greeting", async () => {
+test("a closing server does not wait for silent clients or partial handshakes", async () => {
   await serve(new LiveTrust(west));
   const server = servers.at(-1) as Server;
   let met = 0;
@@ -304,7 +304,7 @@ test("a server that ends does not wait for those who have said nothing, or half 
   for (const socket of silent) socket.destroy();
 });
 
-test("a command that waits for certificates shows its own as soon as there are any", async () => {
+test("a command that waits for certificates presents its own as soon as they exist", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-both-"));
   try {
     const connector = operatorConnector([join(folder, "token")]);

@@ -1,4 +1,4 @@
-/** Lists of revoked certificates as OpenSSL makes them for an authority that is not ours. */
+/** Certificate revocation lists that OpenSSL creates for an external CA. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
@@ -75,7 +75,7 @@ fullname = URI:http://ca.example/revoked.crl
   };
 }
 
-test("the lists of other authorities are read in each form that they come in", { timeout: 60_000 }, () => {
+test("revocation lists of external CAs are read in each of their formats", { timeout: 60_000 }, () => {
   const west = foreignAuthority("west", "/O=Müller  & Söhne/CN=Issuing CA 1");
   const [bad, held, good] = [west.issue(), west.issue(), west.issue()];
   const empty = revocationsIn(west.list());
@@ -114,7 +114,7 @@ test("the lists of other authorities are read in each form that they come in", {
   }
 });
 
-test("a process takes such a list, and refuses a file that holds half of one", {
+test("a process accepts an external revocation list, and rejects a truncated one", {
   timeout: 60_000,
 }, async () => {
   const authority = await createCa("orders");

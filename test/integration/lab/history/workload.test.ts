@@ -1,4 +1,4 @@
-/** Real clients of a real world whose primary is killed under them: what they were told is one history that can be explained. */
+/** Real clients of a real deployment whose primary is killed: their responses form one valid history. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -42,7 +42,7 @@ after(
   { timeout: 60_000 },
 );
 
-test("the history of clients whose primary crashed is valid, and shows that it crashed", {
+test("the history of clients whose primary crashed is valid, and spans two epochs", {
   timeout: 180_000,
 }, async () => {
   const holder = observer.seen.leases.get("orders-db")?.holder;
@@ -84,11 +84,11 @@ test("the history of clients whose primary crashed is valid, and shows that it c
   assert.ok(2 <= epochs.size, `acknowledged in the epochs ${[...epochs].join()}`);
 });
 
-test("its file tells the same history", () => {
+test("the history file contains the same history", () => {
   assert.deepEqual(readHistoryFile(historyFile), history);
 });
 
-test("the same history is invalid when an element that was acknowledged is taken out of the last looks", () => {
+test("the history becomes invalid when an acknowledged element is removed from the final reads", () => {
   const look = history.operations.findLast(
     ({ ask, outcome }) => ask.kind === "list" && outcome.kind === "ok",
   );

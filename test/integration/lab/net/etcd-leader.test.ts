@@ -1,10 +1,10 @@
-/** The leadership of a real etcd is moved to a member that can lead, and nobody waits for one that never comes. */
+/** A real etcd's leadership moves to a live member, without waiting for a dead one. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { awaitEtcdLeader, etcdLeader, moveEtcdLeader } from "../../../../src/lab/scenarios/etcd-leader.ts";
 import { type EtcdCluster, hasEtcd, leaveOut, startCluster } from "../../../adapters/etcd/cluster.ts";
 
-test("leadership is moved past members that are dead, and asked of none when all of them are", {
+test("a leadership transfer skips dead members, and fails if all of them are dead", {
   timeout: 120_000,
 }, async (context) => {
   if (!hasEtcd) return leaveOut(context);

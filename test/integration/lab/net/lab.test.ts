@@ -1,4 +1,4 @@
-/** The lab as a user starts it: what it plays, what it leaves behind when it is killed, and what it refuses. */
+/** The lab as a user starts it: what it runs, what it leaves behind when killed, and what it refuses. */
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -23,7 +23,7 @@ const cli = fileURLToPath(new URL("../../../../src/cli/cli.ts", import.meta.url)
 /** The command line alone takes a second; with a load of 20 it was more than half a minute. */
 const patient = { timeoutMs: 150_000 };
 
-test("a scenario that is not there, and none at all, are refused with those that are", async () => {
+test("an unknown or missing scenario is refused, and the known ones are listed", async () => {
   const unknown = await holdfast(["lab", "run", "earthquake"], patient);
   assert.equal(unknown.code, 3);
   assert.match(unknown.stderr, /no scenario earthquake .*blackhole-primary/);
@@ -47,7 +47,7 @@ test("a scenario file with a mistake is refused before anything is started", asy
 /** Of what holds on any machine, however busy. */
 const always = ["lost", "doubled", "other", "overlap", "epoch-shared", "no-promotion", "history"];
 
-test("a region vanishes: nothing is lost and another one leads; what is not met keeps logs and recordings", {
+test("a blackholed region fails over without loss, and a missed objective keeps logs and recordings", {
   timeout: 300_000,
 }, async (context) => {
   if (isLeftOut(context)) return;
@@ -84,7 +84,7 @@ test("a region vanishes: nothing is lost and another one leads; what is not met 
 });
 
 thoroughTest(
-  "a round of faults drawn from a seed is played and judged, and Ctrl-C counts to the very end",
+  "a seeded round of random faults is run and judged, and Ctrl-C is honoured until the very end",
   {
     timeout: 300_000,
   },
