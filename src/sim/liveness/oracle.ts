@@ -25,8 +25,8 @@ import type { Site, World } from "../world.ts";
 const heldWrites = "a majority read while writes were held for the RPO";
 const unprovable = "stuck: nothing can be proven";
 
-/** About twice the measured share of each outcome (LIVE-3). */
-const shareMax = { [heldWrites]: 0.04, [unprovable]: 0.04 };
+/** Each outcome is about 1 % of all runs (LIVE-3). */
+const shareMax = { [heldWrites]: 0.025, [unprovable]: 0.025 };
 /** In a smaller search, chance alone can exceed those shares. */
 const boundedFromRuns = 500;
 
