@@ -28,7 +28,7 @@ const values = benchFlags(import.meta.url, {
 });
 const orders = numberFlag("orders", values.orders);
 const openings = 5;
-/** `taskMs`: from there on browsers call a task long. */
+/** `taskMs`: the threshold from which browsers report a long task. */
 const targets = { readableMs: 1000, kilobytes: 250, shownMs: 300, taskMs: 50 };
 
 interface Row {
@@ -50,7 +50,7 @@ const pictures = new Pictures(folder);
 const opened: Opening[] = [];
 const browser = await startBrowser();
 try {
-  // Some load, so that the pages have traffic to show, and little of it: all share this machine.
+  // Enough load for the pages to show traffic, but little, because everything shares this machine.
   const demo = await DemoProcess.start(["--mode", "approve", "--orders", "5", "--reads", "10"]);
   try {
     const address = await addressAt(demo.stateFile, "eu-central");

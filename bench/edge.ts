@@ -44,7 +44,10 @@ const values = benchFlags(import.meta.url, {
 });
 const seconds = numberFlag("seconds", values.seconds);
 const rounds = numberFlag("rounds", values.rounds);
-/** More of them: one stop of the machine for 30 ms is 1 % of three seconds, and a p99 of its own. */
+/**
+ * More rounds are needed here: one 30 ms stall of the machine is 1 % of three seconds, and sets the p99
+ * alone.
+ */
 const rateRounds = numberFlag("rate-rounds", values["rate-rounds"]);
 const perSecond = numberFlag("rate", values.rate);
 const nodePackages = values["without-packages"] ? [] : ["@fastify/http-proxy", "http-proxy-3", "http-proxy"];
@@ -61,7 +64,8 @@ if (values.telemetry) {
     const table = await measureTelemetry(folder, { seconds, rounds, kinds });
     console.table(table);
     const last = table.at(-1);
-    // What a request costs counts too: on a busy machine others limit the rate, and hide it.
+    // CPU time per request counts too, because on a busy machine other processes limit the rate and hide the
+    // cost.
     const ratio = Math.min(last?.rateRatio ?? 0, 1 / (last?.cpuRatio ?? 1));
     const isMet = telemetryRatioMin <= ratio && table.every(({ errors }) => errors === 0);
     console.log(
@@ -111,7 +115,7 @@ try {
     subjects[name] = { url: proxy.http, pid: proxy.pid };
   }
   const results = new Map<string, Measured[]>(Object.keys(subjects).map((name) => [name, []]));
-  // The first second belongs to the compiler of the JavaScript engine.
+  // The first second warms up the JIT compiler.
   for (const { url, pid } of Object.values(subjects)) await measure(url, pid, 2);
   for (let round = 0; round < rounds; round++)
     for (const [name, { url, pid }] of Object.entries(subjects))
@@ -148,7 +152,8 @@ try {
   console.log(
     `requests per second as a share of HAProxy: ${share.byWallClock.toFixed(2)} by wall clock, ${share.byCpu.toFixed(2)} by CPU time of a request (target ${share.atLeast} by wall clock) ${isMet ? "met" : "MISSED"}`,
   );
-  // The stricter of the two: what the client itself waits before it sends is the same for both, and would even them out.
+  // The stricter of the two ratios: the client's own delay before sending is the same for both proxies, and
+  // would mask the difference.
   const p99Ratio = Math.max(
     atRate("edge http", ({ p99Ms }) => p99Ms) / atRate("haproxy http", ({ p99Ms }) => p99Ms),
     atRate("edge http", ({ p99FromSentMs }) => p99FromSentMs) /

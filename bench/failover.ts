@@ -41,7 +41,7 @@ if (unknown.length > 0)
 const rpoMs = parseDuration(values.rpo);
 if (typeof rpoMs !== "number") refuse(`--rpo takes a span such as 2s, not ${values.rpo}`);
 
-/** A history that another run could have left behind: it is no part of what is measured. */
+/** A delay history such as an earlier run could have left; creating it is not part of the measurement. */
 const delays = values.delays ?? (values.profile === "fitted" ? "20ms" : "");
 
 /** Milliseconds without an acknowledged write, for the profiles `fast` (P1, P2) and `fitted`. */
@@ -119,7 +119,7 @@ interface Row {
   readonly count: number;
   readonly medianMs: number | null;
   readonly maxMs: number | null;
-  /** null: none was set, or the profile is another. */
+  /** null: there is no target for this fault or profile. */
   readonly met: boolean | null;
 }
 

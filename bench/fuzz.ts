@@ -32,7 +32,7 @@ const clients = numberFlag("clients", values.clients);
 const forMs = numberFlag("minutes", values.minutes) * 60_000;
 const messages = numberFlag("messages", values.messages, 0);
 const mb = 1024 * 1024;
-/** What the engine keeps of its own accord varies by some megabytes; a leak of 100 bytes a request would be 90 MB. */
+/** V8's own memory varies by a few megabytes; a leak of 100 bytes per request would be 90 MB. */
 const growthMaxBytes = 32 * mb;
 
 if (0 < messages) {
@@ -70,13 +70,13 @@ try {
         );
     },
   });
-  // Kept connections to the service are let go after 4 s of idleness.
+  // Keep-alive connections to the service close after 4 s of idleness.
   await pause(6000);
   const state = await edge.state();
   const connections = Number(/holdfast_edge_connections (\d+)/.exec(await edge.metrics())?.[1]);
   const underWay = state.held + state.upstreams.reduce((sum, { inFlight }) => sum + inFlight, 0);
   const filesLeft = files() - filesBefore;
-  // Medians, since what the engine has not collected yet comes and goes.
+  // Medians, because uncollected garbage comes and goes.
   const between = (from: number, to: number) =>
     median(seen.filter(({ sent }) => from * wanted <= sent && sent < to * wanted).map((each) => each.rss));
   const [warm, last] = [between(0.2, 0.3), between(0.9, 2)];

@@ -110,7 +110,7 @@ const page = values["write-docs"];
 if (page !== undefined && all.length > 0) writeDocs(report, page);
 const isMissed = judgeTargets(summarize(all)).some(({ met }) => !met);
 process.exitCode = stopping.signal.aborted ? 130 : isMissed || failed > 0 ? 1 : 0;
-// pg keeps sockets of servers that are gone for a while: nothing is left to wait for.
+// pg keeps sockets to dead servers open for a while, although there is nothing left to wait for.
 setTimeout(() => process.exit(), 250).unref();
 
 function runsOf(file: string): readonly Figures[] {
@@ -127,7 +127,7 @@ function runsOf(file: string): readonly Figures[] {
   }
 }
 
-/** After every run: hours of them must not hang on the last. */
+/** Saves the report after every run, so that hours of results do not depend on the last one. */
 function keep(): Report {
   const machine = describeMachine("");
   const report: Report = {

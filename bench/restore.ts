@@ -52,7 +52,7 @@ async function fill(client: Client): Promise<void> {
     await client.query(`insert into filler table sample limit ${(megabytes - at) * rowsPerMegabyte}`);
 }
 
-/** Of the whole machine: the database, and the archive beside it. */
+/** CPU time of the whole machine, which covers both the database and the archiver. */
 const busyMs = () => cpus().reduce((sum, { times }) => sum + times.user + times.nice + times.sys, 0);
 
 async function measure(make: (lab: Lab) => Archiver) {

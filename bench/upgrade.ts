@@ -123,7 +123,7 @@ if (problems.length === 0)
 writeResults(values.json, { from: before.version, to: now.version, store, steps, problems });
 process.exitCode = stopping.signal.aborted ? 130 : problems.length > 0 ? 1 : 0;
 
-/** While versions are mixed. */
+/** Loses a region while versions are mixed. */
 async function lose(): Promise<void> {
   const work = async () => {
     const lost = system.primary;
@@ -139,7 +139,7 @@ async function bring(region: RegionLayout, version: Checkout): Promise<void> {
   reportProgress(`${region.name} is on ${version.version}; ${system.primary.name} leads`);
 }
 
-/** As the new version's command says. */
+/** The next region, according to the new version's command. */
 async function nextRegion(): Promise<RegionLayout> {
   const { code, output } = await system.askWith(now, "upgrade", "--wait", "--json", "--to", now.version);
   const found = layout.regions.find(({ name }) => output.includes(`"next": "${name}"`));
@@ -162,9 +162,11 @@ async function expectCode(expected: number, command: string, ...args: readonly s
   if (code !== expected) problems.push(`${command} ends with ${code} instead of ${expected}: ${output}`);
 }
 
-/** Each region's agent is asked by the command line of its own version; one of the first version knows nothing of others. */
+/**
+ * Each region's agent is queried with the CLI of its own version; the first version knows nothing of others.
+ */
 async function expectMixed(isMixed: boolean): Promise<void> {
-  // Agents look at the processes beside them every five seconds.
+  // Agents check the versions of their local processes every five seconds.
   await pause(7000, undefined, { signal: stopping.signal });
   for (const region of layout.regions) {
     const { code, output } = await system.ask(region, "status");
@@ -177,7 +179,7 @@ async function expectMixed(isMixed: boolean): Promise<void> {
   }
 }
 
-/** The first requests of a service that has just been started take longer than an edge lets them. */
+/** The first requests of a freshly started service take longer than an edge allows. */
 async function warmUp(): Promise<void> {
   await using load = startLoad({
     ...rates,
@@ -189,7 +191,7 @@ async function warmUp(): Promise<void> {
   await load.stop();
 }
 
-/** `isLoss`: what nobody may repeat is allowed to fail. */
+/** `isLoss`: non-idempotent requests may fail. */
 async function underLoad(run: string, work: () => Promise<void>, isLoss = false): Promise<void> {
   const recordFile = join(root, `${run}.json`);
   await using load = startLoad({

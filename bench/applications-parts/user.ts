@@ -14,7 +14,7 @@ export interface Sent {
   readonly doneAt: number;
   /** Status and text of a response that is not the expected one; null: it succeeded. */
   readonly failure: string | null;
-  /** Of a write: the unique text that it stores. */
+  /** For a write: the unique text that it stores. */
   readonly word: string | null;
 }
 

@@ -1,4 +1,4 @@
-/** The caches that are judged, and the service behind them, which is the tests' own. */
+/** The caches under test, and the test suite's own origin behind them. */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { benchTable, startEdge } from "../parts/edge.ts";
@@ -21,7 +21,7 @@ export async function startService(folder: string, packages: string) {
       npm_config_port: String(port),
       npm_config_pidfile: join(folder, "service.pid"),
     },
-    // It tells of every path that it does not know.
+    // The origin logs every path that it does not know.
     stdio: ["ignore", "ignore", "inherit"],
   });
   await untilAnswers(port);
@@ -29,16 +29,18 @@ export async function startService(folder: string, packages: string) {
 }
 
 export async function startEdgeSubject(folder: string, servicePort: number): Promise<Subject> {
-  // A hundred tests at once, and services that refuse on purpose: an edge would learn from it to be careful.
+  // A hundred concurrent tests and deliberate refusals would otherwise lower the edge's adaptive limit.
   const concurrency = { least: 512, most: 512 };
   const edge = await startEdge(folder, { config: { cache: true, concurrency } });
-  // One region: with two, a request that got no answer would be tried twice, which some tests count as a fault.
+  // One region: with two, a request without a response would be retried, which some tests count as a failure.
   const rules = { staleMaxMs: 60_000, holdMaxMs: 1000 };
   await edge.apply(benchTable({ west: servicePort, rules }));
   return { name: "edge", url: `http://127.0.0.1:${edge.httpPort}`, stop: () => edge.stop() };
 }
 
-/** As careful as it can be: `use_stale` for what our edge covers too, and revalidation on. */
+/**
+ * nginx at its most conservative: `use_stale` for the cases that the edge covers too, and revalidation on.
+ */
 export async function startNginxSubject(folder: string, servicePort: number): Promise<Subject> {
   const place = join(folder, "nginx-cache");
   const { port, stop } = await startNginx({

@@ -1,6 +1,6 @@
 /**
- * `node suite.ts FOLDER URL`: the tests of `http-cache-tests` (installed in FOLDER) against the cache at URL; prints what
- * came of each as JSON. A process of its own, since the tests keep their results in their module.
+ * `node suite.ts FOLDER URL`: runs `http-cache-tests` (installed in FOLDER) against the cache at URL, and
+ * prints each result as JSON. It is a separate process because the tests keep their results in module state.
  */
 import { createRequire } from "node:module";
 import { join } from "node:path";
@@ -10,11 +10,11 @@ export interface SuiteResult {
   readonly id: string;
   readonly kind: "required" | "optimal" | "check";
   readonly passed: boolean;
-  /** Why not. */
+  /** The reason for a failure. */
   readonly because: string;
-  /** Tests without which this one says nothing. */
+  /** Tests that must pass for this result to be meaningful. */
   readonly dependsOn: readonly string[];
-  /** An answer came from the cache where the test forbids it. */
+  /** Whether a response came from the cache although the test forbids it. */
   readonly reusedForbidden: boolean;
 }
 
@@ -52,7 +52,9 @@ const nodeFetch = createRequire(join(folder, "package.json"))("node-fetch") as F
 const tests = suites.flatMap((suite) => suite.tests).filter((test) => test.browser_only !== true);
 const reused = new Set<string>();
 
-/** The service numbers what it hears: an answer with a smaller number than the request was not made for it. */
+/**
+ * The origin numbers its requests, so a response with a lower number than its request came from the cache.
+ */
 async function watchingFetch(...[url, init]: Parameters<Fetch>): Promise<Fetched> {
   const answer = await nodeFetch(url, init);
   const said = (name: string) => init?.headers?.find(([key]) => key === name)?.[1];

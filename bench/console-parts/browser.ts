@@ -1,4 +1,4 @@
-/** The console in Debian's Chromium, opened as a person opens it. */
+/** Opens the console in Debian's Chromium, as a user does. */
 import { type Browser, chromium, type Page } from "playwright-core";
 import { holdfast } from "../../test/cli/run.ts";
 
@@ -9,7 +9,7 @@ export function startBrowser(): Promise<Browser> {
   });
 }
 
-/** With the token in it. */
+/** The console's URL, including the token. */
 export async function addressAt(stateFile: string, region: string): Promise<string> {
   const { stdout, stderr, code } = await holdfast(["console", "--state", stateFile, "--agent", region]);
   if (code !== 0) throw new Error(`no console in ${region}: ${stderr}`);

@@ -1,4 +1,7 @@
-/** An agent's API and console before a status that is made up: 8 regions, 200 services, 6 data stores, and a region that is lost. */
+/**
+ * An agent's API and console with a generated status: 8 regions, 200 services, 6 data stores, and one lost
+ * region.
+ */
 import { setTimeout as sleep } from "node:timers/promises";
 import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createApi } from "../../src/agent/api/api.ts";
@@ -38,14 +41,14 @@ const subjects = [
 const serviceCount = 200;
 const token = "bench";
 
-/** `flapping`: lost and back with every update. */
+/** `flapping`: the region is lost or returns with every update. */
 export type Moment = "well" | "lost" | "flapping";
 const updateEveryMs = 500;
 
 export interface Large {
-  /** Of its console, with the token in it. */
+  /** The console's URL, including the token. */
   readonly address: string;
-  /** Resolves when the page has been told. */
+  /** Resolves when the page has received the status. */
   show(moment: Moment): Promise<void>;
   close(): Promise<void>;
 }
@@ -126,7 +129,7 @@ function statusOf(isLost: boolean): StatusView {
   };
 }
 
-/** Three of the regions, from the one with this number on. */
+/** Three regions, starting at this index. */
 function placesFrom(index: number): readonly string[] {
   return [0, 1, 2].map((step) => regions[(index + step) % regions.length] as string);
 }
@@ -216,7 +219,7 @@ const outlookOf = (isLost: boolean): OutlookView => ({
 
 const dayMs = 86_400_000;
 
-/** A day of which each check has missed some minutes. */
+/** One day of history, in which each check has failed for a few minutes. */
 const checks: ChecksView = {
   checks: (
     [
@@ -300,7 +303,7 @@ const trends: TrendsView = {
   ],
 };
 
-/** The whole hour that an agent keeps, with a look every ten seconds, and a change of primary in the middle. */
+/** An agent's full hour of history: a sample every ten seconds, and a change of primary in the middle. */
 function recentOf(now: number): RecentView {
   const looks = 360;
   const samples = Array.from({ length: looks }, (_, index) => {

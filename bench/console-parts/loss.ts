@@ -1,4 +1,7 @@
-/** A region is lost, a person approves the failover, and the region comes back: with pictures of each page on the way. */
+/**
+ * A region is lost, an operator approves the failover, and the region returns. Takes screenshots of each page
+ * along the way.
+ */
 import type { Browser, Page } from "playwright-core";
 import { holdfast } from "../../test/cli/run.ts";
 import { addressAt, openConsole } from "./browser.ts";
@@ -8,7 +11,7 @@ const pages: readonly PageName[] = ["now", "services", "data", "traffic", "incid
 
 export interface Loss {
   readonly browser: Browser;
-  /** At an agent that lives on. */
+  /** Open at an agent that survives. */
   readonly page: Page;
   readonly stateFile: string;
   readonly pictures: Pictures;
@@ -20,7 +23,7 @@ export async function loseRegion({ browser, page, stateFile, pictures }: Loss): 
     for (const name of pages) await pictures.take(page, moment, name);
   };
   await takeAll("before");
-  // Long enough for the pictures; resolves when the region is back, and its copy streams.
+  // Lasts long enough for the screenshots, and resolves when the region's standby streams again.
   const drill = holdfast(
     ["drill", "run", "region-kill", "--region", "eu-west", "--for", "60s", "--state", stateFile],
     { timeoutMs: 300_000 },

@@ -1,14 +1,17 @@
-/** What a browser says of the console: how soon it can be read, how soon it shows an order, and its longest task. */
+/**
+ * Browser measurements of the console: time until it is readable, time until it shows an order, and its
+ * longest task.
+ */
 import type { Browser, Page } from "playwright-core";
 
 export interface Opening {
-  /** From the address to the frame that shows a verdict. */
+  /** From navigation to the frame that shows a verdict. */
   readonly readableMs: number;
-  /** Of all that was loaded until then, as it was sent. */
+  /** Transfer size of everything that was loaded until then. */
   readonly bytes: number;
 }
 
-/** Texts, because they run in the page, whose types this folder does not know. */
+/** These are strings because they run in the page, and this directory has no DOM types. */
 const noteVerdict = `globalThis.readable = new Promise((resolve) => {
   new MutationObserver((_, observer) => {
     if (document.querySelector(".verdict h1") === null) return;
@@ -60,13 +63,13 @@ const orderAndWatch = `async (region, number) => {
 }`;
 
 /**
- * Milliseconds from each order of a person to the frame that shows it: through the control store, the agent and the network, in
- * ascending order. Resolves when the last has ended.
+ * Milliseconds from each operator order to the frame that shows it, through the control store, the agent and
+ * the network, in ascending order. Resolves when the last order has finished.
  */
 export async function measureOrders(page: Page, region: string, count: number): Promise<readonly number[]> {
   const took: number[] = [];
   for (let number = 1; number <= count; number++) {
-    // The agent looks for changes ten times a second: orders come at any time between two looks.
+    // The agent polls for changes ten times a second, so orders are spread across that interval.
     await page.waitForTimeout((number * 37) % 100);
     took.push((await page.evaluate(`(${orderAndWatch})(${JSON.stringify(region)}, ${number})`)) as number);
   }
@@ -85,7 +88,7 @@ interface TraceEvent {
 
 const traceForMs = 8_000;
 
-/** Milliseconds for which a page was busy and answered nobody, at most, while it was traced. */
+/** The longest time in milliseconds for which the page was unresponsive during the trace. */
 export async function longestTask(browser: Browser, page: Page): Promise<number> {
   await browser.startTracing(page, { categories: ["toplevel", "disabled-by-default-devtools.timeline"] });
   await page.waitForTimeout(traceForMs);

@@ -1,26 +1,26 @@
-/** Pictures of the console, for people to look at: each page on a desk and on a phone, light and dark. */
+/** Screenshots of the console for review: each page at desktop and phone width, light and dark. */
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 
 export type PageName = "now" | "services" | "data" | "traffic" | "incidents" | "drills";
 
 const widths = [1440, 390] as const;
-/** What is further down in a long list looks like what is above it. */
+/** The rest of a long list looks the same, so screenshots are cut off at this height. */
 const heightMax = 4_000;
 const screenHeight = 900;
 
 export class Pictures {
   readonly #folder: string | null;
-  /** Pages that had to be moved sideways, a sentence each. */
+  /** One message for each page that scrolls horizontally. */
   readonly tooWide: string[] = [];
   count = 0;
 
-  /** null: takes none. */
+  /** With null, no screenshots are taken. */
   constructor(folder: string | null) {
     this.#folder = folder;
   }
 
-  /** Resolves when the page shows all that it asked for. */
+  /** Resolves when the page shows all of the data that it requested. */
   async turnTo(page: Page, name: PageName): Promise<void> {
     await page.evaluate(`location.hash = "#/${name}"`);
     await page.locator(`nav a[aria-current][href="#/${name}"]`).waitFor();
@@ -37,7 +37,7 @@ export class Pictures {
     await this.takeOpen(page, `${moment}-${name}`);
   }
 
-  /** Of what the page shows now: `TITLE-WIDTH-SCHEME.png`. */
+  /** Saves the current page as `TITLE-WIDTH-SCHEME.png`. */
   async takeOpen(page: Page, title: string): Promise<void> {
     if (this.#folder === null) return;
     for (const width of widths) {

@@ -8,13 +8,13 @@ import { FailoverWorld } from "../../test/edge/parts/failover-world.ts";
 import { primaryRegionOf, startBenchLab } from "../parts/lab.ts";
 
 export interface Deployment extends AsyncDisposable {
-  /** Of an edge that survives. */
+  /** The URL of an edge that survives. */
   readonly url: string;
   /** Mean time between two transactions of a client. */
   readonly pauseMs: number;
   /** Resolves to the number of failovers, when the deployment can take the next one. */
   failOver(run: number, onLost: () => void): Promise<number>;
-  /** Of that edge. */
+  /** The metrics of that edge. */
   metrics(): Promise<string>;
 }
 

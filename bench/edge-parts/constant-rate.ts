@@ -1,18 +1,18 @@
-/** Latency of one proxy under requests at a constant rate, which wait for no answer. */
+/** Latency of one proxy under open-loop requests at a constant rate. */
 
 import { percentile } from "../../src/core/model/primitives/percentile.ts";
 import { get, runLoad } from "../parts/open-loop.ts";
 
 /** The load and the origin share the second core, as with wrk. */
 const loadCore = "1";
-/** Connections are opened and code is warmed up in it. */
+/** Time to open connections and warm up the code. */
 const warmUpMs = 500;
 
 export interface ConstantRate {
-  /** From when they were due. */
+  /** Measured from when each request was due. */
   readonly p50Ms: number;
   readonly p99Ms: number;
-  /** From when they left the client. */
+  /** Measured from when each request was sent. */
   readonly p99FromSentMs: number;
   readonly failed: number;
 }

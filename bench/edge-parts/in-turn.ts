@@ -1,4 +1,7 @@
-/** Servers that are measured in turn, and compared with the first within each round, so that a machine that slows down slows all of them. */
+/**
+ * Measures servers in turn and compares each with the first in the same round, so that a slowdown of the
+ * machine affects all alike.
+ */
 import { median } from "../parts/median.ts";
 import { type Measured, measure } from "./wrk.ts";
 
@@ -11,7 +14,7 @@ export interface Subject {
 export interface Compared {
   readonly name: string;
   readonly requestsPerSecond: number;
-  /** Of the first one's rate, in the same round. */
+  /** Relative to the first server's rate in the same round. */
   readonly rateRatio: number;
   readonly cpuMicroseconds: number;
   readonly cpuRatio: number;
@@ -22,12 +25,12 @@ export async function measureInTurn(
   subjects: readonly Subject[],
   { seconds, rounds }: { readonly seconds: number; readonly rounds: number },
 ): Promise<readonly Compared[]> {
-  // The first seconds belong to the compiler of the JavaScript engine.
+  // The first seconds warm up the JIT compiler.
   for (const each of subjects) await measure(each.url, each.pid, 3);
   const results: ReadonlyMap<string, Measured>[] = [];
   for (let round = 0; round < rounds; round++) {
     const found = new Map<string, Measured>();
-    // Each in another place of the round.
+    // The order rotates from round to round.
     for (const at of subjects.keys()) {
       const each = subjects[(at + round) % subjects.length] as Subject;
       found.set(each.name, await measure(each.url, each.pid, seconds));

@@ -1,4 +1,7 @@
-/** `node node-proxy.ts NAME FOLDER ORIGIN_PORT`: a proxy package of Node as a process; FOLDER holds its `node_modules`. */
+/**
+ * `node node-proxy.ts NAME FOLDER ORIGIN_PORT`: runs a Node proxy package as a process; FOLDER holds its
+ * `node_modules`.
+ */
 import { Agent, createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { createRequire } from "node:module";
 import type { AddressInfo } from "node:net";
@@ -16,7 +19,7 @@ interface Proxy {
   ): void;
 }
 
-/** What is used of them: they are not installed where types are checked. */
+/** The part of their API that is used here; the packages are not installed when types are checked. */
 interface ProxyPackage {
   createProxyServer(options: { readonly target: string; readonly agent: Agent }): Proxy;
 }
@@ -31,7 +34,7 @@ if (name === "@fastify/http-proxy") {
   server.register(load(name), { upstream: origin });
   console.log(new URL(await server.listen({ port: 0, host: "127.0.0.1" })).port);
 } else {
-  // Connections are kept, as all others here do: without, it would be measured how fast they are opened.
+  // Keep-alive, as for all other proxies here. Without it, the benchmark would measure connection setup.
   const agent = new Agent({ keepAlive: true, maxSockets: 512 });
   const proxy = (load(name) as ProxyPackage).createProxyServer({ target: origin, agent });
   proxy.on("error", (_error, _request, response) => response.writeHead(502).end());

@@ -9,7 +9,7 @@ import { benchTable, startEdge } from "../parts/edge.ts";
 import { startNginx } from "../parts/nginx.ts";
 import { end, freePort, untilAnswers } from "../parts/server.ts";
 
-/** Alone on it: nothing else of the bench is pinned here. */
+/** Only the proxy is pinned to this core. */
 const proxyCore = "0";
 const originCore = "1";
 
@@ -102,7 +102,7 @@ export async function startNginxProxy(
   return { http: `http://127.0.0.1:${port}/`, pid, stop };
 }
 
-/** A proxy package of Node. `packages`: where it is installed. */
+/** Starts a Node proxy package. `packages`: the directory where it is installed. */
 export async function startNodeProxy(
   name: string,
   packages: string,

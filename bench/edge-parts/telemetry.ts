@@ -1,4 +1,7 @@
-/** What telemetry costs an edge: one with none beside others with spans, metrics by OTLP, the access log, and all of it. */
+/**
+ * The cost of telemetry: an edge without it, compared with edges that have spans, OTLP metrics, the access
+ * log, or all three.
+ */
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
@@ -10,7 +13,7 @@ import { startOrigin } from "./proxies.ts";
 export interface TelemetryOptions {
   readonly seconds: number;
   readonly rounds: number;
-  /** Of `telemetryKinds`. */
+  /** A subset of `telemetryKinds`. */
   readonly kinds: readonly string[];
 }
 
@@ -23,7 +26,7 @@ export async function measureTelemetry(
   folder: string,
   { seconds, rounds, kinds }: TelemetryOptions,
 ): Promise<readonly Compared[]> {
-  // It takes everything, and reads nothing.
+  // The collector accepts everything without parsing it.
   const collector = createServer((request, response) => {
     request.resume().once("end", () => response.end("{}"));
   }).listen(0, "127.0.0.1");

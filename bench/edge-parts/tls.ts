@@ -1,4 +1,7 @@
-/** What TLS costs an edge: a certificate towards other processes, which no request of a client needs, and HTTPS for clients, beside HAProxy. */
+/**
+ * The cost of TLS at an edge: mutual TLS between processes, which client requests do not use, and HTTPS for
+ * clients, compared with HAProxy.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createCa, issueLeaf } from "../../src/adapters/system/certificate-authority.ts";

@@ -1,4 +1,4 @@
-/** One run of wrk, read. */
+/** Runs wrk once, and parses its output. */
 import { execFile } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
@@ -6,7 +6,10 @@ import { processorSeconds } from "../parts/processor.ts";
 
 export interface Measured {
   readonly requestsPerSecond: number;
-  /** Of the process measured, user and system: what a request costs, however busy the machine is. */
+  /**
+   * User and system CPU time of the measured process per request, which does not depend on the machine's
+   * load.
+   */
   readonly cpuMicroseconds: number;
   readonly p50Ms: number;
   readonly p99Ms: number;
@@ -31,7 +34,7 @@ export async function measure(url: string, pid: number, seconds: number): Promis
   };
 }
 
-/** With its children: nginx works in one. */
+/** Includes child processes, because nginx serves from a worker. */
 export function cpuSeconds(pid: number): number {
   const children = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ").filter(Boolean);
   return children.reduce((sum, child) => sum + cpuSeconds(Number(child)), processorSeconds(pid));
@@ -48,7 +51,7 @@ function milliseconds(text: string | undefined): number {
   return Number(match[1]) * { us: 0.001, ms: 1, s: 1000 }[match[2] as "us" | "ms" | "s"];
 }
 
-/** Share of all cores that is used by others now, over half a second. */
+/** The share of all cores that other processes use, measured over half a second. */
 export async function measureBusyRatio(): Promise<number> {
   const before = jiffies();
   await new Promise((resolve) => setTimeout(resolve, 500));

@@ -10,15 +10,17 @@ import { cli } from "./run.ts";
 export interface Footprint {
   readonly role: string;
   readonly region: string;
-  /** Resident, shared pages of Node's program included. */
+  /** Resident set size, including the shared pages of the Node binary. */
   readonly residentMiB: number;
-  /** Shared pages divided by those who share them: what one more of it costs. */
+  /**
+   * Proportional set size: shared pages are divided among their processes, which gives the cost of one more.
+   */
   readonly proportionalMiB: number;
-  /** Of one core, over `idleMs`. */
+  /** Percent of one core, over `idleMs`. */
   readonly cpuPercent: number;
 }
 
-/** It has settled: plans are compiled, first samples are in. */
+/** Time for plans to be compiled and the first samples to arrive. */
 const settleMs = 5000;
 const idleMs = 10_000;
 const ticksPerSecond = 100; // USER_HZ is 100 on every Linux that Node runs on.

@@ -1,4 +1,4 @@
-/** One `demo --once` as a process of its own, and the figures of its report. */
+/** Runs one `demo --once` in a separate process, and returns the figures of its report. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, rmSync } from "node:fs";
@@ -11,7 +11,7 @@ export const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url
 export interface Figures {
   readonly fault: string;
   readonly round: number;
-  /** Of the demo: 0, 7 when an objective was not met, else it failed. */
+  /** The demo's exit code: 0, 7 if an objective was missed, or any other if it failed. */
   readonly exitCode: number | null;
   /** From the last acknowledgement before the fault to the first after; null: no report. */
   readonly writeGapMs: number | null;
@@ -20,16 +20,16 @@ export interface Figures {
   readonly switchoverGapMs: number | null;
   readonly acknowledged: number;
   readonly lost: number;
-  /** Of the oldest of them; see `CheckedOrders`. */
+  /** The age of the oldest lost write; see `CheckedOrders`. */
   readonly lostAgeMs: number;
   readonly doubled: number;
   readonly safeFailed: number;
   readonly overlapMs: number;
   readonly longestWaitMs: number | null;
   readonly rejoinedMs: number | null;
-  /** Why the run proves nothing: the machine was too busy, for instance. */
+  /** Why the run is inconclusive, for example because the machine was too busy. */
   readonly problems: readonly string[];
-  /** When there is no report: the end of what the demo said. */
+  /** The tail of the demo's output, if there is no report. */
   readonly said: string;
 }
 
@@ -38,7 +38,7 @@ export interface RunRequest {
   readonly round: number;
   readonly folder: string;
   readonly profile: string;
-  /** Empty: none are given. */
+  /** Empty: no delay history is given. */
   readonly delays: string;
   readonly rpo: string;
   readonly tls: boolean;
@@ -56,7 +56,7 @@ export async function runOnce(
   const child = spawn(process.execPath, [cli, ...args, "--state", join(folder, "state.json")], {
     stdio: ["ignore", "ignore", "pipe"],
   });
-  // It takes everything down with it at SIGINT, and is given time for that.
+  // On SIGINT the demo stops all of its processes, and gets time to do so.
   const interrupt = () => child.kill("SIGINT");
   signal.addEventListener("abort", interrupt, { once: true });
   const force = setTimeout(interrupt, 300_000);

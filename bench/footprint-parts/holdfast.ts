@@ -1,4 +1,4 @@
-/** Three regions of Holdfast on this machine with nothing to do: how they are started, and when they are whole. */
+/** Starts three idle Holdfast regions on this machine, and waits until they are healthy. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
@@ -15,7 +15,7 @@ const roles = ["fencer", "edge", "agent"] as const;
 const wholeWithinMs = 300_000;
 
 export interface IdleSystem {
-  /** Of the region that leads, by role. */
+  /** The processes of the primary's region, by role. */
   readonly processes: Readonly<Record<(typeof roles)[number], number>>;
   /** How many leases that region holds now, and their length if it is fitted. */
   leases(): Promise<string>;
@@ -24,7 +24,7 @@ export interface IdleSystem {
 
 export interface IdleOptions {
   readonly stores: number;
-  /** What `node` is given to run the command line. */
+  /** The script that `node` runs for the CLI. */
   readonly program: string;
   /** undefined: the program's default. */
   readonly profile: string | undefined;
@@ -68,7 +68,7 @@ export async function startIdleSystem(folder: string, options: IdleOptions): Pro
       await killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
   };
   try {
-    // One process makes the secrets, all others find them.
+    // One process creates the secrets, and the others read them.
     const first = start("west", "agent");
     while (!existsSync(join(folder, "secrets", "postgres.json"))) await sleep(50);
     await sleep(300);
@@ -88,7 +88,7 @@ export async function startIdleSystem(folder: string, options: IdleOptions): Pro
   }
 }
 
-/** What systemd gives an agent. */
+/** The environment that systemd gives an agent. */
 function unitEnvironment(): Record<string, string> {
   const unit = readFileSync(join(packageDirectory, "systemd/holdfast-agent.service"), "utf8");
   const words = /^Environment=(.*)$/m.exec(unit)?.[1]?.split(" ") ?? [];

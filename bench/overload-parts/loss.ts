@@ -1,4 +1,4 @@
-/** Two regions, more load than either can do alone, and the loss of the first under it. */
+/** Two regions under more load than either can serve alone, and the loss of the first. */
 import { setTimeout as pause } from "node:timers/promises";
 import { benchTable, startEdge } from "../parts/edge.ts";
 import { get, type LoadResult, runLoad } from "../parts/open-loop.ts";
@@ -8,22 +8,28 @@ import { classes } from "./shed.ts";
 const lostAtMs = 6000;
 const forMs = 16_000;
 const lookEveryMs = 50;
-/** What was let in before the limit went down is under way for a moment longer. */
+/** Requests admitted before the limit fell stay in flight for a moment longer. */
 const limitHoldsMs = 500;
 
 export interface RegionLoss {
   readonly how: "kill" | "freeze";
   readonly offeredPerSecond: number;
-  /** Tries of the edge to requests of clients, in the second in which it was highest. */
+  /** The highest ratio of edge attempts to client requests in any second. */
   readonly ratioMost: number;
-  /** Of each second. */
+  /** That ratio for each second. */
   readonly ratios: readonly number[];
-  /** Under way at the region that is left, as it counted itself; and the edge's limit at that moment. */
+  /**
+   * The most requests in flight at the surviving region, by its own count; and the edge's limit at that
+   * moment.
+   */
   readonly underMost: number;
   readonly limitThen: number;
-  /** Looks in which it had more under way than the limit. */
+  /** Samples in which the region had more requests in flight than the limit. */
   readonly overLimit: number;
-  /** Answered well a second, of what one region can do, from the third second after the loss on. */
+  /**
+   * Successful responses per second as a share of one region's capacity, from the third second after the
+   * loss.
+   */
   readonly answeredShare: number;
 }
 
@@ -49,7 +55,7 @@ export async function loseRegion(order: {
     const load = runLoad({
       host: "127.0.0.1",
       port: edge.httpPort,
-      // Of all classes, less critical ones than one region can do.
+      // The critical class alone stays below one region's capacity.
       streams: [
         { request: get("/", "x-class: critical"), perSecond: offeredPerSecond * 0.3 },
         { request: get("/", "x-class: standard"), perSecond: offeredPerSecond * 0.2 },
@@ -76,7 +82,8 @@ export async function loseRegion(order: {
       const highest = Math.max(
         ...limits.filter(({ at }) => now - limitHoldsMs <= at).map(({ limit }) => limit),
       );
-      // Between two looks it may have grown and shrunk by a step or two (`core/traffic/concurrency`).
+      // Between two samples the limit may have grown and shrunk by a step or two
+      // (`core/traffic/concurrency`).
       const allowed = highest + Math.ceil(0.4 * Math.sqrt(highest));
       if (allowed < counts.underMost) overLimit++;
       if (underMost < counts.underMost) [underMost, limitThen] = [counts.underMost, highest];
@@ -100,7 +107,10 @@ export async function loseRegion(order: {
   }
 }
 
-/** By the second in which requests were due. What got no answer says no tries: it counts with the most that any made. */
+/**
+ * Grouped by the second in which requests were due. A request without a response reports no attempts, so it
+ * counts with the highest number seen.
+ */
 function ratios(result: LoadResult): readonly number[] {
   const triesMost = result.tries.reduce((most, each) => Math.max(most, each), 1);
   const tries = new Float64Array(forMs / 1000);

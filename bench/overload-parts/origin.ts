@@ -1,10 +1,10 @@
 /**
- * A service as a process of its own: a bounded pool of workers that each request takes for a known time, and a queue
- * before it without a limit, as most services have. What has been given up by its client is worked on all the same: few
- * services look.
+ * A service in a separate process, like most services: a bounded pool of workers with a known time per
+ * request, behind an unbounded queue. It still processes requests whose client has given up, because few
+ * services check for that.
  *
- * `/count` tells, without a worker: requests offered and finished, those under way now (their client still there), and the
- * most of these since it was last asked.
+ * `/count` needs no worker, and returns the requests offered and finished, those in flight whose client is
+ * still connected, and their maximum since the last call.
  */
 import { createServer, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";

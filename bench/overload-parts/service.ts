@@ -1,10 +1,13 @@
-/** The service under load, as a process, and what it counts. */
+/** Runs the service under load as a process, and reads its counters. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
-/** 16 at once, 20 ms each: some 780 a second, which leaves two slow cores room for five times as many refusals. */
+/**
+ * 16 workers at 20 ms each serve about 780 requests a second, which leaves two slow cores enough time for
+ * five times as many refusals.
+ */
 const workers = 16;
 const serviceMs = 20;
 

@@ -1,11 +1,14 @@
-/** Three classes of requests, three times as many as the service can do, with the edge's limits and without. */
+/** Three classes of requests at three times the service's capacity, with and without the edge's limits. */
 import { setTimeout as pause } from "node:timers/promises";
 import { percentile } from "../../src/core/model/primitives/percentile.ts";
 import { benchTable, startEdge } from "../parts/edge.ts";
 import { get, type LoadResult, runLoad } from "../parts/open-loop.ts";
 import { startService } from "./service.ts";
 
-/** Of the capacity. What is not sheddable fits, as it must: nothing can be kept alive that alone is too much. */
+/**
+ * Shares of the capacity. The non-sheddable classes must fit it, because shedding cannot protect a class that
+ * overloads the service alone.
+ */
 const mix = [
   { name: "critical", share: 0.4, targetMs: 250 },
   { name: "standard", share: 0.4, targetMs: 1000 },
@@ -13,7 +16,7 @@ const mix = [
 ] as const;
 /** When the client gives up. */
 const timeoutMs = 1000;
-/** Not counted: the first seconds belong to the compiler, and to the queue that builds up without limits. */
+/** Not counted: the JIT compiler warms up in the first seconds, and without limits the queue builds up. */
 const warmUpMs = 3000;
 
 export const classes = mix.map(({ name }) => ({
@@ -26,7 +29,7 @@ export interface ClassOutcome {
   readonly name: string;
   readonly perSecond: number;
   readonly targetMs: number;
-  /** Answered well within the target, as a share of all. */
+  /** The share of all requests that succeeded within the latency target. */
   readonly inTimeShare: number;
   readonly refused: number;
   readonly late: number;
@@ -37,11 +40,11 @@ export interface ClassOutcome {
 
 export interface Overload {
   readonly classes: readonly ClassOutcome[];
-  /** Answers in time, a second. */
+  /** Timely responses per second. */
   readonly goodput: number;
 }
 
-/** What it finishes a second with more asked of it than it can do, directly. */
+/** The requests per second that the service completes when it is overloaded directly. */
 export async function measureCapacity(): Promise<number> {
   const service = await startService();
   try {
@@ -85,7 +88,7 @@ export async function overload(order: {
       }),
     );
     const to = { host: "127.0.0.1", port: edge.httpPort, timeoutMs };
-    // As on any day before: half of what it can do.
+    // First a period of normal load, at half of the capacity.
     await runLoad({
       ...to,
       forMs: warmUpMs,

@@ -1,4 +1,6 @@
-/** A real edge process for benches, and tables for it: one service, in the regions west and central. */
+/**
+ * A real edge process for benchmarks, and its routing tables: one service, in the regions west and central.
+ */
 import { spawn } from "node:child_process";
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
@@ -15,7 +17,7 @@ import { end } from "./server.ts";
 
 const pair = generateKeyPairSync("ed25519");
 const privateKey = pair.privateKey.export({ type: "pkcs8", format: "pem" }) as string;
-/** Those of `signed`. */
+/** The public keys that verify `signed` tables. */
 export const keys = { bench: pair.publicKey.export({ type: "spki", format: "der" }).toString("base64") };
 export const adminToken = "only-for-this-benchmark";
 const sources = fileURLToPath(new URL("../../src/edge/main.ts", import.meta.url));
@@ -24,7 +26,7 @@ export interface BenchEdge {
   readonly httpPort: number;
   /** 0 without TLS. */
   readonly httpsPort: number;
-  /** Takes orders with `adminToken`. */
+  /** Accepts commands with `adminToken`. */
   readonly admin: Address;
   readonly pid: number;
   readonly hasEnded: boolean;
@@ -45,11 +47,11 @@ export interface EdgeState {
 }
 
 export interface EdgeOptions {
-  /** The only one that it may run on. */
+  /** The core that the edge is pinned to. */
   readonly core?: string;
   /** The edge's program. Default: the sources. */
   readonly main?: string | undefined;
-  /** Over what is usual. */
+  /** Overrides of the default configuration. */
   readonly config?: Readonly<Record<string, unknown>>;
 }
 
@@ -108,14 +110,14 @@ export function signed(table: RoutingTable): SignedTable {
 
 export interface TableArguments {
   readonly west: number;
-  /** The same as `west`: one origin that stands for both. Absent: there is one region. */
+  /** The same port as `west` makes one origin serve both regions. Absent: there is one region. */
   readonly central?: number;
   readonly healthPath?: string;
   readonly rules?: Partial<ServiceRules>;
   readonly classes?: readonly BenchClass[];
 }
 
-/** By a header field, which is as a bench names them. */
+/** A request class that benchmarks select by a header field. */
 interface BenchClass {
   readonly name: string;
   readonly priority: "critical" | "standard" | "sheddable";

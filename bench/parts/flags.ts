@@ -6,7 +6,7 @@ import { type ParseArgsConfig, parseArgs } from "node:util";
 type Options = NonNullable<ParseArgsConfig["options"]>;
 type Values<T extends Options> = ReturnType<typeof parseArgs<{ options: T }>>["values"];
 
-/** `url`: of the bench's own file. Ends the process with 0 after `--help`, with 2 when a flag cannot be taken. */
+/** `url`: the benchmark's own file. Exits with 0 after `--help`, and with 2 on an invalid flag. */
 export function benchFlags<const T extends Options>(url: string, options: T): Values<T> {
   if (process.argv.slice(2).some((flag) => flag === "--help" || flag === "-h")) {
     console.log(helpOf(readFileSync(fileURLToPath(url), "utf8"), options));
@@ -19,7 +19,7 @@ export function benchFlags<const T extends Options>(url: string, options: T): Va
   }
 }
 
-/** A whole number from `from`. */
+/** Parses an integer of at least `from`. */
 export function numberFlag(flag: string, text: string, from = 1): number {
   const value = Number(text);
   if (text.trim() !== "" && Number.isInteger(value) && value >= from) return value;

@@ -1,4 +1,7 @@
-/** Three regions with networks of their own, for benches that ask what a way through them costs; Ctrl-C ends them. */
+/**
+ * Three regions in separate networks, for benchmarks that measure the cost of a path through them. Ctrl-C
+ * stops them.
+ */
 
 import { compileTopology } from "../../src/core/config/spec.ts";
 import type { ProfileName } from "../../src/core/model/profile.ts";
@@ -9,7 +12,7 @@ import { startLab } from "../../src/lab/scenarios/lab.ts";
 
 type Lab = Awaited<ReturnType<typeof startLab>>;
 
-/** Agents with fitted leases begin as if they had never been later than this in the hour before. */
+/** Agents with fitted leases start as if their longest delay in the previous hour had been this. */
 const measuredMs = 20;
 
 /** `delay`: in milliseconds, each way between two regions. `edit`: changes the topology, and writes its file. */

@@ -1,4 +1,4 @@
-/** Half of the measured were below it: the mean of the two in the middle where their number is even. NaN: there are none. */
+/** The median of the values: the mean of the middle two for an even count, and NaN for none. */
 export function median(values: readonly number[]): number {
   const sorted = values.toSorted((a, b) => a - b);
   const middle = (sorted.length - 1) / 2;

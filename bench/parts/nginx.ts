@@ -1,4 +1,4 @@
-/** nginx as every bench runs it: in the foreground, one worker, all files in a folder of its own. */
+/** Runs nginx for benchmarks: in the foreground, with one worker, and all files in its own directory. */
 import { spawn } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,17 +11,17 @@ export interface Nginx {
 }
 
 export interface NginxOptions {
-  /** Made by the call. */
+  /** The call creates this directory. */
   readonly folder: string;
   /** Within `http`, beside the server. */
   readonly http?: string;
   /** Within `server`. */
   readonly server: string;
-  /** Pinned to it; otherwise where the system likes. */
+  /** The core that nginx is pinned to. Absent: it is not pinned. */
   readonly core?: string;
 }
 
-/** nginx started as root would run its worker as somebody who may not read our temporary folder. */
+/** nginx started as root would run its worker as a user who cannot read our temporary directory. */
 const user = process.getuid?.() === 0 ? "user root;\n" : "";
 
 export async function startNginx({ folder, http = "", server, core }: NginxOptions): Promise<Nginx> {

@@ -1,8 +1,10 @@
 /**
- * An open-loop client as a process of its own: requests at constant rates, whatever became of those before.
+ * An open-loop client in a separate process: it sends requests at constant rates, regardless of earlier
+ * responses.
  *
- * Raw sockets and not a library, so that it costs little beside what it measures; between two requests it sleeps for a
- * tenth of a millisecond at most, since the timers of Node keep whole milliseconds only.
+ * It uses raw sockets instead of a library, so that it costs little compared with what it measures. Between
+ * two requests it sleeps for at most a tenth of a millisecond, because Node's timers have only millisecond
+ * resolution.
  */
 import { connect, type Socket } from "node:net";
 import type { LoadOrder, LoadResult } from "./open-loop.ts";
@@ -38,7 +40,7 @@ async function run({ host, port, streams, forMs, timeoutMs }: LoadOrder): Promis
     tries: new Uint16Array(room),
     count: 0,
   };
-  // They begin at different moments, so that they do not come in steps.
+  // The streams start at different times, so that their requests do not arrive in bursts.
   const sources = streams.map(({ request, perSecond }, n) => ({
     bytes: Buffer.from(request, "latin1"),
     everyMs: 1000 / perSecond,
@@ -83,7 +85,7 @@ async function run({ host, port, streams, forMs, timeoutMs }: LoadOrder): Promis
     result.stream[at] = stream;
     result.dueMs[at] = dueMs;
     if (connectionsMax <= asked.size) {
-      // As a client's own limit would: it counts as not answered.
+      // Like a client's own connection limit: the request counts as having no response.
       result.sentMs[at] = Number.POSITIVE_INFINITY;
       return;
     }
@@ -108,7 +110,10 @@ async function run({ host, port, streams, forMs, timeoutMs }: LoadOrder): Promis
   return result;
 }
 
-/** null: more is to come. With a length, or chunked and without trailers: as all that is measured here answers. */
+/**
+ * null: the response is incomplete. Handles Content-Length, and chunked bodies without trailers, which covers
+ * all servers measured here.
+ */
 function wholeAnswer(text: string): { status: number; tries: number; closes: boolean } | null {
   const headEnd = text.indexOf("\r\n\r\n");
   if (headEnd < 0) return null;

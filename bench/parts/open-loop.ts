@@ -1,4 +1,4 @@
-/** The open-loop client, as a bench sees it: what is to be sent, and what became of each request. */
+/** The benchmarks' interface to the open-loop client: what to send, and the outcome of each request. */
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
@@ -14,28 +14,30 @@ export interface LoadOrder {
   readonly port: number;
   readonly streams: readonly Stream[];
   readonly forMs: number;
-  /** Then the client gives up: no answer. */
+  /** After this time the client gives up, and records no response. */
   readonly timeoutMs: number;
 }
 
-/** One place an array for each request, in the order in which they were due. Times since the beginning. */
+/**
+ * Each array has one entry per request, in the order in which they were due. Times are relative to the start.
+ */
 export interface LoadResult {
   readonly stream: Uint8Array;
   readonly dueMs: Float64Array;
-  /** Infinity: there was no connection left to send it by. */
+  /** Infinity: no connection was available to send it. */
   readonly sentMs: Float64Array;
-  /** From when it was due, not from when this process got to it. Infinity: no answer, or not in time. */
+  /** From when the request was due, not from when it was sent. Infinity: no response, or none in time. */
   readonly tookMs: Float64Array;
-  /** 0: no answer. */
+  /** 0: no response. */
   readonly status: Uint16Array;
-  /** How many tries our edge says that it made. */
+  /** The number of attempts that the edge reports. */
   readonly tries: Uint16Array;
   count: number;
 }
 
 const program = fileURLToPath(new URL("./open-loop-client.ts", import.meta.url));
 
-/** `core`: the only one that the client may run on. */
+/** `core`: the core that the client is pinned to. */
 export async function runLoad(order: LoadOrder, core?: string): Promise<LoadResult> {
   const pinned = core === undefined ? {} : { execPath: "taskset", execArgv: ["-c", core, process.execPath] };
   const child = fork(program, [], { serialization: "advanced", ...pinned });

@@ -1,7 +1,9 @@
 /**
- * Packages that only benches need: pinned in `bench/packages`, installed into a temporary folder, not with `npm ci`.
+ * Packages that only benchmarks need: pinned in `bench/packages`, and installed into a temporary directory
+ * instead of by `npm ci`.
  *
- * `http-cache-tests` depends on the whole of `npm`, for its scripts: in its place an override puts what is there anyway.
+ * `http-cache-tests` depends on all of `npm` for its scripts, so an override replaces that with a package
+ * that is installed anyway.
  */
 import { execFile } from "node:child_process";
 import { cpSync } from "node:fs";
@@ -11,7 +13,7 @@ import { promisify } from "node:util";
 
 const installsWithinMs = 120_000;
 
-/** A folder with `node_modules` in it. */
+/** Returns a directory that contains `node_modules`. */
 export async function installPackages(folder: string): Promise<string> {
   const place = join(folder, "packages");
   cpSync(fileURLToPath(new URL("../packages", import.meta.url)), place, { recursive: true });

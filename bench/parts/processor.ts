@@ -1,4 +1,4 @@
-/** What a process has taken of the processors so far, in seconds: user and system time, in hundredths as proc(5) has them. */
+/** The user and system CPU time of a process so far, in seconds, at the 10 ms resolution of proc(5). */
 import { readFileSync } from "node:fs";
 
 export function processorSeconds(pid: number): number {

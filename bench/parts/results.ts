@@ -1,9 +1,9 @@
-/** What a bench writes for `--json FILE`: when, on what machine and how busy it was, and every figure. */
+/** What a benchmark writes for `--json FILE`: the time, the machine and its load, and every figure. */
 import { writeFileSync } from "node:fs";
 import { loadavg } from "node:os";
 import { describeMachine } from "../../src/lab/report/report.ts";
 
-/** `file`: as given on the command line; undefined: nobody asked for it. `postgresql`: version, where one ran. */
+/** `file`: from the command line; undefined writes nothing. `postgresql`: its version, if one ran. */
 export function writeResults(file: string | undefined, figures: object, postgresql = ""): void {
   if (file === undefined) return;
   const load1 = Number((loadavg()[0] ?? 0).toFixed(2));

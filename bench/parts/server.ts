@@ -1,4 +1,6 @@
-/** What benches start beside one another: a free port, the wait until something answers there, and its end. */
+/**
+ * Servers that benchmarks start: finding a free port, waiting until it responds, and stopping the process.
+ */
 import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
@@ -28,7 +30,7 @@ export async function untilAnswers(port: number): Promise<void> {
   }
 }
 
-/** As `untilAnswers`, but not a byte is sent. */
+/** Like `untilAnswers`, but sends no data. */
 export async function untilListens(port: number): Promise<void> {
   const until = performance.now() + answersWithinMs;
   for (;;) {

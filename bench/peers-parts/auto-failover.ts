@@ -15,8 +15,8 @@ interface AutoFailoverSettings {
 }
 
 /**
- * Of the monitor; spans in ms. A primary that is cut off ends itself before `primary_demote_timeout` lets another begin,
- * as the manual wants it: longer than the member's `network_partition_timeout`.
+ * The monitor's settings, in ms. An isolated primary stops itself before `primary_demote_timeout` lets
+ * another start: as the manual requires, that is longer than the member's `network_partition_timeout`.
  */
 const tuned = {
   health_check_period: 1000,
@@ -26,7 +26,7 @@ const tuned = {
   node_considered_unhealthy_timeout: 2000,
   primary_demote_timeout: 2500,
 } as const;
-/** Of each member, s. */
+/** Each member's timeout, in seconds. */
 const tunedPartitionTimeout = 2;
 
 export function autoFailover(settings: AutoFailoverSettings): System {
@@ -84,7 +84,7 @@ async function start(
       regions: systemRegions(lab),
       processes: (region) => lab.of(region),
       managers: (region) => managersIn(lab, region),
-      // What `pg_autoctl perform switchover` asks of the monitor; it answers at once.
+      // The call that `pg_autoctl perform switchover` makes to the monitor, which responds immediately.
       switchOver: async () =>
         void (await ask(monitorUrl, "SELECT pgautofailover.perform_failover('default', 0)")),
       keepLogs: (to) => lab.keepLogs(to),
@@ -137,24 +137,25 @@ function addMember(
   });
 }
 
-/** Made at its first start, then run: a region that returns starts it again. */
+/** The service is created at its first start, and only run when a returning region starts it again. */
 function addService(
   lab: PeerLab,
   region: PeerRegion,
   title: "monitor" | "member",
   dataDir: string,
   how: {
-    /** Parts of one command. */
+    /** The arguments of the command that creates it. */
     readonly create: readonly string[];
     /** Lines for postgresql.conf; a standby gets those of the primary. */
     readonly postgres: readonly string[];
-    /** Commands after it was made. */
+    /** Commands to run after it is created. */
     readonly further: readonly string[];
   },
 ): LabProcess {
   const dir = lab.makeFolder(region.name, title);
   const settings = [
-    // Files in the data folder rather than segments in /dev/shm: what a killed server leaves goes with the folder.
+    // Files in the data directory instead of segments in /dev/shm, so that a killed server's leftovers are
+    // removed with it.
     "dynamic_shared_memory_type = mmap",
     ...how.postgres,
   ];
@@ -177,7 +178,7 @@ function addService(
     XDG_CONFIG_HOME: join(dir, "config"),
     XDG_DATA_HOME: join(dir, "share"),
     XDG_RUNTIME_DIR: dir,
-    // Three servers of one port must not share one folder of sockets.
+    // Three servers on the same port must not share a socket directory.
     PG_REGRESS_SOCK_DIR: dir,
     PGHOST: dir,
   });
@@ -192,7 +193,7 @@ function managersIn(lab: PeerLab, region: string): number[] {
       const [, name, parent] = /^\d+ \((.*)\) \S (\d+)/.exec(readFileSync(`/proc/${pid}/stat`, "utf8")) ?? [];
       return name === "pg_autoctl" ? [{ pid, parent: Number(parent) }] : [];
     } catch {
-      // Gone in the meantime.
+      // The process has exited in the meantime.
       return [];
     }
   });

@@ -1,4 +1,4 @@
-/** What is done to the region of the primary, the same way whoever keeps it. Each fault ends by itself. */
+/** Faults of the primary's region, applied identically to every system. Each fault expires by itself. */
 import { findTree } from "../../src/adapters/adapters.ts";
 import { monotonicNow } from "../../src/host/monotonic.ts";
 import { signalTo } from "../../src/host/signal.ts";
@@ -27,9 +27,9 @@ export interface Fault {
   readonly name: FaultName;
   readonly system: RunningSystem;
   readonly region: SystemRegion;
-  /** Processes in the region that measure, and must go on. */
+  /** Measuring processes in the region, which must keep running. */
   readonly spared: ReadonlySet<number>;
-  /** By then it has ended, whoever lives to end it. */
+  /** The fault expires after this time, even if the benchmark has died. */
   readonly atMostMs: number;
   readonly signal: AbortSignal;
 }
@@ -37,7 +37,7 @@ export interface Fault {
 export interface Struck {
   /** CLOCK_MONOTONIC, ms: just before the first effect. */
   readonly at: number;
-  /** The region is as before, or on its way back, when it resolves. */
+  /** When it resolves, the region is restored or recovering. */
   end(): Promise<void>;
 }
 
@@ -53,7 +53,7 @@ export async function strike(fault: Fault): Promise<Struck> {
     }
     case "region-kill": {
       for (const one of system.processes(region.name)) one.kill("SIGKILL");
-      // Whoever was started in the meantime is not in the first list.
+      // Processes started in the meantime are missing from the first list.
       while (signalAll(fault, "SIGKILL") > 0) fault.signal.throwIfAborted();
       return { at, end: () => system.returnRegion(region.name) };
     }
@@ -65,7 +65,7 @@ export async function strike(fault: Fault): Promise<Struck> {
       };
     case "region-freeze": {
       signalAll(fault, "SIGSTOP");
-      // Twice: whoever was forked while the first round went on.
+      // Twice, to catch processes that were forked during the first round.
       signalAll(fault, "SIGSTOP");
       const letBe = continueLater(processesOf(fault), atMostMs);
       return {
@@ -91,7 +91,7 @@ export async function strike(fault: Fault): Promise<Struck> {
     }
     case "switchover": {
       const done = system.switchOver(region.name, fault.signal);
-      // Told at the end, not by an unhandled rejection in the meantime.
+      // The error is reported at the end, not as an unhandled rejection in the meantime.
       done.catch(() => undefined);
       return { at, end: () => done };
     }
@@ -100,7 +100,7 @@ export async function strike(fault: Fault): Promise<Struck> {
   }
 }
 
-/** How many there were. */
+/** Returns the number of processes that were signalled. */
 function signalAll(fault: Fault, signal: NodeJS.Signals): number {
   const pids = processesOf(fault);
   for (const pid of pids) signalTo(pid, signal);

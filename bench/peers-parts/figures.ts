@@ -1,11 +1,11 @@
 /**
- * What clients were told against what is there: the figures of one run. Pure.
+ * Computes the figures of one run from client acknowledgements and stored rows. Pure.
  *
- * - PEERS-1. The write gap is the longest silence between two acknowledgements of clients outside that touches the time of the
- *   fault: from the last before it to the first after it. Writes that never came back have none.
- * - PEERS-2. Two writers are counted where it is beyond doubt: a write that was *sent* when somebody of a later epoch had
- *   acknowledged already, and that the earlier one acknowledged all the same, to whomever.
- * - PEERS-3. An acknowledged write that the last leader does not have is lost.
+ * - PEERS-1. The write gap is the longest interval between two acknowledgements to outside clients that
+ *   overlaps the fault: from the last before it to the first after it. Writes that never resumed have none.
+ * - PEERS-2. Two writers are counted only when certain: a write was *sent* after a primary of a later epoch
+ *   had acknowledged one, and the earlier primary still acknowledged it, to any client.
+ * - PEERS-3. An acknowledged write that the final primary does not have is lost.
  */
 import type { LoadHistory } from "../../src/lab/load/record.ts";
 import type { Stalls } from "../../src/lab/scenarios/machine-watch.ts";
@@ -18,18 +18,18 @@ export interface Evidence {
   readonly round: number;
   /** Day and time of the fault, ISO 8601. */
   readonly at: string;
-  /** Writes that the system may lose by what it promises; null: it promises nothing. */
+  /** The writes that the system's guarantee allows it to lose; null: it guarantees nothing. */
   readonly mayLose: number | null;
-  /** Of the machine, the minute before the fault. */
+  /** The machine's load average in the minute before the fault. */
   readonly loadAverage: number;
   /** Other labs on the machine when the fault struck. */
   readonly labsBeside: number;
-  /** Of the machine, from before the fault to the end. */
+  /** The machine's stalls, from before the fault to the end. */
   readonly stalls: Stalls;
-  /** Who led when the fault struck. */
+  /** The primary at the time of the fault. */
   readonly before: Term;
   readonly faultAt: number;
-  /** When the fault was taken back. */
+  /** When the fault was removed. */
   readonly endedAt: number;
   readonly outside: WriterRecord;
   readonly inside: WriterRecord;
@@ -40,29 +40,31 @@ export interface Evidence {
 
 export interface Figures
   extends Pick<Evidence, "system" | "fault" | "round" | "at" | "mayLose" | "loadAverage" | "labsBeside"> {
-  /** PEERS-1; null: writes did not come back while the fault lasted. */
+  /** PEERS-1; null: writes did not resume during the fault. */
   readonly writeGapMs: number | null;
-  /** First acknowledgement of another leader, from the fault; null: there was none. */
+  /** From the fault to the first acknowledgement by another primary; null: there was none. */
   readonly newPrimaryMs: number | null;
-  /** Last acknowledgement of the old leader to clients beside it, from the fault; null: none after it. */
+  /**
+   * From the fault to the old primary's last acknowledgement to local clients; null: none after the fault.
+   */
   readonly oldPrimaryAcksMs: number | null;
   /** PEERS-2 */
   readonly overlapMs: number;
   /** Writes of PEERS-2. */
   readonly overlapWrites: number;
   readonly acknowledged: number;
-  /** What writers outside were told instead -> how often. */
+  /** The errors that outside writers got -> their counts. */
   readonly failures: Readonly<Record<string, number>>;
   /** PEERS-3; null: the rows could not be read. */
   readonly lost: number | null;
   readonly http: { readonly requests: number; readonly safeFailed: number; readonly unsafeFailed: number };
-  /** Why the run proves nothing; empty: it does. */
+  /** Why the run is inconclusive; empty if it is valid. */
   readonly problems: readonly string[];
 }
 
-/** A process that stands still for longer measures the machine. */
+/** After a longer stall of the writer process, the figures reflect the machine instead of the system. */
 const stalledMaxMs = 1000;
-/** Writes are back when one was acknowledged so shortly before the fault was taken back. */
+/** Writes count as resumed if one was acknowledged within this time before the fault was removed. */
 const backMs = 1000;
 
 export function figuresOf(evidence: Evidence): Figures {
@@ -116,7 +118,7 @@ function writeGap({ outside, faultAt, endedAt }: Evidence): number | null {
     .map(({ doneAt }) => doneAt)
     .filter((at) => at <= endedAt)
     .toSorted((a, b) => a - b);
-  // What came back only after the fault was taken back did not come back by itself.
+  // Writes that resumed only after the fault was removed did not recover automatically.
   if ((times.at(-1) ?? 0) < Math.max(faultAt, endedAt - backMs)) return null;
   let longest = 0;
   for (const [index, at] of times.entries()) {
@@ -126,7 +128,7 @@ function writeGap({ outside, faultAt, endedAt }: Evidence): number | null {
   return longest;
 }
 
-/** PEERS-2: how long after the later one's first acknowledgement each such write was sent. */
+/** PEERS-2: how long after the later primary's first acknowledgement each such write was sent. */
 function overlapsOf(all: readonly Acknowledgement[]): number[] {
   const firstOf = new Map<number, number>();
   for (const { epoch, doneAt } of all)

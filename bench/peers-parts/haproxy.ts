@@ -1,13 +1,19 @@
-/** The proxy of a peer's region: to the writer, wherever it is, and to the HTTP service, the region's own first. */
+/**
+ * The proxy of a peer's region: it routes SQL to the primary, and HTTP to the service, preferring its own
+ * region.
+ */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type PeerLab, type PeerRegion, ports } from "./peer-lab.ts";
 
-/** How a proxy asks who is primary, and how soon it believes. */
+/** How a proxy checks which member is primary, and how quickly it reacts. */
 export interface Checks {
-  /** `patroni`: its REST API, as its manual shows. `postgres`: the server itself whether it is in recovery. */
+  /**
+   * `patroni`: through its REST API, as its manual shows. `postgres`: by asking the server whether it is in
+   * recovery.
+   */
   readonly ask: "patroni" | "postgres";
-  /** `manual`: as Patroni's manual has it. `fast`: so that the proxy is not what one waits for. */
+  /** `manual`: as in Patroni's manual. `fast`: so that the proxy is not the bottleneck of a failover. */
   readonly pace: "manual" | "fast";
 }
 
@@ -19,7 +25,7 @@ const paces: Readonly<Record<Checks["pace"], string>> = {
 export function addProxy(lab: PeerLab, region: PeerRegion, checks: Checks) {
   const file = join(region.dir, "haproxy.cfg");
   writeFileSync(file, configFor(lab.regions, region, checks), { mode: 0o644 });
-  // It tells nothing when it is ready; who needs it asks until it answers.
+  // HAProxy prints nothing when it is ready, so callers poll until it responds.
   const command = { program: "haproxy", args: ["-db", "-f", file], readyText: "" };
   return lab.add(region, "edge", "haproxy", command);
 }

@@ -21,7 +21,7 @@ interface HoldfastSettings {
   readonly seedMegabytesPerSecond?: number;
 }
 
-/** Of asynchronous data: how much may be lost, and how old a copy may be that is promoted. */
+/** For asynchronous replication: how much may be lost, and how far a promoted standby may lag. */
 const asynchronousRpoMs = 2000;
 
 export function holdfast(settings: HoldfastSettings): System {
@@ -50,7 +50,7 @@ async function start(
     seedMegabytesPerSecond,
   } = settings;
   const replication = settings.survivesZone ? "zones" : settings.replication;
-  // The PostgreSQL of the peers, or its speed would be compared as well.
+  // Use the peers' PostgreSQL, or the speed of the builds would be compared as well.
   process.env.HOLDFAST_PG_BIN = postgresPrograms;
   const lab = await startLab({
     topology: { profile, witness, replication, rpo: rpoMs },
@@ -78,7 +78,8 @@ async function start(
     },
     switchOver: (from, within) => switchOver(lab, from, within),
     keepLogs: (to) => saveLogs(world.layout, to),
-    // On its way, as the peers' are: what it may do wrong it does before it is whole.
+    // Resolves while the region is still recovering, as for the peers: any misbehaviour happens before it is
+    // healthy.
     returnRegion: async (region) =>
       void world.returnRegion(region, closing.signal).catch((error: Error) => {
         if (!closing.signal.aborted) reportProgress(error.message);

@@ -1,4 +1,7 @@
-/** One run: a system started, clients, one fault and its end, what clients were told, and what is there afterwards. */
+/**
+ * One run: starts a system and its clients, injects and removes one fault, and compares acknowledgements with
+ * stored rows.
+ */
 import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { loadavg } from "node:os";
@@ -18,13 +21,13 @@ import { startWriters, type Writers } from "./writers.ts";
 
 /** Before the fault: long enough for a rate to be seen. */
 const baselineMs = 3000;
-/** After somebody else acknowledged: long enough to see who else does. */
+/** After a new primary's first acknowledgement: long enough to detect a second writer. */
 const watchedMs = 8000;
-/** After the fault: whoever comes back and still thinks it leads has that long to say so. */
+/** After the fault: the time for a returning member that still acts as primary to reveal itself. */
 const returnMs = 10_000;
-/** Of the writers; the same in every run that was kept. */
+/** The writers' timeouts, which are the same in every recorded run. */
 const times = { connectTimeoutMs: 1000, statementTimeoutMs: 1500 } as const;
-/** Inside, nothing but the member is asked: a late acknowledgement is waited for. */
+/** Local clients connect only to the member, and wait for a late acknowledgement. */
 const insideStatementTimeoutMs = 5000;
 const outsideEveryMs = 40;
 const insideEveryMs = 60;
@@ -34,7 +37,7 @@ export interface RunRequest extends Surroundings {
   readonly system: System;
   readonly fault: FaultName;
   readonly round: number;
-  /** Where all that a run heard, and every log, is kept, for whoever doubts a figure; null: nowhere. */
+  /** The directory that keeps all responses and logs of a run as evidence; null: none. */
   readonly evidenceFolder: string | null;
 }
 
@@ -115,7 +118,7 @@ async function measureRunning(request: RunRequest, running: RunningSystem): Prom
   return figuresOf(evidence);
 }
 
-/** Three writers outside of all regions, each with another region's door first. */
+/** Three writers outside all regions, each preferring a different region's entry point. */
 function startOutside({ network, folder, regions }: RunningSystem, run: string): Writers {
   const urls = regions.map(({ writerUrl }) => writerUrl);
   const clients = regions.map(({ name }, index) => ({
@@ -129,7 +132,7 @@ function startOutside({ network, folder, regions }: RunningSystem, run: string):
   );
 }
 
-/** Beside the member that is to be struck, straight to it. */
+/** A writer next to the member that will fail, connected directly to it. */
 function startInside({ network, folder }: RunningSystem, run: string, region: SystemRegion): Writers {
   const place = network.regions.find(({ name }) => name === region.name);
   const clients = Array.from({ length: insideClients }, (_, index) => ({
@@ -179,8 +182,8 @@ async function untilWritten(writers: readonly Writers[], signal: AbortSignal): P
 }
 
 /**
- * Resolves `watchedMs` after somebody else acknowledged; where nobody does, when that can no longer be expected. A primary
- * that crashed and came back in place has settled when it was heard for as long.
+ * Resolves `watchedMs` after a new primary has acknowledged a write, or once that can no longer be expected.
+ * A primary that crashed and restarted in place has settled when it has acknowledged writes for as long.
  */
 async function untilSettled(
   { system, fault, signal }: RunRequest,
@@ -212,7 +215,7 @@ async function leader({ regions }: RunningSystem, signal: AbortSignal): Promise<
   return { member: String(member), epoch: Number(epoch) };
 }
 
-/** What a promise in time is in writes. */
+/** Converts an RPO in time to a number of writes. */
 function writesWithin(spanMs: number, regions: number): number {
   return Math.ceil(spanMs * (regions / outsideEveryMs + insideClients / insideEveryMs));
 }
@@ -223,7 +226,7 @@ function regionOf({ regions }: RunningSystem, { member }: Term): SystemRegion {
   return found;
 }
 
-/** Rows as the leader of the highest epoch has them, as far as any door leads to one; null: none does. */
+/** The rows of the reachable primary with the highest epoch; null: no entry point reaches a primary. */
 async function readBack(
   { regions }: RunningSystem,
   run: string,

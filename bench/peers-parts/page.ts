@@ -1,9 +1,9 @@
-/** The figures for people: a table for the terminal, and the page that is kept. Pure. */
+/** Formats the figures as a terminal table and as a documentation page. Pure. */
 import { type FaultName, faultTexts } from "./faults.ts";
 import type { Figures } from "./figures.ts";
 import { judgeTargets, type Row, summarize } from "./summary.ts";
 
-/** One run of the whole command, or several joined: what is written as JSON. */
+/** The JSON report of one invocation, or of several that were merged. */
 export interface Report {
   readonly schema: 1;
   readonly createdAt: string;
@@ -17,7 +17,7 @@ export interface Report {
 
 const faults = Object.keys(faultTexts) as FaultName[];
 
-/** Below it a median says little. */
+/** A median of fewer runs says little. */
 const fewRuns = 3;
 
 export function textOf(report: Report): string {
@@ -38,13 +38,13 @@ export function textOf(report: Report): string {
   return ["", ...lines, "", ...targets, "", report.machine].join("\n");
 }
 
-/** A run a line: it grows by lines when runs are joined. */
+/** One line per run, so that merging runs only adds lines. */
 export function dataOf({ runs, ...rest }: Report): string {
   const lines = runs.map((run) => `    ${JSON.stringify(run)}`).join(",\n");
   return `${JSON.stringify(rest, null, 2).slice(0, -2)},\n  "runs": [\n${lines}\n  ]\n}\n`;
 }
 
-/** `page`: its file's name, without the ending. */
+/** `page`: its file name, without the extension. */
 export function pageOf(report: Report, page: string): string {
   const rows = summarize(report.runs);
   const { roundTripMs = 0 } = report;
@@ -148,7 +148,7 @@ function daysOf(runs: readonly Figures[]): string {
   return [...new Set([days[0], days.at(-1)])].join(" to ");
 }
 
-/** By which such runs are made, however many commands they were asked for with. */
+/** One command that reproduces these runs, even if they came from several invocations. */
 function commandOf(rows: readonly Row[]): string {
   const list = (values: readonly string[]) => [...new Set(values)].join(",");
   const words = [

@@ -11,7 +11,10 @@ import { postgresPrograms } from "./requirements.ts";
 import type { RunningSystem, Surroundings, System } from "./system.ts";
 
 interface PatroniSettings {
-  /** `default`: as it comes. `fastest`: the least that its rule `loop_wait + 2 * retry_timeout <= ttl` and its floor permit. */
+  /**
+   * `default`: Patroni's defaults. `fastest`: the lowest values that its rule `loop_wait + 2 * retry_timeout
+   * <= ttl` and its minimums permit.
+   */
   readonly pace: "default" | "fastest";
   readonly mode: "asynchronous" | "synchronous" | "strict";
 }
@@ -81,7 +84,7 @@ async function start(
   };
 }
 
-/** Every member is known to every other by its state: Patroni promotes nobody whom it has not heard of, or who lags. */
+/** Waits until all members know each other's state, because Patroni promotes no unknown or lagging member. */
 async function untilKnown({ address }: PeerRegion, signal: AbortSignal): Promise<void> {
   const until = performance.now() + knownWithinMs;
   for (;;) {
@@ -103,7 +106,7 @@ function manager(lab: PeerLab, region: string) {
   return found;
 }
 
-/** Elections as with Holdfast's profile `fast`, and the priority that its etcd has: the same for all. */
+/** The same election timing and priority as Holdfast's etcd with the profile `fast`. */
 function addEtcd(lab: PeerLab, region: PeerRegion) {
   const member = ({ name, dir, address }: PeerRegion) => ({
     name,
@@ -122,7 +125,7 @@ function addEtcd(lab: PeerLab, region: PeerRegion) {
 function addPatroni(lab: PeerLab, region: PeerRegion, settings: PatroniSettings) {
   const file = join(region.dir, "patroni.yml");
   writeFileSync(file, stringify(configFor(lab, region, settings)), { mode: 0o644 });
-  // Whether it leads or follows: it says "I am (pg-west)" from its first loop on.
+  // Primary or standby, Patroni logs "I am (pg-west)" from its first loop on.
   const command = { program: "patroni", args: [file], readyText: "I am (" };
   return lab.add(region, "agent", "patroni", command);
 }

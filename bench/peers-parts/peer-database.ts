@@ -1,4 +1,4 @@
-/** The database that every peer is given alike, and questions to it. */
+/** The database that every peer gets, and queries against it. */
 import { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
@@ -7,8 +7,8 @@ import { type PeerLab, type PeerRegion, ports } from "./peer-lab.ts";
 const readyWithinMs = 180_000;
 
 /**
- * The database of the service, and the table by which Holdfast tells who leads: here a view that says the same of a peer,
- * by the timeline that it writes and the address that it has.
+ * The service's database, and the table from which Holdfast's clients learn the primary. For a peer, that
+ * table is a view of its timeline and address.
  */
 export async function prepareDatabase(lab: PeerLab, region: PeerRegion): Promise<void> {
   const members = lab.regions.map(({ address, member }) => `WHEN '${address}' THEN '${member}'`).join(" ");
@@ -25,7 +25,10 @@ export async function prepareDatabase(lab: PeerLab, region: PeerRegion): Promise
   );
 }
 
-/** Both standbys stream, and commits wait for them if they are to. A base backup streams as well, before it is a standby. */
+/**
+ * Waits until both standbys stream, and commits wait for them if configured. A base backup streams too,
+ * before it is a standby.
+ */
 export async function untilStreaming(
   region: PeerRegion,
   replication: "synchronous" | "asynchronous",
@@ -48,7 +51,9 @@ export async function untilRow(url: string, sql: string, signal: AbortSignal): P
   return row ?? {};
 }
 
-/** Resolves once it was done: a proxy that has just begun may lead to a standby. */
+/**
+ * Resolves once the statement has succeeded, because a proxy that has just started may route to a standby.
+ */
 export async function untilAnswered(
   url: string,
   sql: string,
@@ -83,12 +88,12 @@ export async function ask(url: string, sql: string): Promise<readonly pg.QueryRe
     await client.connect();
     return (await client.query(sql)).rows;
   } finally {
-    // At once: the farewell of a server that is gone never comes.
+    // Close immediately, because a dead server never completes a graceful shutdown.
     socket.destroy();
   }
 }
 
-/** The whole lab trusts: it is a network that nobody else reaches. */
+/** The whole lab uses trust authentication, because nothing else can reach its network. */
 export function adminUrl(address: string, database: string): string {
   return `postgres://postgres@${address}:${ports.postgres}/${database}`;
 }

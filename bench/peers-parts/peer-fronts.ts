@@ -1,4 +1,4 @@
-/** How clients come to a peer: a proxy and the service in each region, and what the doors are called. */
+/** How clients reach a peer: a proxy and the service in each region, and the URLs of those entry points. */
 import { fileURLToPath } from "node:url";
 import { addProxy, type Checks } from "./haproxy.ts";
 import { untilRow } from "./peer-database.ts";
@@ -18,7 +18,7 @@ export function systemRegions(lab: PeerLab): SystemRegion[] {
   }));
 }
 
-/** Proxies and services: up when every region's proxy leads to the writer. */
+/** Starts the proxies and services, and resolves when every region's proxy routes to the primary. */
 export async function startFronts(lab: PeerLab, checks: Checks, signal: AbortSignal): Promise<void> {
   for (const region of lab.regions) {
     addProxy(lab, region, checks).start();

@@ -1,4 +1,7 @@
-/** The ground that peers stand on: the same networks as Holdfast's lab, a folder, processes, and their end. */
+/**
+ * The environment of the peers: the same networks as Holdfast's lab, a directory, processes, and their
+ * cleanup.
+ */
 import type { ChildProcess } from "node:child_process";
 import { chmodSync, chownSync, cpSync, existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -24,7 +27,7 @@ export interface PeerRegion {
   readonly name: string;
   readonly place: NetworkSite;
   readonly address: string;
-  /** Of the unprivileged user, as everything in it. */
+  /** Owned by the unprivileged user, like everything in it. */
   readonly dir: string;
   readonly member: string;
   readonly dataDir: string;
@@ -76,7 +79,7 @@ export class PeerLab {
     this.#hub = await makeDistantNetwork(this.network, links, join(this.root, "hub.json"));
   }
 
-  /** Below the root, for the unprivileged user; its path. */
+  /** Creates a directory below the root for the unprivileged user, and returns its path. */
   makeFolder(...names: string[]): string {
     const path = join(this.root, ...names);
     mkdirSync(path, { recursive: true, mode: 0o700 });
@@ -84,7 +87,7 @@ export class PeerLab {
     return path;
   }
 
-  /** PostgreSQL elsewhere than in a region's `dataDir`, to be ended with the rest. */
+  /** Registers a PostgreSQL outside a region's `dataDir`, to be stopped with the rest. */
   addDataDir(path: string): void {
     this.#dataDirs.push(path);
     this.#writeState();
@@ -107,7 +110,7 @@ export class PeerLab {
       ...rest,
       env: { HOME: dir, TMPDIR: dir, ...env },
       logFile: join(dir, `${title}.log`),
-      // `nsenter` again: where, and as whom.
+      // `nsenter` selects the network namespace and the user.
       prefix: [
         ...place.prefix,
         `--wd=${dir}`,
@@ -135,7 +138,7 @@ export class PeerLab {
       if (existsSync(spec.logFile)) cpSync(spec.logFile, join(to, spec.region, basename(spec.logFile)));
   }
 
-  /** With what the processes said last that have ended unasked. */
+  /** Adds the last output of the processes that exited unexpectedly. */
   explain(error: Error): Error {
     const tails = this.#processes.map(
       (one) => `--- ${one.spec.name}${one.pid === null ? " (it has ended)" : ""}\n${one.logTail(6)}`,
@@ -143,9 +146,9 @@ export class PeerLab {
     return new Error([error.message, ...tails].join("\n"), { cause: error });
   }
 
-  /** Everything ended and removed; resolves when it is so. */
+  /** Resolves when everything is stopped and removed. */
   async close(): Promise<void> {
-    // Who would start PostgreSQL again goes first.
+    // Processes that would restart PostgreSQL are killed first.
     for (const one of this.#processes) one.kill("SIGKILL");
     await Promise.all(this.#processes.map((one) => one.gone()));
     await Promise.all(this.#dataDirs.map((dataDir) => terminateServer(dataDir)));

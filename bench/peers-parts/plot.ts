@@ -1,4 +1,4 @@
-/** Write gaps as a picture: a group of lines a fault, a line a system, from the median to the longest. Pure. */
+/** Plots write gaps: one group per fault, and one line per system from the median to the maximum. Pure. */
 import { type FaultName, faultTexts } from "./faults.ts";
 import type { Row } from "./summary.ts";
 

@@ -1,4 +1,4 @@
-/** What this machine lacks to hold the peers, and how to mend it. */
+/** What this machine lacks to run the peers, and how to fix it. */
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -19,7 +19,7 @@ const tools: Readonly<Record<System["family"], Readonly<Record<string, string>>>
   },
 };
 
-/** Empty: nothing. Else one sentence each. */
+/** One sentence for each missing requirement. */
 export function whatPeersMiss(systems: readonly System[]): readonly string[] {
   const missing = [...missingForNetworks()];
   if (!existsSync(join(postgresPrograms, "postgres")))
@@ -30,7 +30,7 @@ export function whatPeersMiss(systems: readonly System[]): readonly string[] {
   return missing;
 }
 
-/** What was compared, as the programs say themselves; empty for what is not installed. */
+/** The versions that the compared programs report; empty for one that is not installed. */
 export function versions(): Readonly<Record<string, string>> {
   const ask = (tool: string, ...args: string[]) => {
     const { stdout } = spawnSync(findTool(tool) ?? tool, args, { encoding: "utf8", timeout: 20_000 });

@@ -1,4 +1,4 @@
-/** Runs of one system and one fault taken together, and the targets that they are held against. Pure. */
+/** Aggregates the runs of each system and fault, and checks them against the targets. Pure. */
 import { median } from "../parts/median.ts";
 import { type FaultName, faultTexts } from "./faults.ts";
 import type { Figures } from "./figures.ts";
@@ -7,9 +7,12 @@ export interface Row {
   readonly system: string;
   readonly fault: FaultName;
   readonly runs: number;
-  /** Runs in which writes came back while the fault lasted. */
+  /** Runs in which writes resumed during the fault. */
   readonly recovered: number;
-  /** Of all runs, one that did not come back being the longest; null: it did not. */
+  /**
+   * The median of all runs, in which one that never recovered is the longest; null: the median run did not
+   * recover.
+   */
   readonly gapMedianMs: number | null;
   readonly gapMaxMs: number | null;
   readonly newPrimaryMedianMs: number | null;
@@ -19,14 +22,14 @@ export interface Row {
   readonly acknowledged: number;
   readonly lost: number;
   readonly lostMax: number;
-  /** Of a run, by what the system promises; null: it promises nothing. */
+  /** The writes per run that the system's guarantee allows it to lose; null: it guarantees nothing. */
   readonly mayLose: number | null;
   readonly safeFailed: number;
   readonly unsafeFailed: number;
   readonly requests: number;
-  /** Of the machine, before the busiest run: figures of a busy one are the machine's. */
+  /** The machine's highest load before a run. On a busy machine, the figures reflect the machine. */
   readonly loadMax: number;
-  /** Runs that prove nothing, such as those of a machine that was too busy. */
+  /** Inconclusive runs, such as those on a machine that was too busy. */
   readonly doubtful: number;
 }
 
@@ -69,7 +72,7 @@ function rowOf(system: string, fault: FaultName, own: readonly Figures[]): Row {
   };
 }
 
-/** null counts as endless. */
+/** null counts as infinite. */
 export function medianGap(values: readonly (number | null)[]): number | null {
   const value = median(values.map((one) => one ?? Number.POSITIVE_INFINITY));
   return Number.isFinite(value) ? value : null;
@@ -97,7 +100,7 @@ const comparisons = [
   ]),
 ];
 
-/** Those that can be judged by what was run. */
+/** The targets that the completed runs can judge. */
 export function judgeTargets(rows: readonly Row[]): readonly Target[] {
   const rowOf = (system: string, fault: FaultName) =>
     rows.find((row) => row.system === system && row.fault === fault);
@@ -130,7 +133,7 @@ export function judgeTargets(rows: readonly Row[]): readonly Target[] {
   return [...ratios, ...safe];
 }
 
-/** How many times the other's is longer; one that did not end is the longer one. */
+/** How many times longer the other gap is; a gap that never closed is the longer one. */
 function ratioOf(own: number | null, other: number | null): number {
   if (own === null) return 0;
   return other === null ? Number.POSITIVE_INFINITY : other / own;

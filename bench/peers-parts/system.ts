@@ -1,4 +1,7 @@
-/** What is compared: something that keeps three copies of PostgreSQL in three regions, and clients' ways to its writer. */
+/**
+ * A system under comparison: it manages three PostgreSQL members in three regions, and routes clients to the
+ * primary.
+ */
 
 import type { Network } from "../../src/lab/net/network.ts";
 import type { LabProcess } from "../../src/lab/process.ts";
@@ -10,11 +13,14 @@ export interface System {
   readonly settings: string;
   readonly family: "holdfast" | "patroni" | "pg_auto_failover";
   readonly replication: "synchronous" | "asynchronous";
-  /** Acknowledged writes of so long a time may be lost; null: it promises nothing. */
+  /** The time span of acknowledged writes that may be lost; null: it guarantees nothing. */
   readonly rpoMs: number | null;
-  /** How long a failover may take before we no longer wait for it. */
+  /** How long the benchmark waits for a failover. */
   readonly patienceMs: number;
-  /** Resolves when every copy streams and clients reach the writer; rejects, with everything removed, when that does not come. */
+  /**
+   * Resolves when every standby streams and clients reach the primary; otherwise removes everything and
+   * rejects.
+   */
   start(surroundings: Surroundings): Promise<RunningSystem>;
 }
 
@@ -31,18 +37,18 @@ export interface RunningSystem {
   readonly network: Network;
   /** Only Holdfast runs in its own lab. */
   readonly lab?: Lab;
-  /** For files of whoever measures; goes with the system. */
+  /** A directory for the benchmark's files, which is removed with the system. */
   readonly folder: string;
   readonly regions: readonly SystemRegion[];
   /** Processes of the region that are started again when it returns; PostgreSQL is a child of one of them. */
   processes(region: string): readonly LabProcess[];
-  /** Whoever decides about the region's PostgreSQL, PostgreSQL itself left out. */
+  /** The processes that manage the region's PostgreSQL, excluding PostgreSQL itself. */
   managers(region: string): readonly number[];
-  /** Asks for a planned change to another region; resolves when it was taken up or done. */
+  /** Requests a switchover to another region; resolves when it is accepted or done. */
   switchOver(from: string, signal: AbortSignal): Promise<void>;
-  /** Copies what its processes wrote of themselves into `to`, which is made. */
+  /** Creates `to`, and copies the logs of the system's processes into it. */
   keepLogs(to: string): void;
-  /** Resolves when the region is on its way back. */
+  /** Resolves when the region has started to recover. */
   returnRegion(region: string): Promise<void>;
   close(): Promise<void>;
 }
@@ -53,9 +59,9 @@ export interface SystemRegion {
   readonly neighbourOf?: string;
   readonly member: string;
   readonly dataDir: string;
-  /** As an application is told: the edge or the proxy of the region, which leads to the writer wherever it is. */
+  /** An application's connection string: the region's edge or proxy, which routes to the current primary. */
   readonly writerUrl: string;
-  /** Straight to the member, past every edge and proxy. */
+  /** A direct connection to the member, bypassing every edge and proxy. */
   readonly directUrl: string;
   /** The port for clients of other regions, if it is not PostgreSQL's own. */
   readonly gatePort?: number;

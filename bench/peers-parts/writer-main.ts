@@ -1,4 +1,7 @@
-/** `node writer-main.ts --config FILE`: writes row after row and notes who acknowledged what, until its stdin ends. */
+/**
+ * `node writer-main.ts --config FILE`: inserts rows and records which primary acknowledged each, until its
+ * stdin closes.
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
@@ -9,7 +12,7 @@ import { WriterSession } from "./writer-session.ts";
 const { values } = parseArgs({ options: { config: { type: "string" } } });
 const config = JSON.parse(readFileSync(values.config ?? "", "utf8")) as WriterConfig;
 
-/** Else a refused connection would spin. */
+/** Without a pause, a refused connection would cause a busy loop. */
 const pauseMs = 25;
 const liveMs = 100;
 
@@ -21,7 +24,7 @@ let stalledMs = 0;
 let lookedAt = monotonicNow();
 
 process.stdin.on("end", () => stopping.abort()).resume();
-// Ctrl-C reaches the whole group: what to do then is our parent's decision.
+// Ctrl-C reaches the whole process group, and the parent decides what to do.
 process.on("SIGINT", () => undefined);
 const telling = setInterval(() => {
   const now = monotonicNow();
@@ -54,7 +57,7 @@ async function run(client: WriterClient): Promise<void> {
     } catch (error) {
       const because = error instanceof Error ? error.message : String(error);
       failures[because] = (failures[because] ?? 0) + 1;
-      // It may lead to a member that is no longer the writer.
+      // The session may be connected to a member that is no longer primary.
       session?.end();
       session = null;
       at++;

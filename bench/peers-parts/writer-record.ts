@@ -1,11 +1,14 @@
-/** What the writers were told: between the process that writes and whoever measures. */
+/** The records that the writer process exchanges with the benchmark. */
 
 export interface WriterConfig {
   /** Names the run: prefix of every row. */
   readonly run: string;
   readonly clients: readonly WriterClient[];
   readonly connectTimeoutMs: number;
-  /** Of one write, its wait for standbys included. On our side only: a server that gives up calls it a success. */
+  /**
+   * The timeout of one write, including its wait for standbys. Client-side only, because a server that
+   * cancels the wait reports success.
+   */
   readonly statementTimeoutMs: number;
   readonly recordFile: string;
 }
@@ -14,17 +17,17 @@ export interface WriterClient {
   readonly name: string;
   /** Tried in turn; the next when one has failed. */
   readonly urls: readonly string[];
-  /** From one write to the next, unless the answer takes longer. */
+  /** The interval between writes, unless a response takes longer. */
   readonly everyMs: number;
 }
 
-/** Who acknowledged. Epochs of peers are timelines. */
+/** The primary that acknowledged a write. For peers, the epoch is the timeline. */
 export interface Term {
   readonly member: string;
   readonly epoch: number;
 }
 
-/** CLOCK_MONOTONIC of the host, ms, which is one for all of its processes. */
+/** Times are the host's CLOCK_MONOTONIC in ms, which all of its processes share. */
 export interface Acknowledgement extends Term {
   readonly client: string;
   readonly number: number;
@@ -32,17 +35,19 @@ export interface Acknowledgement extends Term {
   readonly doneAt: number;
 }
 
-/** A line of it every 100 ms, while the writers run. */
+/** Printed as one line every 100 ms while the writers run. */
 export interface LiveWriters {
   readonly terms: readonly (Term & { readonly firstAt: number; readonly lastAt: number })[];
   readonly acknowledged: number;
-  /** What was said -> how often. */
+  /** Error message -> its count. */
   readonly failures: Readonly<Record<string, number>>;
 }
 
 export interface WriterRecord extends Pick<LiveWriters, "failures"> {
   readonly acknowledgements: readonly Acknowledgement[];
-  /** Longest time that the process itself did not run: more than a fraction of a second, and the figures are the machine's. */
+  /**
+   * The longest stall of the writer process. Above a fraction of a second, the figures reflect the machine.
+   */
   readonly stalledMs: number;
 }
 

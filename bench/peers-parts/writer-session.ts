@@ -1,9 +1,12 @@
-/** One writer's session with PostgreSQL: an end to every wait, and no more certainty than there is. */
+/**
+ * One writer's PostgreSQL session: every wait has a timeout, and a doubtful commit is never reported as a
+ * success.
+ */
 import { Socket } from "node:net";
 import pg from "pg";
 import type { Term, WriterConfig } from "./writer-record.ts";
 
-/** As the orders service does it: who leads here and now is a part of the statement, and of the row. */
+/** As in the orders service, the statement reads the current primary, and stores it in the row. */
 const write = `INSERT INTO bench_writes (run, client, number, epoch, member)
   SELECT $1, $2, $3, epoch, member FROM (SELECT epoch, member FROM holdfast.epoch ORDER BY epoch DESC LIMIT 1) leader
   RETURNING epoch, member`;
@@ -18,7 +21,8 @@ export class WriterSession {
     this.#socket = socket;
     client.on("error", () => undefined);
     client.on("notice", ({ routine, message }) => {
-      // A cancelled wait for standbys: PostgreSQL calls it a success, and nobody else has the row (patroni#1412).
+      // A cancelled wait for standbys: PostgreSQL reports success, but no other member has the row
+      // (patroni#1412).
       if (routine === "SyncRepWaitForLSN") this.#doubt = message ?? "not replicated";
     });
   }
@@ -58,7 +62,7 @@ export class WriterSession {
     return { member: row.member, epoch: Number(row.epoch) };
   }
 
-  /** At once: whoever waits for PostgreSQL's farewell waits for ever when its region is gone. */
+  /** Closes immediately, because a graceful shutdown waits forever if the server's region is gone. */
   end(): void {
     this.#socket.destroy();
   }

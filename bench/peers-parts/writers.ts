@@ -1,4 +1,4 @@
-/** Writers as a process of their own, in a network of their own. */
+/** Runs the writers in a separate process and network. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -7,13 +7,13 @@ import { fileURLToPath } from "node:url";
 import type { LiveWriters, WriterConfig, WriterRecord } from "./writer-record.ts";
 
 const main = fileURLToPath(new URL("./writer-main.ts", import.meta.url));
-/** Beyond the longest write: writing the record. */
+/** Time to save the record, in addition to the longest write. */
 const writeMs = 10_000;
 
 export interface Writers extends AsyncDisposable {
   readonly pid: number;
   latest(): LiveWriters;
-  /** Nothing more is written; resolves with everything that was acknowledged. */
+  /** Stops writing, and resolves with every acknowledgement. */
   stop(): Promise<WriterRecord>;
 }
 
@@ -24,7 +24,7 @@ export function startWriters(config: WriterConfig, prefix: readonly string[]): W
   const [command, ...args] = [...prefix, process.execPath, main, "--config", configFile];
   const child = spawn(command, args, { stdio: ["pipe", "pipe", "inherit"] });
   const gone = once(child, "exit");
-  // Told by `stop`, not by an unhandled rejection in the meantime.
+  // The error is reported by `stop`, not as an unhandled rejection in the meantime.
   gone.catch(() => undefined);
   child.stdin.on("error", () => undefined);
   let latest: LiveWriters = { terms: [], acknowledged: 0, failures: {} };

@@ -1,11 +1,11 @@
-/** What the bench asks of both tools. */
+/** The interface that the benchmark needs from both tools. */
 import type { SpanMs, WallMs } from "../../src/core/model/time.ts";
 import type { Database } from "../../src/ports/database.ts";
 
 export const hour = AbortSignal.timeout(3_600_000);
 
 export interface Restore {
-  /** Until a server takes writes. */
+  /** Until a server accepts writes. */
   readonly ms: SpanMs;
   readonly rows: number;
   /** Absent: the tool predicts nothing, or has restored nothing before. */
@@ -13,12 +13,12 @@ export interface Restore {
 }
 
 export interface Archiver extends Disposable {
-  /** Of the member, from its start on. */
+  /** The member's settings, from its start. */
   readonly settings: Readonly<Record<string, string>>;
   /** Takes a base backup, and archives from then on. Resolves with the duration of the backup. */
   begin(member: Database): Promise<SpanMs>;
   /** Resolves when the archive has all WAL up to now. */
   catchUp(): Promise<void>;
-  /** Into an empty folder, which is removed afterwards. */
+  /** Restores into an empty directory, which is removed afterwards. */
   restore(to: WallMs): Promise<Restore>;
 }

@@ -1,4 +1,4 @@
-/** Holdfast's archive of a member of the lab, in a folder: what an agent does, without its lease. */
+/** Holdfast's archive of a lab member in a directory: an agent's work, without its lease. */
 import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -21,7 +21,7 @@ export class HoldfastArchiver implements Archiver {
   readonly #ending = new AbortController();
   #member: Database | null = null;
   #last: Promise<ArchivedUpTo | null> = Promise.resolve(null);
-  /** Of the trial restore. */
+  /** The rates that the trial restore measured. */
   #rates: ReturnType<typeof ratesOf> | null = null;
 
   constructor(lab: Lab, binDir: string) {
@@ -44,7 +44,7 @@ export class HoldfastArchiver implements Archiver {
     const go = async () => {
       for (;;) await pause(shipEveryMs, undefined, { signal }).then(() => this.catchUp());
     };
-    // A failure is that of the next `catchUp` too.
+    // A failure also rejects the next `catchUp`.
     go().catch(() => undefined);
     return performance.now() - began;
   }

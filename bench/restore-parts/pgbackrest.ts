@@ -1,4 +1,4 @@
-/** Debian's pgBackRest on a member of the lab: its archive, a backup, and a restore into a folder of its own. */
+/** Debian's pgBackRest on a lab member: its archive, a backup, and a restore into a separate directory. */
 import { type ExecFileOptions, execFile } from "node:child_process";
 import { chownSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -61,7 +61,7 @@ pg1-database=postgres
     };
   }
 
-  /** From then on it archives: like Holdfast, not while the data is loaded. */
+  /** Archiving starts once this file exists: as with Holdfast, not while the data is loaded. */
   get #begun(): string {
     return join(this.#lab.root, "pgbackrest", "begun");
   }
@@ -80,7 +80,7 @@ pg1-database=postgres
     const began = performance.now();
     await this.#run("--type=full", "backup");
     const backupMs = performance.now() - began;
-    // It knows the end of a backup to the second, and restores no moment within that.
+    // pgBackRest records a backup's end in whole seconds, and cannot restore to a time within that second.
     await pause(1000);
     return backupMs;
   }

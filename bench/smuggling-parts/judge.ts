@@ -1,16 +1,17 @@
 /**
- * What a proxy passed on, judged by a reader of its own: not by our edge's, which is among the judged.
+ * Judges what a proxy forwarded with an independent parser, because the edge's own is under test.
  *
- * Clean: only what RFC 9112 lets a sender write, so that no reader behind can take it for something else.
+ * A request is clean if it has only what RFC 9112 lets a sender write, so that no downstream parser can
+ * misread it.
  */
 
 export type Treatment =
   | { readonly kind: "refused" }
-  /** As one request, written cleanly. */
+  /** Forwarded as one clean request. */
   | { readonly kind: "one" }
-  /** The proxy read it as more than one, and wrote each cleanly: all behind it read the same. */
+  /** The proxy parsed several requests, and forwarded each cleanly, so all downstream parsers agree. */
   | { readonly kind: "several" }
-  /** Somebody behind could read it otherwise. */
+  /** A downstream parser could read it differently. */
   | { readonly kind: "doubtful"; readonly because: string };
 
 export function judge(heard: string): Treatment {
@@ -24,7 +25,7 @@ export function judge(heard: string): Treatment {
   return { kind: requests === 1 ? "one" : "several" };
 }
 
-/** null: more is to come. */
+/** Whether the recorded bytes are complete, or more are expected. */
 export function isWhole(heard: string): boolean {
   for (let rest = heard; rest !== ""; ) {
     const read = readOne(rest);

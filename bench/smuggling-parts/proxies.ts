@@ -1,4 +1,7 @@
-/** The three proxies before the recording origin, each as it is usually set up with kept connections behind it. */
+/**
+ * The three proxies in front of the recording origin, each in its usual setup with keep-alive upstream
+ * connections.
+ */
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -1,10 +1,10 @@
-/** An origin that writes down all bytes that it hears, and a client that sends any bytes. */
+/** An origin that records all bytes that it receives, and a client that sends arbitrary bytes. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
 import { isWhole } from "./judge.ts";
 
-/** Proxies send what they send within a few milliseconds; whoever waits for more of a body waits for ever. */
+/** Proxies forward within a few milliseconds, and one that waits for more of a body waits forever. */
 const silentForMs = 100;
 const ok = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\nconnection: close\r\n\r\nok";
 
@@ -39,7 +39,7 @@ export async function startRecorder() {
       texts = [];
       lastAt = 0;
     },
-    /** When nothing more comes. */
+    /** Resolves once no more bytes arrive. */
     async heard() {
       while (performance.now() - lastAt < silentForMs) await pause(10);
       return texts.join("");
@@ -51,7 +51,7 @@ export async function startRecorder() {
   };
 }
 
-/** Until the connection is closed, or nothing came for a moment. */
+/** Resolves when the connection closes, or has been idle for a moment. */
 export async function send(port: number, bytes: string): Promise<void> {
   const socket = connect({ host: "127.0.0.1", port });
   await new Promise<void>((resolve) => {

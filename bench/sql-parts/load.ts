@@ -1,4 +1,4 @@
-/** Load on several routes, in turns so short that all of them meet the same machine. */
+/** Load on several routes, in turns so short that all of them see the same machine conditions. */
 import { execFile } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,15 +9,15 @@ import { password } from "../../test/edge/parts/postgres.ts";
 import { median } from "../parts/median.ts";
 
 export interface Route {
-  /** Its own, because a paused client keeps its row locks. */
+  /** Each route has its own database, because a paused client keeps its row locks. */
   readonly database: string;
   readonly name: string;
   readonly port: number;
-  /** Of the proxy's processes. */
+  /** The proxy's process IDs. */
   readonly pids: readonly number[];
 }
 
-/** Of one route in one round. */
+/** The measurement of one route in one round. */
 export interface Sample {
   readonly name: string;
   readonly perSecond: number;

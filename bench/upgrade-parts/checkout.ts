@@ -1,4 +1,7 @@
-/** Another version of this repository, ready to run: a folder that is there, or a commit that is checked out for the time. */
+/**
+ * Another version of this repository, ready to run: an existing directory, or a temporary checkout of a
+ * commit.
+ */
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -7,7 +10,7 @@ import { packageDirectory } from "../../src/host/program-file.ts";
 
 export interface Checkout extends Disposable {
   readonly folder: string;
-  /** What its `--version` says. */
+  /** The output of its `--version`. */
   readonly version: string;
 }
 

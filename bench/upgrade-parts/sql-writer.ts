@@ -1,13 +1,15 @@
-/** A client of PostgreSQL through the edges: one row after the other, each sent again until it is acknowledged. */
+/** A PostgreSQL client that inserts rows through the edges, and retries each until it is acknowledged. */
 import { setTimeout as pause } from "node:timers/promises";
 import pg from "pg";
 
 export interface SqlFigures {
   readonly acknowledged: number;
-  /** Acknowledged, and not there at the end. */
+  /** Acknowledged rows that are missing at the end. */
   readonly lost: number;
   readonly longestWaitMs: number;
-  /** Statements that had to be sent again -> how many. A session ends when its edge or its writer changes. */
+  /**
+   * Statements that had to be retried -> their count. A session closes when its edge or the primary changes.
+   */
   readonly repeated: Readonly<Record<string, number>>;
 }
 

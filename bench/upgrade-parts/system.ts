@@ -1,4 +1,4 @@
-/** Three regions that are started by the commands of the guide, each by those of the version that it is on. */
+/** Three regions that are started with the guide's commands, each in the version that it currently runs. */
 import { execFile } from "node:child_process";
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
@@ -27,7 +27,7 @@ export class MixedSystem {
   readonly #processes = new Map<string, LabProcess>();
   readonly #on = new Map<string, Checkout>();
   #observer: Observer | null = null;
-  /** Ends everything when this process is killed. */
+  /** Stops everything if this process is killed. */
   #reaper: Reaper | null = null;
 
   constructor(layout: LabLayout, topology: Topology, signal: AbortSignal) {
@@ -69,7 +69,7 @@ export class MixedSystem {
         this.#run(region, "etcd", args, "serving client traffic", {}, "etcd");
       }
     }
-    // The version that begins makes the secrets, and one process alone, as the guide says.
+    // A single process of the initial version creates the secrets, as the guide says.
     const [first] = regions as [RegionLayout];
     await this.#startAgent(first, version);
     while (!existsSync(join(secretsDir, "postgres.json")))
@@ -94,8 +94,8 @@ export class MixedSystem {
   }
 
   /**
-   * As the guide has it: whoever leads hands over first. Then the agent is ended, which leaves its standby running, the fencer,
-   * and the edge, whose clients go to another one.
+   * Follows the guide: a primary switches over first. Then the agent stops, which leaves its standby running,
+   * then the fencer, and the edge, whose clients move to another one.
    */
   async replace(region: RegionLayout, version: Checkout): Promise<void> {
     if (this.primary === region) await this.handOver(region);
@@ -115,7 +115,7 @@ export class MixedSystem {
     await this.untilRedundant();
   }
 
-  /** Power is gone, and comes back with the version that it had. */
+  /** Simulates a power cut, after which the region returns with the same version. */
   async killAndReturn(region: RegionLayout): Promise<void> {
     const { epoch = 0 } = this.observer.seen.leases.get(dataStoreName) ?? {};
     const ended = (["service", "agent", "fencer", "edge"] as const).map((role) => {
@@ -141,12 +141,12 @@ export class MixedSystem {
     return untilRedundant(this.observer, this.#topology, redundantWithinMs, this.#signal);
   }
 
-  /** What a person types, in the version of `region`, whose agent is asked. */
+  /** Runs a CLI command in the version of `region`, against its agent. */
   ask(region: RegionLayout, command: string, ...args: readonly string[]) {
     return this.askWith(this.#on.get(region.name) as Checkout, command, ...args, "--agent", region.name);
   }
 
-  /** What a person types in another version, who asks any agent. */
+  /** Runs a CLI command in another version, against any agent. */
   askWith({ folder }: Checkout, command: string, ...args: readonly string[]) {
     const { topologyFile, secretsDir } = this.layout;
     const connection = ["--topology", topologyFile, "--token-file", join(secretsDir, "token")];
@@ -183,7 +183,7 @@ export class MixedSystem {
     return `postgres://app:${encodeURIComponent(postgres.app)}@127.0.0.1:${port}/orders`;
   }
 
-  /** Ends of processes that nobody asked for. */
+  /** Processes that exited unexpectedly. */
   get restarts(): readonly string[] {
     return [...this.#processes].filter(([, { crashes }]) => crashes.length > 0).map(([name]) => name);
   }

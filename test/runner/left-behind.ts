@@ -1,8 +1,8 @@
 /**
- * What a run of tests has started and not ended, made and not removed.
+ * Finds the processes and files that a test run has left behind.
  *
  * LEFT-1. Every child inherits the mark in its environment, however it was started, and keeps it when its parent is gone.
- * LEFT-2. PostgreSQL gets an environment without it: it is known by where it works, which is below the run's own folder.
+ * LEFT-2. PostgreSQL gets an environment without it: it is identified by its working directory, which is below that of the run.
  */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 
