@@ -80,7 +80,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
     },
   );
 
-  await fact("empty members are seeded, stream, and bear incarnations of their own", async (t) => {
+  await fact("empty members are seeded, stream, and have their own incarnations", async (t) => {
     const took: number[] = [];
     for (const each of [pgB, pgC]) {
       const began = performance.now();
@@ -100,7 +100,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
     await eventually(pgA, (seen) => seen.replicas.filter((each) => each.streaming).length === 2);
   });
 
-  await fact("a commit waits for a standby, and goes on when there is one", async () => {
+  await fact("a commit waits for a standby, and completes once there is one", async () => {
     ok(await pgA.setQuorum({ epoch: 1, acknowledgements: 1, standbys: [b] }, within(5000)));
     const seen = await pgA.inspect(500);
     assert.deepEqual(seen.waitsFor, { acknowledgements: 1, standbys: [b] });
@@ -156,7 +156,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
     ok(await pgA.setQuorum({ epoch: 1, acknowledgements: 1, standbys: [b, c] }, within(5000)));
   });
 
-  await fact("a sealed standby's position stands still while its primary goes on", async (t) => {
+  await fact("a sealed standby's position stays fixed while its primary keeps writing", async (t) => {
     const load = await startLoad(place, a, 4);
     const took: number[] = [];
     for (let basis = 11; basis <= 15; basis += 1) {
@@ -179,7 +179,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
     report(t, "seal under load", took);
   });
 
-  await fact("a standby that is started sealed tells all that it has", async (t) => {
+  await fact("a standby that is started sealed reports the position of all of its WAL", async (t) => {
     const took: number[] = [];
     for (let round = 0; round < 5; round += 1) {
       const before = await settled(pgA, pgC);
@@ -249,7 +249,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
     },
   );
 
-  await fact("leadership moves in order, losing nothing, five times over", async (t) => {
+  await fact("five consecutive switchovers lose no write", async (t) => {
     const took = {
       prepareStop: [] as number[],
       stopGracefully: [] as number[],
@@ -273,7 +273,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
     for (const what of Object.keys(took) as (keyof typeof took)[]) report(t, what, took[what]);
   });
 
-  await fact("a stalled member is hung, and ends", async () => {
+  await fact("a stalled member is reported as hung, and can be killed", async () => {
     // The last switchover left c in the lead and b behind it.
     place.stall(b);
     await eventually(pgB, (seen) => seen.state === "hung");
@@ -315,7 +315,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
     },
   );
 
-  await fact("nobody follows a member that does not lead the epoch", async () => {
+  await fact("a standby refuses to follow a member that is not the epoch's primary", async () => {
     const wrong = await pgB.follow({ upstream: place.upstream(c, 9), promotedAt: null }, within(3000));
     assert.equal(wrong.kind, "failed");
     const early = await pgB.follow({ upstream: place.upstream(a, 10), promotedAt: null }, within(3000));

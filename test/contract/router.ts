@@ -56,11 +56,11 @@ export function routerContract(
       });
     };
 
-    inCase("before the first table there is none", async ({ router }) => {
+    inCase("a router has no current table before the first one is applied", async ({ router }) => {
       assert.equal(await router.current(deadline()), null);
     });
 
-    inCase("it says what it goes by, and that it does nothing else", async ({ router, make }) => {
+    inCase("a router reports its current table, and no drift from it", async ({ router, make }) => {
       const goesBy = async () => {
         const { table, drift } = await router.inspect(deadline());
         return { table, drift };
@@ -72,20 +72,17 @@ export function routerContract(
       assert.deepEqual(await goesBy(), { table: { epoch, generation, digest }, drift: [] });
     });
 
-    inCase("it answers for every ability that a table can ask for", async ({ router }) => {
+    inCase("a router declares every ability that a table can require", async ({ router }) => {
       assert.deepEqual(Object.keys(router.abilities), [...capabilityNames]);
       for (const [name, { how }] of Object.entries(router.abilities)) assert.ok(how.length > 10, name);
     });
 
-    inCase(
-      "a table that is applied is the current one, and requests go by it",
-      async ({ router, make, ask }) => {
-        const first = signed(make(1));
-        assert.deepEqual(await router.apply(first, deadline()), { kind: "applied", generation: 1 });
-        assert.deepEqual(await router.current(deadline()), first);
-        if (hasHttp) assert.equal(await ask(), "west");
-      },
-    );
+    inCase("an applied table becomes the current one, and routes requests", async ({ router, make, ask }) => {
+      const first = signed(make(1));
+      assert.deepEqual(await router.apply(first, deadline()), { kind: "applied", generation: 1 });
+      assert.deepEqual(await router.current(deadline()), first);
+      if (hasHttp) assert.equal(await ask(), "west");
+    });
 
     inCase("the same table again changes nothing", async ({ router, make }) => {
       await router.apply(signed(make(1)), deadline());
@@ -93,7 +90,7 @@ export function routerContract(
     });
 
     inCase(
-      "an older table is refused, and so is another of the same number (TABLE-1)",
+      "an older table is refused, and so is a different one with the same generation (TABLE-1)",
       async ({ router, make, ask }) => {
         const current = signed(make(5, { epoch: 2 }));
         await router.apply(current, deadline());
@@ -111,20 +108,17 @@ export function routerContract(
       },
     );
 
-    inCase(
-      "a table with another's signature, or none that fits, is refused (TABLE-2)",
-      async ({ router, make }) => {
-        const stranger = generateKeyPairSync("ed25519").privateKey.export({ type: "pkcs8", format: "pem" });
-        const forged = signTable(make(1), keyId, stranger as string);
-        const good = signed(make(1));
-        const altered: SignedTable = { ...good, table: { ...good.table, because: "altered" } };
-        for (const bad of [forged, altered, { ...good, keyId: "unknown" }])
-          assert.equal((await router.apply(bad, deadline())).kind, "refused");
-        assert.equal(await router.current(deadline()), null);
-      },
-    );
+    inCase("a table with a foreign or invalid signature is refused (TABLE-2)", async ({ router, make }) => {
+      const stranger = generateKeyPairSync("ed25519").privateKey.export({ type: "pkcs8", format: "pem" });
+      const forged = signTable(make(1), keyId, stranger as string);
+      const good = signed(make(1));
+      const altered: SignedTable = { ...good, table: { ...good.table, because: "altered" } };
+      for (const bad of [forged, altered, { ...good, keyId: "unknown" }])
+        assert.equal((await router.apply(bad, deadline())).kind, "refused");
+      assert.equal(await router.current(deadline()), null);
+    });
 
-    inCase("a table that leaves nobody to serve, or serves where it may not, is refused", async (it) => {
+    inCase("a table without targets, or with a target in a disallowed region, is refused", async (it) => {
       const { router, make, ask } = it;
       await router.apply(signed(make(1)), deadline());
       const fenced = { west: "fenced", central: "active", east: "standby" } as const;
@@ -161,23 +155,26 @@ export function routerContract(
         await until(async () => (await ask().catch(() => "")) === "west", "west serves");
       });
 
-    inCase("two that apply at once leave the greater table in force", async ({ place, router, make }) => {
-      const other = await place.open();
-      try {
-        await Promise.all(
-          Array.from({ length: 20 }, (_, n) =>
-            (n % 2 === 0 ? router : other).apply(signed(make(n + 1)), deadline()),
-          ),
-        );
-        assert.equal((await router.current(deadline()))?.table.generation, 20);
-        assert.equal((await other.current(deadline()))?.table.generation, 20);
-      } finally {
-        await other.close();
-      }
-    });
+    inCase(
+      "of two concurrently applied tables, the newer one stays in force",
+      async ({ place, router, make }) => {
+        const other = await place.open();
+        try {
+          await Promise.all(
+            Array.from({ length: 20 }, (_, n) =>
+              (n % 2 === 0 ? router : other).apply(signed(make(n + 1)), deadline()),
+            ),
+          );
+          assert.equal((await router.current(deadline()))?.table.generation, 20);
+          assert.equal((await other.current(deadline()))?.table.generation, 20);
+        } finally {
+          await other.close();
+        }
+      },
+    );
 
     inCase(
-      "started again with nobody to ask, it serves by its last table and refuses older ones (TABLE-3)",
+      "a router restarted without an agent serves from its last table, and refuses older ones (TABLE-3)",
       async (it) => {
         const { place, router, make, ask } = it;
         const drained = { west: "drained", central: "active", east: "standby" } as const;

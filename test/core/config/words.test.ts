@@ -81,12 +81,16 @@ table("origins have no path", parseOrigin, [
   ["http://u@a", null],
 ]);
 
-table("paths begin in the folder of the file", (path: string) => absolutePath("/srv/holdfast", path), [
-  ["./data", "/srv/holdfast/data"],
-  ["../data/", "/srv/data"],
-  ["/var//lib/./x", "/var/lib/x"],
-  ["../../../..", "/"],
-]);
+table(
+  "relative paths are resolved against the file's directory",
+  (path: string) => absolutePath("/srv/holdfast", path),
+  [
+    ["./data", "/srv/holdfast/data"],
+    ["../data/", "/srv/data"],
+    ["/var//lib/./x", "/var/lib/x"],
+    ["../../../..", "/"],
+  ],
+);
 
 table("spans are told to three digits", describeSpan, [
   [0, "0 s"],
@@ -97,7 +101,7 @@ table("spans are told to three digits", describeSpan, [
 ]);
 
 table(
-  "slips are recognised, other words are not",
+  "typos match a known word, and unrelated words do not",
   (word: string) => nearest(word, ["region", "regions", "rto", "dataStores"]),
   [
     ["regon", "region"],

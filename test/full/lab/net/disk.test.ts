@@ -66,7 +66,7 @@ async function writeSynced(path: string, text: string): Promise<number> {
   return performance.now() - from;
 }
 
-withDisk("what was synced is there after a power cut, and what was not is gone", async (disk) => {
+withDisk("synced data survives a power cut, and unsynced data is lost", async (disk) => {
   mkdirSync(join(disk, "data"));
   await writeSynced(join(disk, "data", "kept"), "kept");
   await writeFile(join(disk, "data", "lost"), "lost");
@@ -78,7 +78,7 @@ withDisk("what was synced is there after a power cut, and what was not is gone",
 });
 
 withDisk(
-  "a disk that fails tells so, and is well afterwards though a file of it is still open",
+  "a failing disk returns errors, and recovers although one of its files is still open",
   async (disk) => {
     const path = join(disk, "file");
     await writeSynced(path, "before");
@@ -99,7 +99,7 @@ withDisk(
 );
 
 withDisk(
-  "a slow disk takes up to what was asked for, again and again, and is quick afterwards",
+  "a slow disk repeatedly delays writes by up to the configured time, and is fast afterwards",
   async (disk) => {
     const upToMs = 700;
     const broken = breakDisk(disk, { kind: "disk-slow", upTo: upToMs }, longMs);
@@ -146,7 +146,7 @@ for (const fault of [
       () => false,
     );
 
-  withDisk(`${fault.kind} ends by itself when whoever began it was killed`, async (disk) => {
+  withDisk(`${fault.kind} expires by itself if the process that started it was killed`, async (disk) => {
     await breakAndDie(disk, 6000);
     await eventually("it is broken", 30_000, async () => {
       const from = performance.now();
@@ -157,7 +157,7 @@ for (const fault of [
   });
 
   withDisk(
-    `${fault.kind} can be ended early by somebody else, and goes with its folder`,
+    `${fault.kind} can be stopped early by another process, and is removed with its directory`,
     async (disk, folder) => {
       await breakAndDie(disk, longMs);
       endDiskFaultsBelow(folder);
