@@ -5,10 +5,10 @@
  *
  * Runs the applications that are named, unchanged, under `holdfast dev`. PYTHON needs Django, psycopg2 and gunicorn. Kanboard needs `php`
  * with pdo_pgsql. Trac's directory holds `tracd` and `trac-admin`. Kills and freezes alternate. `--users` is per region. `--logs` keeps
- * the logs of edges and applications.
+ * the logs of edges and applications. `--session-continuity` turns on the replay of SQL statements.
  *
- * Exits 1 if an acknowledged write is lost or duplicated, a GET fails, or a write fails in a surviving region although no replay differed or
- * was refused because of a lock.
+ * Exits 1 if an acknowledged write is lost or duplicated, a GET fails, or a write fails outside a fault. With session continuity, also if
+ * a write fails in a surviving region although no replay differed or was refused because of a lock.
  */
 import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -29,6 +29,7 @@ const values = benchFlags(import.meta.url, {
   trac: { type: "string" },
   faults: { type: "string", default: "5" },
   users: { type: "string", default: "2" },
+  "session-continuity": { type: "boolean", default: false },
   logs: { type: "string" },
   json: { type: "string" },
 });
@@ -37,6 +38,7 @@ const chosen = (Object.keys(applications) as Name[]).filter((name) => values[nam
 if (chosen.length === 0) refuse("name at least one of --django, --gitea, --kanboard and --trac");
 const faultCount = numberFlag("faults", values.faults);
 const usersPerRegion = numberFlag("users", values.users);
+const sessionContinuity = values["session-continuity"];
 
 const stop = new AbortController();
 for (const signal of ["SIGINT", "SIGTERM"] as const)
@@ -46,7 +48,14 @@ const results = new Map<Name, ReturnType<typeof summarize>>();
 
 async function measure(name: Name, folder: string) {
   const location = resolve(values[name] ?? "");
-  const run = await Run.start({ name, location, folder, usersPerRegion, signal: stop.signal });
+  const run = await Run.start({
+    name,
+    location,
+    folder,
+    usersPerRegion,
+    sessionContinuity,
+    signal: stop.signal,
+  });
   const { layout, front } = run.dev.places;
   /** After each fault, so that an interrupted run leaves its results. */
   const record = async () => {
@@ -85,7 +94,7 @@ function summarize(
   stored: readonly string[],
   accessLog: readonly string[],
 ) {
-  const failures = judge(sent, faults).map((failure) => {
+  const failures = judge(sent, faults, sessionContinuity).map((failure) => {
     const id = `"requestId":"${failure.request.requestId}"`;
     const line = accessLog.find((one) => one.includes(id) && one.endsWith("}"));
     const { status, region, tries, heldMs, outcome, code } = JSON.parse(line ?? "{}");
@@ -103,6 +112,7 @@ function summarize(
     inLostRegion: failed("lost-region"),
     replayDiffered: failed("replay-differed"),
     replayRefused: failed("replay-refused"),
+    interrupted: failed("interrupted"),
     otherFailedWrites: failed("other-write"),
     slowestMs: Math.round(Math.max(...sent.map(({ sentAt, doneAt }) => doneAt - sentAt))),
   };

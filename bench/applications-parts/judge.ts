@@ -18,7 +18,13 @@ export interface SessionEvent {
   readonly code?: string;
 }
 
-export type Cause = "failed-read" | "lost-region" | "replay-differed" | "replay-refused" | "other-write";
+export type Cause =
+  | "failed-read"
+  | "lost-region"
+  | "replay-differed"
+  | "replay-refused"
+  | "interrupted"
+  | "other-write";
 
 export interface Failure {
   readonly cause: Cause;
@@ -32,8 +38,15 @@ export function overlaps({ sentAt, doneAt }: Sent, from: number, until: number):
   return sentAt <= until && from <= doneAt;
 }
 
-/** One logged difference or lock accounts for one failed write, in the same region and fault. */
-export function judge(sent: readonly Sent[], faults: readonly Fault[]): readonly Failure[] {
+/**
+ * One logged difference or lock accounts for one failed write, in the same region and fault. Without session continuity, a
+ * fault may interrupt any write.
+ */
+export function judge(
+  sent: readonly Sent[],
+  faults: readonly Fault[],
+  hasContinuity = true,
+): readonly Failure[] {
   const unused = new Set(
     faults.flatMap(({ events }) => events.filter(({ code }) => code === "differs" || code === "lock")),
   );
@@ -44,6 +57,7 @@ export function judge(sent: readonly Sent[], faults: readonly Fault[]): readonly
     const found = { request, fault, evidence: events.map(({ event, because }) => `${event}: ${because}`) };
     if (request.method === "GET") return [{ ...found, cause: "failed-read" }];
     if (request.region === faults[fault]?.region) return [{ ...found, cause: "lost-region" }];
+    if (!hasContinuity && 0 <= fault) return [{ ...found, cause: "interrupted" }];
     const rollback = events.find((event) => unused.has(event));
     if (rollback === undefined) return [{ ...found, cause: "other-write" }];
     unused.delete(rollback);

@@ -18,6 +18,7 @@ export interface RunOptions {
   /** An empty directory for the application's files. */
   readonly folder: string;
   readonly usersPerRegion: number;
+  readonly sessionContinuity: boolean;
   readonly signal: AbortSignal;
 }
 
@@ -44,7 +45,7 @@ export class Run {
   }
 
   static async start(options: RunOptions): Promise<Run> {
-    const { name, location, folder, usersPerRegion, signal } = options;
+    const { name, location, folder, usersPerRegion, sessionContinuity, signal } = options;
     const names = Array.from({ length: regionCount * usersPerRegion }, (_, at) => `user${at}`);
     const password = randomBytes(12).toString("hex");
     const script = fileURLToPath(new URL(`${name}.sh`, import.meta.url));
@@ -55,6 +56,7 @@ export class Run {
       port,
       signal,
       own: null,
+      sessionContinuity,
       healthPath: null,
       dumps: [],
       requests: [],

@@ -34,6 +34,7 @@ export interface Composition {
   /** The bandwidth limit for seeding standbys. Unlimited by default. */
   readonly seedMegabytesPerSecondMax?: number;
   readonly readLagMaxMs?: number;
+  readonly sessionContinuity?: boolean;
   readonly backups?: DataStore["backups"];
   readonly walCopy?: { readonly region: string; readonly folder: string };
   readonly archive?: Pick<ArchivePolicy, "places"> & Partial<ArchivePolicy>;
@@ -172,6 +173,7 @@ function dataStoreOf(composition: Composition): object {
     sovereignty: { jurisdictions: composition.jurisdictions },
     seeding: { megabytesPerSecondMax: composition.seedMegabytesPerSecondMax },
     readLagMax: span(composition.readLagMaxMs),
+    sessionContinuity: composition.sessionContinuity,
     ...composition.databases,
     ...(composition.tables && { writes: "everywhere", tables: composition.tables }),
     backups: backups && {

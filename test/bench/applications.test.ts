@@ -40,6 +40,15 @@ test("a failed write is excused only in the lost region, or by a difference or l
   );
 });
 
+test("without session continuity, a fault excuses any write and no read", () => {
+  const fault: Fault = { kind: "region-kill", region: "west", at: 10, until: 20, events: [] };
+  const requests = [sent({}), sent({ method: "GET" }), sent({ sentAt: 21, doneAt: 22 })];
+  assert.deepEqual(
+    judge(requests, [fault], false).map(({ cause }) => cause),
+    ["interrupted", "failed-read", "other-write"],
+  );
+});
+
 test("lost, duplicated and unacknowledged rows are counted", () => {
   const writes = [..."abc"].map((word) => sent({ word, failure: null }));
   assert.deepEqual(checkWrites([...writes, sent({ word: "d" }), sent({ word: "e" })], [..."accd"]), {

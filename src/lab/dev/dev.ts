@@ -38,6 +38,8 @@ export interface DevOptions {
   readonly folder: string;
   /** The topology from the project's `holdfast.yaml`, if it has one. */
   readonly own: Topology | null;
+  /** Overrides the setting of `own`. Without either, it is off, as in a new installation. */
+  readonly sessionContinuity?: boolean;
   /** The port of the front edge. */
   readonly port: number;
   readonly healthPath: string | null;

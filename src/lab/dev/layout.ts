@@ -29,6 +29,7 @@ export interface LayoutOptions {
   readonly folder: string;
   /** The topology from the project's `holdfast.yaml`, if it has one. */
   readonly own: Topology | null;
+  readonly sessionContinuity?: boolean | undefined;
   readonly front: number;
   readonly healthPath: string | null;
   readonly client: { readonly role: string; readonly database: string };
@@ -89,6 +90,8 @@ export async function planLayout(options: LayoutOptions): Promise<DevLayout> {
       databases: databases.map(({ name, extensions }) => ({ name, owner: client.role, extensions })),
       ...(client.role !== "app" && { roles: [{ name: client.role }] }),
     },
+    sessionContinuity:
+      options.sessionContinuity ?? (ownStore !== undefined && ownStore.sessionContinuity !== false),
     // Long enough for a failover, and for a service that connects again after it.
     rules: { holdMaxMs: 15_000, ...ownService?.rules },
     // Pins each client to one region, like a user who lives near it.

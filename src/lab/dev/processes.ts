@@ -36,6 +36,7 @@ export async function prepare(
   options: {
     readonly folder: string;
     readonly own: Topology | null;
+    readonly sessionContinuity?: boolean;
     readonly port: number;
     readonly healthPath: string | null;
   },
@@ -53,6 +54,7 @@ export async function prepare(
     root,
     folder,
     own,
+    sessionContinuity: options.sessionContinuity,
     front: port,
     healthPath,
     client,

@@ -57,11 +57,13 @@ export function transactionFindings(
   // A client listens from its start, long before a drill.
   const listening = [...after.values()].flat().filter(({ outlook }) => outlook === "listens");
   const kinds = [...between(before, after), ...listening];
-  if (kinds.length > 0 && !isContinuityOn) {
-    const text =
-      "no open transaction would survive a failover: that needs synchronous replication and sessionContinuity";
-    return [{ kind: "note", route: null, text }];
-  }
+  if (kinds.length === 0 || isContinuityOn) return outlookFindings(kinds);
+  const text =
+    "no open transaction would survive a failover: retry them, or turn on sessionContinuity, which needs synchronous replication";
+  return [{ kind: "note", route: null, text }, ...outlookFindings(listening)];
+}
+
+function outlookFindings(kinds: readonly TransactionKind[]): readonly Finding[] {
   return [...groupBy(kinds, ({ outlook }) => outlook)].map(([outlook, group]) => ({
     kind: outlook === "continues" ? "good" : "note",
     route: null,

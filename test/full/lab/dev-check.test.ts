@@ -50,8 +50,9 @@ test("the check names files and duplicated jobs, vouches for no login, and moves
     findings.filter(({ text }) => pattern.test(text)).map(({ kind }) => kind);
   assert.deepEqual(kindsOf(/upload\.txt/), ["hurt"]);
   assert.deepEqual(kindsOf(/cookie/), ["note"]);
-  // Once as a duplicated job, and once as a transaction that would survive.
-  assert.deepEqual(kindsOf(/insert into invoices/), ["note", "good"]);
+  assert.deepEqual(kindsOf(/insert into invoices/), ["note"]);
+  // Without a holdfast.yaml, session continuity is off, as in a new installation.
+  assert.deepEqual(kindsOf(/sessionContinuity/), ["note"]);
   assert.deepEqual(kindsOf(/had a new primary/), ["good"]);
   assert.equal(run.code, 7);
 });

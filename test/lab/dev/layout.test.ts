@@ -116,3 +116,16 @@ spec:
     ["shop", "audit", "cart-items"].map((name) => `postgresql://a:b@127.0.0.1:6001/${name}`),
   );
 });
+
+test("session continuity follows the project's topology, and is off without one", async () => {
+  const settingWith = async (own: Topology | null) =>
+    compile((await find("/home/a/shop", own)).layout.topologyText).dataStores[0]?.sessionContinuity;
+  const withContinuity = compile(exampleText("three-regions.yaml"));
+  const dataStores = withContinuity.dataStores.map((store) => ({
+    ...store,
+    sessionContinuity: false as const,
+  }));
+  assert.equal(await settingWith(null), false);
+  assert.equal(await settingWith(withContinuity), undefined);
+  assert.equal(await settingWith({ ...withContinuity, dataStores }), false);
+});
