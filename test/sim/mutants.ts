@@ -26,7 +26,7 @@ export const mutants: readonly Mutant[] = [
   {
     name: "an asynchronous primary runs on alone, however far it gets ahead",
     trap: 1,
-    file: "machine/rpo/rpo.ts",
+    file: "machine/rpo-hold/rpo-hold.ts",
     find: `if (holdAt <= context.at) freeze(context, draft, "rpo");`,
     replace: "if (holdAt <= context.at) scheduleWakeUp(draft, context.at + 1000);",
     also: [

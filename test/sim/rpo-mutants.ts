@@ -23,7 +23,7 @@ export const rpoMutants = [
   },
   {
     name: "rpo: a lost asynchronous standby is never withdrawn",
-    file: "machine/rpo/asynchronous.ts",
+    file: "machine/asynchronous/asynchronous.ts",
     find: "!isLagging(draft, one.member)",
     replace: "true",
   },

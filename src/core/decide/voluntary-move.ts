@@ -144,6 +144,7 @@ export function decideMove(finding: Finding, facts: MoveFacts): MoveDecision {
   }[rule.switchover];
   if (isSwitchover) {
     const moves = rule.isOutage && finding.hasLastMoveHelped ? [] : facts.moves;
+    // MOVE-4
     const blocker = blockByPolicy(facts, "onSlow") ?? blockByLimits(facts.policy, moves);
     if (!blocker) return { kind: "switch-over", to: best.member.region, member: best.member.name, because };
     const command = `holdfast switchover ${dataStore.name} --to ${targetName(dataStore, best.member)}`;

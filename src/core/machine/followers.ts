@@ -16,7 +16,6 @@ import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import { sendGateMode, suspendsQuorum } from "./fencing.ts";
 import { hasUnconfirmedWrite, writeLease } from "./lease-write.ts";
 import { nextPublication } from "./publication.ts";
-import { enforceRpo } from "./rpo/rpo.ts";
 import {
   hasKeptUp,
   isCurrent,
@@ -27,6 +26,7 @@ import {
   noteProtection,
   streamOf,
 } from "./rpo/standbys.ts";
+import { enforceRpo } from "./rpo-hold/rpo-hold.ts";
 
 /** A standby within this many bytes counts as caught up. One that is further behind, such as a new one, must not hold up writes yet. */
 export const caughtUpBytes = 16 * 1024 * 1024;

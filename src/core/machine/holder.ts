@@ -16,6 +16,7 @@ import { promotionOf } from "../lease/promotion-wal.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { isChosenByOperator, type LeaseRecord, type MemberRef } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
+import { advanceAsynchronous } from "./asynchronous/asynchronous.ts";
 import { whyDataUnusable } from "./bootstrap.ts";
 import {
   type DataStoreDraft,
@@ -42,9 +43,8 @@ import { advanceQuorum, publishedPosition, withFlushed } from "./replication-quo
 import { acceptReseed } from "./reseed.ts";
 import { isRestoring } from "./restore.ts";
 import { invalidateRouting } from "./routing.ts";
-import { advanceAsynchronous } from "./rpo/asynchronous.ts";
 import { rpoDueAt } from "./rpo/bound.ts";
-import { trackWrites } from "./rpo/rpo.ts";
+import { trackWrites } from "./rpo-hold/rpo-hold.ts";
 import { advanceChange } from "./switchover.ts";
 
 /** `configured`: the commit quorum that PostgreSQL has, or gets at the promotion. Recordings store the field names. */

@@ -184,9 +184,9 @@ test("every reassuring statement in the source has a test case that falsifies it
       .map((line) => `${path}: ${line.trim()}`),
   );
   assert.deepEqual(loose, []);
-  const tests = globSync("test/{agent,core/review,console,adapters/postgres/changes}/*.test.ts").map((path) =>
-    readFileSync(path, "utf8"),
-  );
+  const tests = globSync("test/**/*.test.ts")
+    .filter((path) => !path.endsWith("review/promises.test.ts"))
+    .map((path) => readFileSync(path, "utf8"));
   for (const title of Object.values(elsewhere))
     assert.ok(
       tests.some((text) => text.includes(title)),

@@ -12,9 +12,9 @@ import {
 } from "../context.ts";
 import { freeze, gateModeOf, sendGateMode, suspendsQuorum } from "../fencing.ts";
 import { invalidateRouting } from "../routing.ts";
+import { firstWriteAfter, publishedBoundOf, rpoDueAt } from "../rpo/bound.ts";
+import { trackProgress } from "../rpo/standbys.ts";
 import type { WalSamples } from "../state.ts";
-import { firstWriteAfter, publishedBoundOf, rpoDueAt } from "./bound.ts";
-import { trackProgress } from "./standbys.ts";
 
 const samplesMax = 600;
 

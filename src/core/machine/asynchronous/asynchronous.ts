@@ -9,7 +9,6 @@ import { withFollowers } from "../followers.ts";
 import { hasUnconfirmedWrite, writeLease } from "../lease-write.ts";
 import { isOutdated, nextPublication } from "../publication.ts";
 import { publishedPosition, withFlushed } from "../replication-quorum.ts";
-import { enforceRpo } from "./rpo.ts";
 import {
   hasKeptUp,
   isCurrent,
@@ -18,7 +17,8 @@ import {
   mayRunUnprotected,
   noteProtection,
   streamOf,
-} from "./standbys.ts";
+} from "../rpo/standbys.ts";
+import { enforceRpo } from "../rpo-hold/rpo-hold.ts";
 
 export function advanceAsynchronous(
   context: TransitionContext,
