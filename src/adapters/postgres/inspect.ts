@@ -98,6 +98,7 @@ const inspectQuery: PreparedQuery = {
 
 /** Inspections per check of free disk space: a check at least once a second, or every few seconds while nothing changes. */
 const inspectionsPerDiskCheck = 5;
+const inspectionsPerAddressCheck = 20;
 
 /**
  * How often a standby is checked for settings that are too low. Members take turns, even if all agents started at once: while
@@ -181,7 +182,12 @@ export class Inspector {
       this.tails.refresh();
       // About once a minute.
       if (this.#inspections % 256 === 0) rotateLogIfLarge(this.#server.logFile);
-      return this.#withStorage(await this.#inspectOnce(timeoutMs, activity));
+      const inspection = await this.#inspectOnce(timeoutMs, activity);
+      const isRunning = inspection.state === "primary" || inspection.state === "standby";
+      // Not awaited, because DNS may be slow. The next check retries a failure.
+      if (isRunning && activity === "" && this.#inspections % inspectionsPerAddressCheck === 0)
+        void this.#server.files.followAddresses().catch(() => undefined);
+      return this.#withStorage(inspection);
     } catch (error) {
       return {
         ...this.#blank(),

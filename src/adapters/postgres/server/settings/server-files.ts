@@ -1,7 +1,7 @@
 /** Manages the settings, role and authentication files of a member's server. They are written for each start, and while it runs. */
 
 import { existsSync, readdirSync, readFileSync } from "node:fs";
-import { chmod, rm } from "node:fs/promises";
+import { chmod, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { textIn } from "../../../../host/files/best-effort.ts";
 import type { Credentials } from "../../../../host/trust/credentials.ts";
@@ -18,12 +18,14 @@ import {
   autoConfWithoutManaged,
   changedFiles,
   configurationFor,
+  resolveHosts,
   writeFiles,
 } from "./configuration.ts";
 import { clientTls, withoutTls, writeMemberTls } from "./member-tls.ts";
 import { passFileText, readPassFile } from "./pass-file.ts";
 import {
   conninfoText,
+  hostsOfMembers,
   isTlsUserManaged,
   type RoleSettings,
   roleConf,
@@ -246,6 +248,16 @@ export class ServerFiles {
    */
   async rewriteAccessFiles(): Promise<void> {
     await this.#rewrite(await accessFilesFor(this.#context));
+  }
+
+  /** Admits the new address of a member whose DNS name has changed. */
+  async followAddresses(): Promise<void> {
+    const resolved = await resolveHosts(hostsOfMembers(this.#context.conf.store));
+    if (resolved.size === 0) return;
+    const rules = await readFile(join(this.dataDir, "pg_hba.conf"), "utf8");
+    if ([...resolved.values()].flat().every((address) => rules.includes(` ${address}/`))) return;
+    const changed = await changedFiles(this.#context, await accessFilesFor(this.#context));
+    if (Object.keys(changed).length > 0) await this.#rewrite(changed);
   }
 
   async #rewrite(files: Readonly<Record<string, string>>): Promise<void> {
