@@ -52,7 +52,7 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
     "node:",
     "npm",
   ],
-  runtime: ["core/model", "ports", "zod"],
+  runtime: ["core/model", "ports", "host", "zod"],
   ports: ["core/model"],
   host: ["core/model", "node:"],
   "adapters/*": ["core/model", "ports", "host", "node:", "npm"],

@@ -6,6 +6,7 @@ import type { MemberName } from "../../core/model/id.ts";
 import type { NextPrimary, SessionInfo } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
+import { anySignal } from "../../host/any-signal.ts";
 import type { Gate, GateOrder, ReadersOrder } from "../../ports/router.ts";
 import { AdminClient, type AdminResponse, type EdgeClientOptions, EdgeError } from "./admin-client.ts";
 import { GateOrders, orderTimeoutMs } from "./gate-orders.ts";
@@ -56,7 +57,7 @@ export class EdgeGate implements Gate {
   }
 
   async prepareMoves(member: MemberName, next: NextPrimary, signal: AbortSignal): Promise<void> {
-    const within = AbortSignal.any([signal, AbortSignal.timeout(prepareTimeoutMs)]);
+    const within = anySignal([signal, AbortSignal.timeout(prepareTimeoutMs)]);
     await this.#client.call("POST", "/v1/gate/prepare", { member, next }, within);
   }
 

@@ -4,6 +4,7 @@ import { setImmediate as nextTurn, setTimeout as pause } from "node:timers/promi
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { ArchiveBucket } from "../../core/model/topology.ts";
+import { anySignal } from "../../host/any-signal.ts";
 import { signForAws } from "../../host/network/aws-signature.ts";
 import { whyNotReached } from "../../host/network/certificate-authorities.ts";
 import { outboundRouteTo } from "../../host/network/outbound.ts";
@@ -136,7 +137,7 @@ export class S3Client {
     const response = await request(url, {
       method,
       dispatcher,
-      signal: AbortSignal.any([signal, AbortSignal.timeout(responseWithinMs + 1000 * seconds)]),
+      signal: anySignal([signal, AbortSignal.timeout(responseWithinMs + 1000 * seconds)]),
       // An unresponsive store times out sooner than a slow one.
       ...(content ? { body: content } : { headersTimeout: responseWithinMs, bodyTimeout: responseWithinMs }),
       headers: signForAws(

@@ -7,6 +7,8 @@
  * - DATABASE-3. `failed` means that the operation was certainly not done. Every uncertain result is `unknown`.
  * - DATABASE-4. `freeze` aborts operations that let commits through, and `seal` aborts one that follows, instead of waiting for them.
  */
+
+import { anySignal } from "../../host/any-signal.ts";
 import type { Outcome } from "../../ports/database.ts";
 import { DatabaseError } from "./database-error.ts";
 
@@ -46,7 +48,7 @@ export class Operations {
   ): Promise<Outcome<T>> {
     const operation = { what, control: new AbortController() };
     this.#pending.add(operation);
-    const combined = AbortSignal.any([signal, operation.control.signal]);
+    const combined = anySignal([signal, operation.control.signal]);
     const done = this.#queue.then(async (): Promise<Outcome<T>> => {
       try {
         await this.#begin(what, combined);

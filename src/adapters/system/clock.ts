@@ -1,4 +1,6 @@
 /** The host's clocks and timers. */
+
+import { anySignal } from "../../host/any-signal.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Clock } from "../../ports/clock.ts";
 
@@ -17,6 +19,6 @@ export const systemClock: Clock = {
     if (others.length === 0) return signal;
     // Without a listener, older versions of Node collect a timeout that only `any` refers to, and it never fires.
     signal.addEventListener("abort", () => {}, { once: true });
-    return AbortSignal.any([...others, signal]);
+    return anySignal([...others, signal]);
   },
 };

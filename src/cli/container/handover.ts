@@ -7,6 +7,7 @@ import { sessionWaitMs } from "../../core/model/session.ts";
 import { maintenanceOf, notReadyReason } from "../../core/model/shutdown-blockers.ts";
 import type { DataStoreView, StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
+import { anySignal } from "../../host/any-signal.ts";
 import { type Connection, connect, nullWhilePending } from "../connect.ts";
 import { order, untilRouted } from "../drains.ts";
 import { move } from "../maintenance.ts";
@@ -56,7 +57,7 @@ const waiting = "waiting to stop: ";
 export async function handOver(handover: Handover, withinMs: SpanMs, interrupt: AbortSignal): Promise<void> {
   interrupt.throwIfAborted();
   const finished = new AbortController();
-  const signal = AbortSignal.any([finished.signal, interrupt]);
+  const signal = anySignal([finished.signal, interrupt]);
   const late = sleep(withinMs, `the handover has not finished within ${withinMs / 1000} s`, { signal });
   const because = await Promise.race([late, leave(handover, withinMs, signal)]).finally(() =>
     finished.abort(),
@@ -77,7 +78,7 @@ export async function takeTurn(
   };
   const deadline = AbortSignal.timeout(withinMs);
   try {
-    await leave({ ...handover, log }, Number.POSITIVE_INFINITY, AbortSignal.any([interrupt, deadline]));
+    await leave({ ...handover, log }, Number.POSITIVE_INFINITY, anySignal([interrupt, deadline]));
     return null;
   } catch (error) {
     // If this fails too, the maintenance expires.

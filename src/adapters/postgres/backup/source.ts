@@ -4,6 +4,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { hostOf } from "../../../core/model/hosts.ts";
 import type { Member } from "../../../core/model/topology.ts";
+import { anySignal } from "../../../host/any-signal.ts";
 import type { Credentials } from "../../../host/trust/credentials.ts";
 import { DatabaseError } from "../database-error.ts";
 import { ReplicationConnection, type ReplicationTarget } from "../replication/replication.ts";
@@ -164,7 +165,7 @@ async function ask(
   [database = "", ...others]: readonly string[] = loginDatabases(request.database),
 ): Promise<Source | string> {
   const { password } = request;
-  const within = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
+  const within = anySignal([signal, AbortSignal.timeout(timeoutMs)]);
   let connection: ReplicationConnection | null = null;
   try {
     const wanted = { address: member.address, password, database, timeoutMs };

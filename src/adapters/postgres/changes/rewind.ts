@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Address } from "../../../core/model/topology.ts";
+import { anySignal } from "../../../host/any-signal.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { ReplicationConnection } from "../replication/replication.ts";
@@ -98,7 +99,7 @@ export async function rewindMember(
       environment: { PGPASSFILE: server.files.passFile },
       // Hide pg_rewind's "Done!", because the rejoin is not finished yet.
       onLine: (line) => void (line.endsWith("Done!") || request.onProgress(line)),
-      signal: AbortSignal.any([signal, timeout]),
+      signal: anySignal([signal, timeout]),
     });
   } catch (error) {
     signal.throwIfAborted();

@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { chmod, chown, type FileHandle, mkdir, open, rm, symlink } from "node:fs/promises";
 import { dirname, join, normalize } from "node:path";
 import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
+import { anySignal } from "../../../host/any-signal.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { syncDirectory, syncTree } from "../server/storage/durable-file.ts";
@@ -95,7 +96,7 @@ export async function streamBaseBackup(
   signal: AbortSignal,
 ): Promise<BackupWalRange> {
   const stall = new AbortController();
-  const combined = AbortSignal.any([signal, stall.signal]);
+  const combined = anySignal([signal, stall.signal]);
   const connection = await ReplicationConnection.open(from, "physical", combined);
   let isWriting = false;
   const stallTimer = setTimeout(() => {

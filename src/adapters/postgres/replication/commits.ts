@@ -1,5 +1,6 @@
 /** Controls what a primary's commits wait for: nothing, a quorum of standbys, or a name that no standby has, which freezes writes. */
 
+import { anySignal } from "../../../host/any-signal.ts";
 import { isAsleep } from "../server/process/process-tree.ts";
 import type { Server } from "../server/server.ts";
 import type { PreparedQuery, Session } from "../server/session.ts";
@@ -180,7 +181,7 @@ export class Commits {
   async confirmAfterRestart(quorum: Quorum, signal: AbortSignal): Promise<void> {
     if (quorum.acknowledgements === 0) return;
     try {
-      await this.#confirmSyncRepDefined(AbortSignal.any([signal, AbortSignal.timeout(confirmTimeoutMs)]));
+      await this.#confirmSyncRepDefined(anySignal([signal, AbortSignal.timeout(confirmTimeoutMs)]));
     } catch {
       signal.throwIfAborted();
       await this.blockCommits(signal);

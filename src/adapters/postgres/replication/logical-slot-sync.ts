@@ -16,6 +16,7 @@ import { rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { segmentName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
+import { anySignal } from "../../../host/any-signal.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
@@ -150,7 +151,7 @@ async function queryPrimarySlots(
   upstream: Upstream,
   signal: AbortSignal,
 ): Promise<readonly LogicalSlot[]> {
-  const combined = AbortSignal.any([signal, AbortSignal.timeout(queryTimeoutMs)]);
+  const combined = anySignal([signal, AbortSignal.timeout(queryTimeoutMs)]);
   const connection = await openUpstream(server, upstream, combined);
   try {
     const rows = await connection.sql(`select ${columns} from pg_replication_slots as s where not temporary`);
