@@ -47,6 +47,18 @@ export function storeContract(
         }
       });
 
+    withStore("a listing of several pages has every record once, in order", async (store) => {
+      const keys = Array.from({ length: 420 }, (_, index) => `incident/${1000 + index}`);
+      for (let at = 0; at < keys.length; at += 20)
+        await Promise.all(keys.slice(at, at + 20).map((key) => swap(store, key, 0, key)));
+      await swap(store, "lease/a", 0, "1");
+      const { records } = await store.list("incident/", deadline());
+      assert.deepEqual(
+        records.map(({ key }) => key),
+        keys,
+      );
+    });
+
     withStore(
       "a record is created only where none stands, and a conflict shows what stands",
       async (store) => {

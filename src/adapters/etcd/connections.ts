@@ -9,6 +9,7 @@
  */
 import { type Client, createClient } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
+import { anySignal } from "../../host/any-signal.ts";
 import { deferred } from "../../host/deferred.ts";
 import type { AccessSource, Tls } from "./access.ts";
 import { EtcdFailure } from "./failure.ts";
@@ -110,7 +111,7 @@ async function untilOpen(
 ): Promise<void> {
   const initialState = session.state();
   if (initialState === "open" || initialState === "idle") return;
-  const state = await orAborted(session.connect(), AbortSignal.any([signal, AbortSignal.timeout(ms)]));
+  const state = await orAborted(session.connect(), anySignal([signal, AbortSignal.timeout(ms)]));
   if (state === "error") throw session.error();
   if (state === "aborted")
     throw new EtcdFailure({
@@ -123,6 +124,9 @@ async function untilOpen(
     });
 }
 
+/** HTTP/2's default of 64 KB would limit a connection to 0.9 MB/s at a round trip of 70 ms. */
+const windowBytes = 8 * 1024 * 1024;
+
 const ignore = () => undefined;
 
 /**
@@ -130,9 +134,15 @@ const ignore = () => undefined;
  * between makes the library remove its listener, and the error would then crash the process.
  */
 class SessionManager extends Http2SessionManager {
+  #session: object | null = null;
+
   override async request(...args: Parameters<Http2SessionManager["request"]>) {
     const stream = await super.request(...args);
-    stream.session?.off("error", ignore).on("error", ignore);
+    const { session } = stream;
+    if (session && session !== this.#session) {
+      this.#session = session.on("error", ignore);
+      session.setLocalWindowSize(windowBytes);
+    }
     return stream;
   }
 }
@@ -146,6 +156,7 @@ function connect(url: string, { ca, certificate, key }: Tls = {}): Connection {
     {},
     {
       ...{ signal: dialAbort.signal },
+      settings: { initialWindowSize: windowBytes },
       ...(ca === undefined ? {} : { ca }),
       ...(certificate === undefined ? {} : { cert: certificate }),
       ...(key === undefined ? {} : { key }),

@@ -13,6 +13,7 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { CallOptions } from "@connectrpc/connect";
+import { anySignal } from "../../host/any-signal.ts";
 import type { Access, AccessSource } from "./access.ts";
 import { type Clients, type Connection, Connections, orAborted } from "./connections.ts";
 import { EndpointSelector } from "./endpoint-selector.ts";
@@ -68,6 +69,14 @@ const ABSENT_AFTER = 3;
 const PROBE_INTERVAL_MS = 1000;
 /** A login needs a quorum read, a password check (bcrypt, 60 ms and more) and a commit. */
 const LOGIN_TIMEOUT_MIN_MS = 1000;
+
+interface CallRules {
+  readonly signal: AbortSignal;
+  /** Whether the call is idempotent (ETCD-2). */
+  readonly repeatable: boolean;
+  /** Added to each attempt's deadline, for a large response. */
+  readonly extraTimeoutMs?: number;
+}
 
 export class Endpoints {
   readonly #options: EndpointsOptions;
@@ -159,7 +168,7 @@ export class Endpoints {
   }
 
   async #measureRoundTripMs(url: string, timeoutMs = ROUND_TRIP_TIMEOUT_MS): Promise<number | null> {
-    const signal = AbortSignal.any([this.closing, AbortSignal.timeout(timeoutMs)]);
+    const signal = anySignal([this.closing, AbortSignal.timeout(timeoutMs)]);
     let bestMs = Number.POSITIVE_INFINITY;
     try {
       const { maintenance } = await this.#connect(url, signal);
@@ -235,15 +244,15 @@ export class Endpoints {
     return this.#options.endpoints.join(", ");
   }
 
-  /** Rejects with `EtcdFailure`. Set `repeatable` if the call is idempotent (ETCD-2). */
+  /** Rejects with `EtcdFailure`. */
   async call<T>(
     attempt: (clients: Clients, options: CallOptions) => Promise<T>,
-    { signal, repeatable }: { readonly signal: AbortSignal; readonly repeatable: boolean },
+    { signal, repeatable, extraTimeoutMs = 0 }: CallRules,
   ): Promise<T> {
-    const callSignal = AbortSignal.any([signal, this.closing]);
+    const callSignal = anySignal([signal, this.closing]);
     let lastFailure: Failure | null = null;
     for (let tries = 1; !callSignal.aborted; tries += 1) {
-      const running = this.#attempt(attempt, callSignal);
+      const running = this.#attempt(attempt, callSignal, extraTimeoutMs);
       const outcome = await orAborted(running.outcome, callSignal);
       // `certain` concerns writes. The failure of a read is always certain.
       if (outcome === "aborted")
@@ -283,10 +292,11 @@ export class Endpoints {
   #attempt<T>(
     attempt: (clients: Clients, options: CallOptions) => Promise<T>,
     callSignal: AbortSignal,
+    extraTimeoutMs = 0,
   ): { readonly outcome: Promise<Outcome<T>>; readonly isSent: () => boolean } {
     const { url } = this.#selector;
     // A separate signal, so that the call's listeners are released with it: `closing` lives as long as the store.
-    const attemptSignal = AbortSignal.any([this.closing]);
+    const attemptSignal = anySignal([this.closing]);
     let sent = false;
     const run = async (): Promise<Outcome<T>> => {
       try {
@@ -294,7 +304,7 @@ export class Endpoints {
         const headers = await this.#headers(url, connection, attemptSignal);
         if (callSignal.aborted) return { kind: "failed", failure: timedOut(null, true), error: null };
         sent = true;
-        const timeoutMs = this.#options.callTimeoutMs + this.#selector.roundTripMs(url);
+        const timeoutMs = this.#options.callTimeoutMs + this.#selector.roundTripMs(url) + extraTimeoutMs;
         const options = { headers, timeoutMs, signal: attemptSignal };
         const value = await attempt(connection, options);
         await this.#checkCluster(value, connection, options);
@@ -313,7 +323,7 @@ export class Endpoints {
   /** The endpoint in use, with a separate connection for a stream (ETCD-3). Call `leave(url)` if the stream fails. */
   async forStream(signal: AbortSignal): Promise<StreamEndpoint> {
     const { url } = this.#selector;
-    const callSignal = AbortSignal.any([signal, this.closing]);
+    const callSignal = anySignal([signal, this.closing]);
     let clients: Connection | undefined;
     try {
       clients = await this.#connections.own(url, this.#connectOptions(url, callSignal));

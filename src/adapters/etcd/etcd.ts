@@ -2,6 +2,7 @@
 
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Revision } from "../../core/model/id.ts";
+import { anySignal } from "../../host/any-signal.ts";
 import {
   type CasOutcome,
   type Store,
@@ -17,6 +18,8 @@ import {
   Compare_CompareResult,
   Compare_CompareTarget,
   type CompareSchema,
+  type RangeRequestSchema,
+  type RangeResponse,
   type ResponseHeader,
   TxnRequestSchema,
 } from "./generated/etcd_pb.js";
@@ -63,6 +66,11 @@ export async function openEtcdStore(options: EtcdStoreOptions): Promise<Store> {
     throw error;
   }
 }
+
+/** Most records have a few kilobytes, and the largest some hundred. */
+const recordsPerPage = 200n;
+/** Enough for a page of 4 MB at 10 Mbit/s. */
+const pageTimeoutMs = 4000;
 
 class EtcdStore implements Store {
   readonly #endpoints: Endpoints;
@@ -113,8 +121,20 @@ class EtcdStore implements Store {
   ): Promise<{ readonly records: readonly StoredRecord[]; readonly revision: Revision }> {
     const action = `list ${JSON.stringify(prefix)}`;
     // The empty prefix matches every key.
-    const { kvs, header } = await this.#read(action, prefix || "-", signal, this.#keys.under(prefix));
-    return { records: kvs.map((kv) => toRecord(this.#keys, kv)), revision: revisionOf(header) };
+    const [name, range] = [prefix || "-", this.#keys.under(prefix)];
+    // This call has the usual short deadline, so an unresponsive member is left before a page waits for it.
+    const { count, header } = await this.#read(action, name, signal, { ...range, countOnly: true });
+    const revision = revisionOf(header);
+    const records: StoredRecord[] = [];
+    let key: Uint8Array | null = count > 0n ? range.key : null;
+    while (key !== null) {
+      const page = { ...range, key, limit: recordsPerPage, revision: BigInt(revision) };
+      const { kvs, more }: RangeResponse = await this.#read(action, name, signal, page, pageTimeoutMs);
+      records.push(...kvs.map((kv) => toRecord(this.#keys, kv)));
+      const last = kvs.at(-1);
+      key = more && last ? Uint8Array.of(...last.key, 0) : null;
+    }
+    return { records, revision };
   }
 
   compareAndSwap(
@@ -139,7 +159,7 @@ class EtcdStore implements Store {
       head: (attemptSignal: AbortSignal) => this.#head(attemptSignal),
       list: (listPrefix: string, attemptSignal: AbortSignal) => this.list(listPrefix, attemptSignal),
     };
-    return watchPrefix(source, prefix, from, AbortSignal.any([signal, this.#endpoints.closing]));
+    return watchPrefix(source, prefix, from, anySignal([signal, this.#endpoints.closing]));
   }
 
   close(): Promise<void> {
@@ -225,7 +245,8 @@ class EtcdStore implements Store {
     action: string,
     key: string,
     signal: AbortSignal,
-    range: { readonly key: Uint8Array; readonly rangeEnd?: Uint8Array },
+    range: MessageInitShape<typeof RangeRequestSchema>,
+    extraTimeoutMs = 0,
   ) {
     const refusal = this.#validate(key, null);
     if (refusal !== null) throw this.#toError(action, refusal);
@@ -233,6 +254,7 @@ class EtcdStore implements Store {
       return await this.#endpoints.call(({ kv }, options) => kv.range(range, options), {
         signal,
         repeatable: true,
+        extraTimeoutMs,
       });
     } catch (error) {
       throw this.#toError(action, this.#endpoints.closing.aborted ? closedFailure : toFailure(error), error);

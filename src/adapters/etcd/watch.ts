@@ -17,6 +17,7 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Revision } from "../../core/model/id.ts";
+import { anySignal } from "../../host/any-signal.ts";
 import type { StoreChange, StoredRecord, WatchEvent } from "../../ports/store.ts";
 import type { Endpoints } from "./endpoints.ts";
 import { toFailure } from "./failure.ts";
@@ -38,6 +39,9 @@ const IDLE_TIMEOUT_MS = 700;
 const NO_PROGRESS_TIMEOUT_MS = 500;
 /** Pause between attempts, so that a dead store is asked 20 times a second at most. */
 const RETRY_MS = 50;
+
+/** For the records of a large store from a distant member. A watch waits this long only after it has reported `lost`. */
+const snapshotTimeoutMs = 60_000;
 
 /** The head call, the list call, and one retry on another endpoint. */
 const callsPerAttempt = 3;
@@ -72,18 +76,23 @@ export async function* watchPrefix(
       // A watch that is already lost gets more time: enough for two slow calls to distant members, and one
       // timeout.
       const budgetMs = lost ? callsPerAttempt * source.callTimeoutMs : untilLostMs(lastResponseAt);
-      const attemptSignal = AbortSignal.any([signal, AbortSignal.timeout(budgetMs)]);
+      const within = (ms: number) => anySignal([signal, AbortSignal.timeout(ms)]);
+      let attemptSignal = within(budgetMs);
       const head = await source.head(attemptSignal);
       if (head.revision < cursor || (clusterId !== null && head.clusterId !== clusterId))
         needsSnapshot = true;
       clusterId = head.clusterId;
       if (needsSnapshot) {
-        const { records, revision } = await source.list(prefix, attemptSignal);
+        const { records, revision } = await source.list(
+          prefix,
+          lost ? within(snapshotTimeoutMs) : attemptSignal,
+        );
         needsSnapshot = false;
         lost = false;
         cursor = revision;
         yield { kind: "snapshot", records, revision };
         lastResponseAt = performance.now();
+        attemptSignal = within(budgetMs);
       }
       using endpoint = await source.endpoints.forStream(attemptSignal);
       url = endpoint.url;

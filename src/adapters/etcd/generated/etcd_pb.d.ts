@@ -128,9 +128,24 @@ export declare type RangeRequest = Message<"etcdserverpb.RangeRequest"> & {
   rangeEnd: Uint8Array;
 
   /**
+   * @generated from field: int64 limit = 3;
+   */
+  limit: bigint;
+
+  /**
+   * @generated from field: int64 revision = 4;
+   */
+  revision: bigint;
+
+  /**
    * @generated from field: bool serializable = 7;
    */
   serializable: boolean;
+
+  /**
+   * @generated from field: bool count_only = 9;
+   */
+  countOnly: boolean;
 };
 
 /**
@@ -152,6 +167,16 @@ export declare type RangeResponse = Message<"etcdserverpb.RangeResponse"> & {
    * @generated from field: repeated etcdserverpb.KeyValue kvs = 2;
    */
   kvs: KeyValue[];
+
+  /**
+   * @generated from field: bool more = 3;
+   */
+  more: boolean;
+
+  /**
+   * @generated from field: int64 count = 4;
+   */
+  count: bigint;
 };
 
 /**
