@@ -450,6 +450,11 @@ export const mutants: readonly Mutant[] = [
     file: "decide/proof.ts",
     find: "if (sealedCandidate.position < requiredPosition(lease))\n    return {",
     replace: "if (!asynchronous && sealedCandidate.position < requiredPosition(lease))\n    return {",
+    plan: "proof5-only-the-lagging-standby-is-left.json",
+    // The rule matters when a lagging standby stays published, as it does under a primary of 0.6.0. That alone is safe.
+    also: [
+      { file: "machine/asynchronous/asynchronous.ts", find: "[timely, candidates]", replace: "[candidates]" },
+    ],
   },
   {
     name: "a region that the rows may not be in may lead",
