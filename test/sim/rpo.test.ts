@@ -5,13 +5,14 @@ import { test } from "node:test";
 import { viewStatus } from "../../src/agent/status/view.ts";
 import { conditionsOf } from "../../src/core/review/conditions.ts";
 import { nothingAblated } from "../../src/sim/ablation.ts";
+import { Agent } from "../../src/sim/agent.ts";
 import { type Fault, fault, forever } from "../../src/sim/fault.ts";
 import { FaultInjector } from "../../src/sim/fault-injector.ts";
 import { shapeWith } from "../../src/sim/host-plans.ts";
 import { millis, seconds } from "../../src/sim/kernel.ts";
 import { firstRpoSeed } from "../../src/sim/rpo/plans.ts";
 import { run } from "../../src/sim/run.ts";
-import { plainShape, type Shape } from "../../src/sim/shapes.ts";
+import { plainShape, type Shape, topologyOf } from "../../src/sim/shapes.ts";
 import { planFor } from "../../src/sim/swarm.ts";
 import { World } from "../../src/sim/world.ts";
 import { isThorough } from "../thorough.ts";
@@ -20,8 +21,9 @@ const common = { profile: "fast", rpoMs: 3000 } as const;
 const pair: Shape = { ...plainShape, ...common, members: 2, witnesses: 1, replication: "asynchronous" };
 const zones: Shape = { ...shapeWith(["ab", "a", "a"], "zone"), ...common };
 
-/** The world after `untilS` seconds, and the status of the witness. Faults begin after 3 s. */
-function play(shape: Shape, faults: readonly Fault[], untilS: number) {
+/** The world after `untilS` seconds, and the status of the witness. Faults begin after 3 s. Agents have `before` until they restart. */
+function play(shape: Shape, faults: readonly Fault[], untilS: number, before?: Shape) {
+  const topologyIn = (life: number) => topologyOf(life === 1 && before ? before : shape);
   const world = new World({
     seed: 1,
     shape,
@@ -31,6 +33,7 @@ function play(shape: Shape, faults: readonly Fault[], untilS: number) {
     ablation: nothingAblated,
     tellStory: false,
     drift: 0,
+    createAgent: (options) => new Agent({ ...options, topologyIn }),
   });
   new FaultInjector(world).plan(faults);
   world.run(seconds(3));
@@ -114,6 +117,22 @@ test("a standby that was lost earlier holds no write during an outage of the con
   assert.ok(longestPause < millis(300), `${longestPause} µs`);
   assert.deepEqual(store.durable.standbys, ["pg-east"]);
 });
+
+for (const [name, before, hosts] of [
+  ["a synchronous pair", { ...pair, replication: "synchronous", rpoMs: 0 }, [2, 1, 0]],
+  ["survive: zone", zones, [3, 2, 1, 0]],
+] as const)
+  test(`after a change from ${name} to asynchronous, commits wait for no standby`, () => {
+    const { survive: _, ...rest }: Shape = before;
+    const shape: Shape = { ...rest, ...common, replication: "asynchronous" };
+    const faults = [
+      ...hosts.map((a, turn) => fault("crash-agent", seconds(3 + turn / 2), { a, lasts: millis(100) })),
+      fault("kill-region", seconds(7), { a: 1, lasts: forever }),
+    ];
+    const { longestPause, store } = play(shape, faults, 11, before);
+    assert.equal(store.epoch, 1);
+    assert.ok(longestPause < seconds(1), `${longestPause} µs`);
+  });
 
 test("after a switchover in a strict pair, the old primary streams before writes would be held", () => {
   const shape: Shape = { ...pair, profile: "balanced", rpoMs: 5000, strict: true };

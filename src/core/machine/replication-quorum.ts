@@ -119,7 +119,7 @@ export function advanceQuorum(context: TransitionContext, draft: DataStoreDraft,
   });
 }
 
-function configure(context: TransitionContext, draft: DataStoreDraft, set: QuorumSet): void {
+export function configure(context: TransitionContext, draft: DataStoreDraft, set: QuorumSet): void {
   const { holderState } = draft;
   if (!holderState) return;
   runOp(

@@ -8,7 +8,7 @@ import { sendGateMode, suspendsQuorum } from "../fencing.ts";
 import { withFollowers } from "../followers.ts";
 import { hasUnconfirmedWrite, writeLease } from "../lease-write.ts";
 import { isOutdated, nextPublication } from "../publication.ts";
-import { publishedPosition, withFlushed } from "../replication-quorum.ts";
+import { configure, publishedPosition, withFlushed } from "../replication-quorum.ts";
 import {
   hasKeptUp,
   isCurrent,
@@ -29,6 +29,17 @@ export function advanceAsynchronous(
   if (!holderState || isGivingUpLease(holderState) || local.inspection?.state !== "primary") return;
   if (!draft.write && !suspendsQuorum(holderState)) publishStandbys(context, draft, record);
   enforceRpo(context, draft, publishedPosition(draft));
+  if (record.durable.acknowledgements === 0) stopWaitingForStandbys(context, draft);
+}
+
+/** After a change from synchronous replication, PostgreSQL keeps its setting until the lease no longer promises it (QUORUM-2). */
+function stopWaitingForStandbys(context: TransitionContext, draft: DataStoreDraft): void {
+  const { holderState, local } = draft;
+  if (!holderState || !local.inspection?.waitsFor?.acknowledgements) return;
+  if (suspendsQuorum(holderState) || holderState.frozen || local.fencingOp || local.inspection.frozen) return;
+  if (local.op || hasUnconfirmedWrite(draft) || context.at < local.retryAt) return;
+  if (holderState.configuredAt < local.inspectionStartedAt)
+    configure(context, draft, { acknowledgements: 0, standbys: [] });
 }
 
 function publishStandbys(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
