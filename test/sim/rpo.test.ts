@@ -75,6 +75,11 @@ for (const [name, shape, remote] of [
     assert.equal(store.rpo, undefined);
   });
 
+  test(`${name}: a new primary does not understate what a standby that was lost before lacks`, () => {
+    const { store } = play(shape, [remoteLost(), fault("kill-postgres", seconds(7))], 11);
+    assert.deepEqual([store.epoch, store.rpo], [2, { state: "off" }]);
+  });
+
   test(`${name}: a withdrawn standby takes over only if an operator accepts data loss (RPO-3)`, () => {
     const blocked = fault("replication-blocked", at, { b: remote, lasts: forever });
     const { store } = play(shape, [blocked, ...homeLost(seconds(6))], 12);
@@ -133,6 +138,11 @@ for (const [name, before, hosts] of [
     assert.equal(store.epoch, 1);
     assert.ok(longestPause < seconds(1), `${longestPause} µs`);
   });
+
+test("after a failover, the former primary lacks the writes since then", () => {
+  const { store } = play(pair, [fault("kill-region", seconds(3), { lasts: forever })], 9);
+  assert.deepEqual([store.primary?.member, store.rpo?.lagMs], ["pg-central", 5000]);
+});
 
 test("after a switchover in a strict pair, the old primary streams before writes would be held", () => {
   const shape: Shape = { ...pair, profile: "balanced", rpoMs: 5000, strict: true };

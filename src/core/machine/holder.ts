@@ -235,6 +235,7 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
     if (draft.write) return;
     // Clients may authenticate while the commit is in flight.
     sendGateMode(context, draft, "login");
+    if (record.primary) patchHolderState(draft, { formerPrimary: record.primary.member });
     invalidateRouting(context);
     return writeLease(context, draft, "commit", {
       ...record,

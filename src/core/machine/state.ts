@@ -327,6 +327,8 @@ export interface HolderState {
   readonly progress?: Readonly<Record<MemberName, StandbyProgress>>;
   /** When this agent began to record that. */
   readonly trackedSince?: InstantMs;
+  /** The primary before this agent's promotion. It lacks only the writes since then, while other members may lack older ones. */
+  readonly formerPrimary?: MemberName;
 }
 
 export interface StandbyProgress {

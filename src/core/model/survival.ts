@@ -57,7 +57,7 @@ export function protectorsOf({ members, replication }: DataStore, primary: Membe
 export function unreplicatedText({ lagMs, lagBytes }: RpoReport): string {
   if (lagBytes === 0) return "no write so far";
   const size = lagBytes === undefined ? "" : ` (${describeSize(lagBytes)} of WAL)`;
-  return `${lagMs === undefined ? "the latest writes" : `the last ${describeSpan(lagMs)} of writes`}${size}`;
+  return `${lagMs === undefined ? "every write since a remote standby last kept up" : `the last ${describeSpan(lagMs)} of writes`}${size}`;
 }
 
 /** Whether a request names this member, or only its region. */

@@ -36,7 +36,7 @@ function keepUpMs({ rpoMs }: DataStore): SpanMs {
 export function trackProgress(context: TransitionContext, draft: DataStoreDraft): void {
   const { dataStore, local, holderState } = draft;
   if (!holderState) return;
-  const { walSamples, promoted, trackedSince = context.at } = holderState;
+  const { walSamples, formerPrimary, trackedSince = context.at } = holderState;
   const progress: Record<MemberName, StandbyProgress> = {};
   for (const { name } of membersAndWalCopy(dataStore)) {
     if (name === draft.member) continue;
@@ -48,9 +48,10 @@ export function trackProgress(context: TransitionContext, draft: DataStoreDraft)
     // a restart of this agent, standbys get the full time to attach.
     const isLagging =
       Math.max(firstLackedAt, trackedSince) + lagMaxMs(dataStore) <= local.inspectionStartedAt;
-    // The first sample joins all old writes. A restarted agent does not know their age.
+    // The first sample joins all old writes. Their age is unknown after a restart of this agent or a promotion.
     const isOld = firstLackedAt === walSamples[0]?.[0];
-    const lacksSince = isOld ? (before?.lacksSince ?? (promoted ? firstLackedAt : undefined)) : firstLackedAt;
+    const oldSince = before?.lacksSince ?? (name === formerPrimary ? firstLackedAt : undefined);
+    const lacksSince = isOld ? oldSince : firstLackedAt;
     const laggedAt = isLagging && stream?.streaming ? local.inspectionStartedAt : before?.laggedAt;
     progress[name] = {
       flushed,
