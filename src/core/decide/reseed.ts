@@ -1,8 +1,9 @@
 /** Decides whether a corrupt standby may be reseeded now, which discards its data and copies the primary again. */
 
 import type { LeaseRecord, MemberReport, RequestRecord } from "../model/record.ts";
-import { isTargetOf } from "../model/survival.ts";
-import type { DataStore } from "../model/topology.ts";
+import { isInAnyScope, type Scope, scopeOf } from "../model/scope.ts";
+import { isTargetOf, protectorsOf } from "../model/survival.ts";
+import type { DataStore, Member } from "../model/topology.ts";
 
 export interface ReseedFacts {
   readonly request: RequestRecord;
@@ -10,6 +11,8 @@ export interface ReseedFacts {
   readonly lease: LeaseRecord;
   readonly dataStore: DataStore;
   readonly reports: ReadonlyMap<string, MemberReport>;
+  /** The scopes whose maintenance lets the primary run alone. */
+  readonly excluded?: ReadonlySet<Scope>;
 }
 
 export type ReseedDecision =
@@ -18,7 +21,8 @@ export type ReseedDecision =
   | { readonly kind: "wait"; readonly because: string }
   | { readonly kind: "refuse"; readonly because: string };
 
-export function decideReseed({ request, lease, dataStore, reports }: ReseedFacts): ReseedDecision {
+export function decideReseed(facts: ReseedFacts): ReseedDecision {
+  const { request, lease, dataStore, reports } = facts;
   const refuse = (because: string): ReseedDecision => ({ kind: "refuse", because });
   const { name } = dataStore;
   if (request.ifEpoch !== 0 && request.ifEpoch !== lease.epoch)
@@ -47,6 +51,10 @@ export function decideReseed({ request, lease, dataStore, reports }: ReseedFacts
     return refuse(
       `the data of the primary, ${lease.holder}, is damaged as well: first move the primary to an undamaged member; if there is none, restore a backup`,
     );
+  if (holdsWritesWithout(facts, member))
+    return refuse(
+      `${name} is strict, so writes would wait for ${member.name}; to let them continue without automatic failover, first run: holdfast maintenance ${member.hostName ? scopeOf(member) : member.region} --begin --alone --reason reseed`,
+    );
   const isPublished = lease.durable.standbys.some((standby) => standby.member === member.name);
   // PROOF-1: a published standby may be the only standby with some acknowledged writes.
   if (!isPublished || dataStore.replication === "asynchronous") return { kind: "reseed" };
@@ -55,4 +63,20 @@ export function decideReseed({ request, lease, dataStore, reports }: ReseedFacts
         `commits wait for ${member.name}, and ${name} is strict: try again once another undamaged standby streams`,
       )
     : { kind: "wait", because: "" };
+}
+
+/** RPO-3: whether the member is the last standby that keeps a strict data store within its RPO. */
+function holdsWritesWithout({ lease, dataStore, reports, excluded }: ReseedFacts, member: Member): boolean {
+  const { rpo, standbys } = lease.durable;
+  const hasBound =
+    dataStore.replication === "asynchronous"
+      ? standbys.some((standby) => standby.member === member.name)
+      : rpo !== undefined;
+  const protectors = protectorsOf(dataStore, lease.holder);
+  if (!dataStore.strict || !hasBound || !protectors.includes(member)) return false;
+  if (excluded && protectors.some((one) => isInAnyScope(excluded, one))) return false;
+  return protectors.every(({ name }) => {
+    const report = reports.get(name);
+    return name === member.name || !report?.streaming || report.damaged;
+  });
 }

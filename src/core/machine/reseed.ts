@@ -8,6 +8,7 @@ import type { LeaseRecord } from "../model/record.ts";
 import { isTargetOf } from "../model/survival.ts";
 import type { Member } from "../model/topology.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
+import { regionsExcludedFromQuorum } from "./drains.ts";
 import type { MemberOutcome } from "./event.ts";
 import { awaitReadiness } from "./planned-change.ts";
 import { reportsOf } from "./reports.ts";
@@ -29,7 +30,13 @@ export function acceptReseed(
       continue;
     const responsibleMember = dataStore.members.find((one) => isTargetOf(request, one))?.name ?? lease.holder;
     if (responsibleMember !== draft.member) continue;
-    const decision = decideReseed({ request, lease, dataStore, reports: reportsOf(context, draft) });
+    const decision = decideReseed({
+      request,
+      lease,
+      dataStore,
+      reports: reportsOf(context, draft),
+      excluded: regionsExcludedFromQuorum(context.state),
+    });
     if (decision.kind === "reseed") return request.id;
     if (decision.kind === "wait" && (decision.because === "" || cached.pendingUpdate)) continue;
     if (decision.kind === "wait" && awaitReadiness(context, draft, cached, lease, decision.because)) continue;

@@ -28,7 +28,7 @@ function check(
   expected: "reseed" | "wait" | RegExp,
   asked: Partial<RequestRecord> = {},
   more: Readonly<Record<string, Partial<MemberReport>>> = {},
-  world: Partial<Pick<ReseedFacts, "lease" | "dataStore">> = {},
+  world: Partial<Pick<ReseedFacts, "lease" | "dataStore" | "excluded">> = {},
 ): void {
   const reports: ReseedFacts["reports"] = new Map([
     ["pg-west", reportOn("w#1", { state: "primary", ...more["pg-west"] })],
@@ -85,4 +85,19 @@ test("PROOF-1: a standby is unpublished before its reseed, which is refused if t
   check("reseed", {}, {}, { dataStore: strict });
   const asynchronous = { ...store, replication: "asynchronous" } as const;
   check("reseed", {}, {}, { lease: published, dataStore: asynchronous });
+});
+
+test("RPO-3: a strict data store keeps its last remote standby, unless an operator lets the primary run alone", () => {
+  const strict = { ...store, strict: true, rpoMs: 5000 };
+  const withFollower = { ...lease.durable, followers: [east], rpo: { position: 0, maxMs: 5000 } };
+  for (const world of [
+    { dataStore: { ...strict, replication: "asynchronous" }, lease: leaseWith(east) },
+    { dataStore: { ...strict, survive: "zone" }, lease: { ...lease, durable: withFollower } },
+  ] as const) {
+    const onlyEast = { "pg-central": { streaming: false } };
+    check(/writes would wait for pg-east.* holdfast maintenance east --begin --alone/, {}, onlyEast, world);
+    check("reseed", {}, {}, world);
+    check("reseed", {}, onlyEast, { ...world, excluded: new Set(["east"]) });
+    check("reseed", {}, onlyEast, { ...world, dataStore: { ...world.dataStore, strict: false } });
+  }
 });
