@@ -15,6 +15,9 @@ export interface LineQuality {
 /** Buffer size, beyond which packets are dropped, as in a router: 8 MiB are a second at 67 Mbit/s, and little memory for a lab. */
 export const bufferMaxBytes = 8 << 20;
 
+/** The round trip between two zones of a region. Their link is local, so its rate has no limit. */
+export const zoneRoundTripMs: SpanMs = 2;
+
 export interface Line {
   /** When the last packet leaves. Packets do not overtake one another, as on a single path. */
   leavesAt: InstantMs;

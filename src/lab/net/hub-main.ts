@@ -8,7 +8,7 @@
 import { read, readFileSync, writeSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { raiseOwnPriority } from "../../host/priority.ts";
-import { enter, type Line, type LineQuality, leave, newLine } from "./hub-line.ts";
+import { enter, type Line, type LineQuality, leave, newLine, zoneRoundTripMs } from "./hub-line.ts";
 
 export interface HubConfig {
   readonly quality: LineQuality;
@@ -47,7 +47,8 @@ createInterface(process.stdin).on("line", (text) => {
   const roundTripsMs = JSON.parse(text) as number[][];
   for (const way of lines.flat()) {
     const ms = roundTripsMs[way.from - 1]?.[way.to - 1];
-    if (ms !== undefined) way.quality = { ...quality, delayMs: ms / 2 };
+    if (ms === undefined) continue;
+    way.quality = { ...quality, delayMs: ms / 2, ...(ms <= zoneRoundTripMs && { rateMbit: 0 }) };
   }
 });
 // SIGKILL, because `exit` would wait for the threads that read.

@@ -20,6 +20,7 @@ import { compileLayout, etcdHosts, hostNames, type LabLayout, layOut, regionName
 import { type LabDisks, makeDisk, removeDisksBelow, syncDisk } from "../net/disk.ts";
 import { assignHostNames } from "../net/host-names.ts";
 import { areLinksPlain, makeDistantNetwork, seedThroughHubMegabytesPerSecond } from "../net/hub.ts";
+import { zoneRoundTripMs } from "../net/hub-line.ts";
 import {
   describeNetwork,
   makeNetwork,
@@ -45,7 +46,6 @@ import { claim, directoryPrefix, makeLabsDirectory, stateFileOf } from "./labs.t
 import type { Scenario } from "./scenario.ts";
 
 const storeStartTimeoutMs = 180_000;
-const zoneRoundTripMs = 2;
 
 /** Options that bring a lab closer to a production installation. */
 export interface InstallationOptions {
