@@ -5,6 +5,7 @@ import type { MemberOutcome } from "../../core/machine/event.ts";
 import { messageOf } from "../../core/model/error-code.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import { describeRisks, hasWork } from "../../core/model/session.ts";
+import { anySignal } from "../../host/any-signal.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Checkpoints, Outcome } from "../../ports/database.ts";
 import type { ReadWalTail } from "../../ports/wal-tail.ts";
@@ -48,7 +49,7 @@ export function withDeadline(
       ? onStall(clock, timeoutMs, checkpoints, expire)
       : undefined;
   const limitMs = stopWatching ? timeoutMs + extensionMaxMs : timeoutMs;
-  const interrupted = AbortSignal.any([superseded, expired.signal]);
+  const interrupted = anySignal([superseded, expired.signal]);
   const running = work(clock.timeout(limitMs, stopping, interrupted));
   return new Promise<MemberOutcome>((resolve) => {
     const settle = (outcome: MemberOutcome) => {

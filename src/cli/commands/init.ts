@@ -36,7 +36,7 @@ export function register(program: Command): void {
     .option(
       "--region <name=address>",
       "region with a database, and the address of its host, or of one host per zone with commas between them. Repeat it: the order is the failover plan, and the first region gets the first primary",
-      (text: string, before: readonly StarterRegion[] = []) => [...before, parseZones(text)],
+      (text: string, before?: readonly StarterRegion[]) => [...(before ?? []), parseZones(text)],
     )
     .option(
       "--witness <name=address>",

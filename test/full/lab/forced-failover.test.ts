@@ -63,7 +63,7 @@ test("CLAIM-6: a forced failover keeps the rows that only the archive has", {
       const north = world.region("eu-north");
       const client = new pg.Client({ connectionString: world.databaseUrl(north.ports.edgeTcp, north.host) });
       await client.on("error", () => undefined).connect();
-      return (await client.query(text).finally(() => client.end())).rows[0];
+      return (await client.query(text).finally(() => void client.end())).rows[0];
     };
     await until(async () => 0 < (await readCatalogue(place, signal)).backups.length);
     await query("create table kept (n int)");

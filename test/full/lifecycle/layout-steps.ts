@@ -157,7 +157,7 @@ async function disaster(site: LayoutSite): Promise<void> {
       await client.connect();
       const { rows } = await client
         .query("select pg_is_in_recovery() as standby from ledger limit 1")
-        .finally(() => client.end());
+        .finally(() => void client.end());
       assert.deepEqual(rows, [{ standby: true }]);
     });
     await remote.run("holdfast server store recover --dry-run");

@@ -219,8 +219,9 @@ function startLoad(load: Load, { backends, context }: Edge, time: VirtualTime): 
 }
 
 function repeat(time: VirtualTime, firstMs: number, everyMs: number, run: () => void): void {
-  time.after(firstMs, () => {
+  const tick = () => {
     run();
-    repeat(time, everyMs, everyMs, run);
-  });
+    time.after(everyMs, tick);
+  };
+  time.after(firstMs, tick);
 }

@@ -9,6 +9,7 @@
 import { join } from "node:path";
 import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
+import { anySignal } from "../../../host/any-signal.ts";
 import { openWalSource } from "../replication/local-timeline.ts";
 import { readRecordEnd } from "../replication/wal-files.ts";
 import { readRecords } from "../replication/wal-reader.ts";
@@ -168,7 +169,7 @@ async function awaitQuiescence(
       return undefined;
     },
     2,
-    AbortSignal.any([signal, timeout]),
+    anySignal([signal, timeout]),
   ).catch(() => "none" as const);
   signal.throwIfAborted();
   return quiesced === "none" ? null : quiesced;

@@ -376,7 +376,8 @@ export class StateReporter {
     this.#nextPrimary = null;
     if (decision.kind !== "moves") {
       if (this.#mustMove) this.#session.close();
-      else this.#hasReportedPin ||= this.#session.sendStateReport(encodePinnedReport(decision.because));
+      else if (!this.#hasReportedPin)
+        this.#hasReportedPin = this.#session.sendStateReport(encodePinnedReport(decision.because));
       return;
     }
     const { shouldMoveNow: isMoveRequested } = this;

@@ -42,7 +42,7 @@ export class DeadConnections {
   /** By the gate's authority. A probe exists only while a connection to that gate stalls. */
   readonly #probes = new Map<string, GateProbe>();
   #checkAllUntil: InstantMs = 0;
-  #timer: NodeJS.Timeout | null = null;
+  #isScheduled = false;
   #ticks = 0;
 
   constructor(
@@ -59,7 +59,9 @@ export class DeadConnections {
 
   /** Watches until the listener has no sessions. */
   start(): void {
-    this.#timer ??= setTimeout(() => void this.#tick(), tickMs).unref();
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    setTimeout(() => void this.#tick(), tickMs).unref();
   }
 
   async #tick(): Promise<void> {
@@ -68,7 +70,7 @@ export class DeadConnections {
     // Reading the kernel's tables takes milliseconds, and a long statement is quiet too.
     if (isStalling || (quiet.length > 0 && this.#ticks++ % 2 === 0)) await this.#judge(quiet);
     this.#updateProbes(quiet);
-    this.#timer = null;
+    this.#isScheduled = false;
     if (this.#sessions.size > 0 || this.#probes.size > 0) this.start();
   }
 

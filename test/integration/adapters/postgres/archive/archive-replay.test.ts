@@ -31,7 +31,9 @@ async function withLaggingStandby(lab: Lab, others: readonly Objects[] = []) {
   const archive = async () => {
     // An inspection finds the end of the primary's WAL a moment later.
     const admin = await lab.admin("pg-a");
-    const { rows } = await admin.query("select pg_current_wal_flush_lsn() as lsn").finally(() => admin.end());
+    const { rows } = await admin
+      .query("select pg_current_wal_flush_lsn() as lsn")
+      .finally(() => void admin.end());
     await eventually(a, ({ position }) => parseLsn(rows[0].lsn) <= position);
     upTo = await shipAll(a, place, upTo, within(60_000));
     return upTo.position;
