@@ -230,7 +230,7 @@ export function mayHaveReplaced(history: History, branch: Branch, found: Activit
   return branch === history.latest || (!found.isOngoing && found.at <= branch.writtenAt);
 }
 
-/** The only branch along which the WAL of a monthly backup is kept. */
+/** The branch along which a monthly backup is restored and verified. Releases before 0.7.0 kept the WAL of no other. */
 export function retainingBranchOf({ latest, branches }: History, backup: ArchivedBackup): Branch | undefined {
   return [...branches.values(), latest].findLast((one) => one?.backups.includes(backup));
 }

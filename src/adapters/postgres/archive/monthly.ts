@@ -1,12 +1,13 @@
 /** Long-term retention: the first base backup of each month outlives the retention period, with the WAL that its restore needs. */
 
-import { type History, retainingBranchOf } from "../../../core/archive/history.ts";
+import type { History } from "../../../core/archive/history.ts";
 import { recordName } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup } from "../../../core/model/archive.ts";
+import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { groupBy } from "../../../core/model/primitives/group-by.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { segmentsFrom } from "./segments.ts";
+import { type Segment, segmentsFrom } from "./segments.ts";
 
 /** A restore needs a commit after its target time, and the agents commit a marker every hour. */
 const walAfterBackupMs: SpanMs = 70 * 60_000;
@@ -47,26 +48,42 @@ function monthOf(at: WallMs): number {
   return 12 * date.getUTCFullYear() + date.getUTCMonth();
 }
 
-/** Returns null if the backup lacks the WAL that makes it consistent. */
+/**
+ * The WAL along every branch that the backup leads to: any of them may become the latest again, and the WAL of an abandoned
+ * one shows that it was active. Returns null if no branch has the WAL that makes the backup consistent.
+ */
 async function walToKeep(
   place: Objects,
   history: History,
   backup: ArchivedBackup,
   signal: AbortSignal,
 ): Promise<readonly string[] | null> {
-  const branch = retainingBranchOf(history, backup);
-  if (!branch) return null;
-  const { segments } = await segmentsFrom(
-    place,
-    branch.lineage,
-    backup.begin,
-    branch.record.segmentBytes,
-    signal,
-  );
+  const branches = [...history.branches.values()]
+    .filter(({ backups }) => backups.includes(backup))
+    .sort((a, b) => a.lineage.length - b.lineage.length);
+  const names = new Set<string>();
+  /** Branch ID -> where the WAL to keep ends. */
+  const ends = new Map<string | null, Lsn>();
+  for (const { id, record, lineage } of branches) {
+    const parentEnd = ends.get(record.parent) ?? Number.POSITIVE_INFINITY;
+    // Most branches begin later, and would list the same WAL again.
+    if (parentEnd + record.segmentBytes <= (lineage.at(-1)?.begin ?? 0)) {
+      ends.set(id, parentEnd);
+      continue;
+    }
+    const { segments } = await segmentsFrom(place, lineage, backup.begin, record.segmentBytes, signal);
+    const kept = segmentsToKeep(segments, backup);
+    ends.set(id, (kept.at(-1) ?? segments.at(-1))?.end ?? backup.begin);
+    for (const { stored } of kept.flatMap(({ objects }) => objects)) names.add(stored);
+  }
+  return names.size === 0 ? null : [...names];
+}
+
+/** Empty if the segments end before the backup does. */
+function segmentsToKeep(segments: readonly Segment[], backup: ArchivedBackup): readonly Segment[] {
   const consistent = segments.find(({ end }) => backup.end <= end);
-  if (consistent === undefined) return null;
+  if (consistent === undefined) return [];
   const until = Math.max(consistent.storedAt, backup.endedAt) + walAfterBackupMs;
   const final = segments.find(({ begin, storedAt }) => consistent.begin < begin && until < storedAt);
-  const kept = segments.filter(({ begin }) => final === undefined || begin <= final.begin);
-  return kept.flatMap(({ objects }) => objects.map(({ stored }) => stored));
+  return segments.filter(({ begin }) => final === undefined || begin <= final.begin);
 }
