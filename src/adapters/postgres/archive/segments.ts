@@ -65,16 +65,11 @@ export async function segmentsFrom(
     const longest = withoutCovered(listed);
     const parts = groupBy(longest, (one) => startOf(one.from));
     for (; at < until; at += segmentBytes) {
-      const used = withoutGap(parts.get(at) ?? [], at);
-      const end = used.at(-1)?.to ?? at;
-      if (at < end)
-        found.push({
-          name: segmentName(timeline, at, segmentBytes),
-          begin: at,
-          end,
-          objects: used,
-          storedAt: used.reduce((latest, { storedAt }) => Math.max(latest, storedAt), 0),
-        });
+      const segment =
+        segmentOf(parts.get(at) ?? [], at, segmentBytes) ??
+        (await readBeforeFork(place, lineage.slice(0, index), at, segmentBytes, signal));
+      const end = segment?.end ?? at;
+      if (segment) found.push(segment);
       if (end < at + segmentBytes) {
         const isLast = next === undefined && longest.every(({ to }) => to <= end);
         const what = `${place.title} lacks the WAL from ${formatLsn(end)} on in ${folder}, but has later WAL`;
@@ -84,6 +79,33 @@ export async function segmentsFrom(
     }
   }
   return { segments: found, gap: null, listings };
+}
+
+/** Returns null if `parts` lack the start of the segment. */
+function segmentOf(parts: readonly StoredWal[], begin: Lsn, segmentBytes: number): Segment | null {
+  const objects = withoutGap(parts, begin);
+  const last = objects.at(-1);
+  if (last === undefined) return null;
+  const storedAt = objects.reduce((latest, one) => Math.max(latest, one.storedAt), 0);
+  return { name: segmentName(last.timeline, begin, segmentBytes), begin, end: last.to, objects, storedAt };
+}
+
+/** A branch's record is stored before its first segment. Until then, only its `ancestors` have the WAL before the fork. */
+async function readBeforeFork(
+  place: Objects,
+  ancestors: readonly BranchRange[],
+  begin: Lsn,
+  segmentBytes: number,
+  signal: AbortSignal,
+): Promise<Segment | null> {
+  for (const { id, timeline, end } of ancestors.filter((one) => begin < one.end).toReversed()) {
+    const prefix = `wal/${id}/${segmentName(timeline, begin, segmentBytes)}`;
+    const listed = await listStoredWal(place, prefix, segmentBytes, signal);
+    const parts = withoutCovered(listed).filter(({ from }) => from < end);
+    const segment = segmentOf(parts, begin, segmentBytes);
+    if (segment) return { ...segment, end: Math.min(segment.end, end) };
+  }
+  return null;
 }
 
 /** The whole file, with zeros where nothing is there yet. */
