@@ -58,7 +58,7 @@ export async function planRestore(
   try {
     return await planOnce(place, to, choice, signal);
   } catch (error) {
-    if (!hasCode(error, "HOLDFAST_ARCHIVE_DAMAGED")) throw error;
+    if (!isDamaged(error)) throw error;
     await pause(settlesWithinMs, undefined, { signal });
     return planOnce(place, to, choice, signal);
   }
@@ -96,7 +96,7 @@ async function planOnce(
   if (!nearest || nearest.endedAt === to || earlier.some(({ name }) => !monthly.has(name))) return planning;
   // Beyond the retention period, the end of the WAL is neither damage nor the end of its timeline.
   const plan = await planning.catch((error: unknown) => {
-    if (hasCode(error, "HOLDFAST_ARCHIVE_DAMAGED")) return null;
+    if (isDamaged(error)) return null;
     throw error;
   });
   if (plan?.isProven) return plan;
@@ -166,13 +166,13 @@ async function findActive(
     try {
       candidates.push(await planAlong(planning, branch, to));
     } catch (error) {
-      const isDamaged = hasCode(error, "HOLDFAST_ARCHIVE_DAMAGED");
-      if (isDamaged ? branch === latest : !hasCode(error, "HOLDFAST_RESTORE_IMPOSSIBLE")) throw error;
+      if (!isDamaged(error) && !hasCode(error, "HOLDFAST_RESTORE_IMPOSSIBLE")) throw error;
       failures.set(branch, error as HoldfastError);
     }
   }
   const [found, ...others] = activeAmong(history, candidates);
-  const isDamaged = (error: unknown) => hasCode(error, "HOLDFAST_ARCHIVE_DAMAGED");
+  // A gap on the latest branch matters unless another branch is known to have been primary then.
+  if (isDamaged(failures.get(latest)) && !found?.isOngoing) throw failures.get(latest);
   if (found === undefined) throw [...failures.values()].find(isDamaged) ?? failures.get(latest);
   for (const [branch, error] of failures) {
     // The damage may be in the abandoned end of a branch that `found` passes through.
@@ -241,3 +241,5 @@ const impossible = (because: string) => new HoldfastError("HOLDFAST_RESTORE_IMPO
 
 const hasCode = (error: unknown, code: HoldfastError["code"]) =>
   error instanceof HoldfastError && error.code === code;
+
+const isDamaged = (error: unknown) => hasCode(error, "HOLDFAST_ARCHIVE_DAMAGED");
