@@ -6,7 +6,7 @@ import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import { archiveRespondsWithinMs } from "../../../core/model/promotion.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { type Catalogue, lineageOf, readTimelines } from "./catalogue.ts";
+import { type Catalogue, lineageOf, readHistory, readTimelines } from "./catalogue.ts";
 import { type Segment, segmentsFrom } from "./segments.ts";
 
 /** For each step after the destination has responded: a listing, or the download of a segment. */
@@ -65,14 +65,17 @@ export interface ArchiveReach {
   readonly storedAt: WallMs;
 }
 
-/** How far the WAL of the latest epoch continues from `from` without a gap. Returns null if there is no WAL at `from`. */
+/** How far the WAL of the latest branch continues from `from` without a gap. Returns null if there is no WAL at `from`. */
 export async function findArchiveReach(
   place: Objects,
   from: Lsn,
   signal: AbortSignal,
 ): Promise<ArchiveReach | null> {
   const timelines = await timelinesByEpoch(place, signal);
-  const [id, newest] = [...timelines][0] ?? [];
+  // Epochs begin again after the loss of every member, so they only decide between rivals (HISTORY-2).
+  const { latest, rivals } = await bounded((step) => readHistory(place, step), signal);
+  const [id, newest] =
+    [...timelines].find(([one]) => [latest, ...rivals].some((branch) => branch?.id === one)) ?? [];
   if (id === undefined || newest === undefined) return null;
   const last = (await segmentsTo(place, timelines, id, from, signal)).at(-1);
   return last ? { end: last.end, epoch: newest.epoch, storedAt: last.storedAt } : null;
