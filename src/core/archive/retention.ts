@@ -33,7 +33,9 @@ export function retentionOf(history: History, monthly: ReadonlySet<string>, kept
   );
   const backups = regular(history.backups).filter((one) => isRecent(one) || bases.includes(one));
   const walFrom = new Map<string, Lsn>();
-  for (const branch of [latest, ...abandoned]) {
+  // One of `bases` makes earlier times restorable too, and those must not fall to a branch that was not active then.
+  const restorableFrom = Math.min(from, ...backups.map(({ endedAt }) => endedAt));
+  for (const branch of [latest, ...abandonedSince(history, restorableFrom)]) {
     const begins = branch.backups.filter((one) => backups.includes(one)).map(({ begin }) => begin);
     // A backup may be running, and begin anywhere.
     const needed = begins.length === 0 ? 0 : Math.min(...begins);

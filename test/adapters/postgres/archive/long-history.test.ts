@@ -16,8 +16,8 @@ import type { Standby } from "./history-model.ts";
 const [hour, day] = [3_600_000, 86_400_000];
 const signal = new AbortController().signal;
 
-/** A data store with `keep: 14d` and `keepMonthly: 12`, which has its first base backup. Each write adds the next row. */
-async function deploy(t: TestContext) {
+/** A data store with `keep: 14d`, which has its first base backup. Each write adds the next row. */
+async function deploy(t: TestContext, keepMonths = 12) {
   const root = mkdtempSync(join(tmpdir(), "holdfast-long-history-"));
   t.after(() => rmSync(root, { recursive: true, force: true }));
   const engine = fakeEngine(root, false);
@@ -41,7 +41,7 @@ async function deploy(t: TestContext) {
     place,
     copy: () => database.copy(),
     end: async () => (await database.inspect()).end,
-    prune: () => pruneArchive(place, 14 * day, now(), signal, 12, served()),
+    prune: () => pruneArchive(place, 14 * day, now(), signal, keepMonths, served()),
     /** Resolves with a time just after the write. */
     async write(afterMs: number, paddingShare = 1) {
       await engine.pass(afterMs);
@@ -138,6 +138,26 @@ test("a time on an abandoned branch is restored although the latest branch has a
   await store.backUp();
   await store.place.remove(lost, signal);
   assert.deepEqual(await store.rowsAt(during), [1, 2, 6]);
+});
+
+test("a branch keeps its WAL while a later abandoned one needs a backup from before it", async (t) => {
+  const store = await deploy(t, 0);
+  const first = await store.write(hour, 0);
+  await store.write(hour);
+  const former = await store.copy();
+  await store.promote(await store.restore(first));
+  const during = await store.write(hour);
+  await store.promote(await store.copy());
+  await store.write(hour);
+  await store.promote(former);
+  const second = await store.write(hour, 0);
+  await store.write(day);
+  await store.promote(await store.restore(second));
+  await store.backUp();
+  await store.write(15 * day);
+  await store.backUp();
+  assert.deepEqual(await store.damages(), []);
+  assert.deepEqual(await store.rowsAt(during), [1, 2, 4]);
 });
 
 test("the latest restore has the writes before a promotion whose own WAL was never archived", async (t) => {
