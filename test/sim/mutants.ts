@@ -277,7 +277,7 @@ export const mutants: readonly Mutant[] = [
     name: "regions without an agent count as votes that are missing",
     trap: 0,
     file: "model/voters.ts",
-    find: "const all = hostsOf(topology).map(voterIdOf);",
+    find: "const all = votingHosts(topology).map(voterIdOf);",
     replace: "const all = topology.regions.map(({ name }) => name);",
   },
   {
