@@ -76,7 +76,7 @@ test("a setting in both the topology and the file is rejected by name", () => {
   );
 });
 
-test("an agent updates only the SQL addresses, and only for the edges on its host", () => {
+test("an agent updates only the SQL addresses and the cache setting, and only for the edges on its host", () => {
   const stateDir = mkdtempSync(join(tmpdir(), "holdfast-units-"));
   try {
     const place = { topology: topologyOf(three), region: "eu-west", stateDir };
@@ -103,7 +103,7 @@ test("an agent updates only the SQL addresses, and only for the edges on its hos
       after.gates.map(({ dataStore }) => dataStore),
       ["orders-db", "billing-db"],
     );
-    assert.deepEqual({ ...after, tcp: before.tcp, gates: before.gates }, before);
+    assert.deepEqual({ ...after, tcp: before.tcp, gates: before.gates }, { ...before, cache: true });
     assert.deepEqual(readdirSync(stateDir), ["edge-west.json"], "edges of other hosts have theirs there");
   } finally {
     rmSync(stateDir, { recursive: true });

@@ -120,7 +120,7 @@ function region(draft: Draft<"Region">): Region {
     ...(pricePerMonth !== null && { pricePerMonth }),
     ...(agent && { agent }),
     ...(hosts && { hosts }),
-    ...(!votes && { votes }),
+    ...(votes === false && { votes }),
   };
 }
 

@@ -218,9 +218,8 @@ const regionKind = object({
     "Where its agent listens: API, metrics, peers. A region without an agent can serve, but has no vote and no member of a data store.",
   ),
   hosts: hostsField,
-  votes: byDefault(
+  votes: optional(
     flag,
-    "true",
     "`false`: its agents have no vote, and its loss stops nothing. For the remote one of [exactly two regions](../guide/choose-a-layout.md#two-regions).",
   ),
 });

@@ -85,7 +85,9 @@ test("a file without classes and levels keeps its digest from before those field
     "e665dc290427495f960694e848060dc5f74c26ecff162be5808318f4e48061bb",
   ];
   assert.deepEqual(
-    exampleNames.map((name) => topologyOf(exampleText(name)).digest),
+    exampleNames.map(
+      (name) => topologyOf(exampleText(name).replace(/^ +sessionContinuity:.*\n/m, "")).digest,
+    ),
     before,
   );
   assert.notEqual(topologyOf(text).digest, topologyOf(edit(text, "saves: 30%", "saves: 31%")).digest);
@@ -168,4 +170,8 @@ test("a catch-all class before other classes is an error", () => {
     /class "crawlers" matches every request, so later classes are never used/,
   );
   assert.match(compiled.problems[0]?.hint ?? "", /add a match, or move it to the end, after "search"/);
+});
+
+test("a file with classes and levels keeps its digest of 0.6.0", () => {
+  assert.equal(topologyOf(text).digest, "fc13175a158836f81e8d878ba7be16bd3e491f331396e7850b7a6030bd2d2cf2");
 });

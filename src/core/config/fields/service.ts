@@ -81,14 +81,12 @@ const trafficClass = object({
     "standard",
     "At capacity, an edge refuses `sheddable` requests first, then `standard` ones.",
   ),
-  longRunning: byDefault(
+  longRunning: optional(
     flag,
-    "false",
     "The requests wait on purpose, as long polls and exports do. They never count as [slow, waiting or abandoned](../guide/slos.md#declare-long-running-and-read-only-routes).",
   ),
-  readOnly: byDefault(
+  readOnly: optional(
     flag,
-    "false",
     "The requests change nothing, whatever their method. Edges retry them like a GET, and do not hold them with the writes.",
   ),
   latencyTarget: optional(
