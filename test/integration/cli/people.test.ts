@@ -188,6 +188,8 @@ test("audit verify finds a changed byte in a region's file", async () => {
 
 /** Commands that ask agents -> what else they need to be a whole command. */
 const asking: Readonly<Record<string, readonly string[]>> = {
+  purge: [],
+  silence: ["--all", "--for", "1h", "--reason", "a test"],
   status: [],
   "routers list": [],
   sessions: [],
