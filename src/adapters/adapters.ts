@@ -126,6 +126,7 @@ export {
   queryDnsServer,
   queryTableMark,
   queryZoneKeys,
+  resolveName,
   type ZoneKey,
 } from "./survey/dns-queries.ts";
 export { inspectHostFeatures, nearestDirectory, timeFsync } from "./survey/host.ts";

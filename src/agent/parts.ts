@@ -22,6 +22,7 @@ import type { Journal } from "../ports/journal.ts";
 import type { Peers } from "../ports/peers.ts";
 import type { OpenPortProbe } from "../ports/port-probe.ts";
 import type { Prober } from "../ports/prober.ts";
+import type { ResolveName } from "../ports/resolver.ts";
 import type { Gate } from "../ports/router.ts";
 import type { Secrets } from "../ports/secrets.ts";
 import type { Ports } from "../runtime/runtime.ts";
@@ -40,6 +41,8 @@ export interface AgentParts
   readonly planes: Planes;
   readonly peers: Peers;
   readonly prober: Prober;
+  /** If omitted, resolvers are not watched. */
+  readonly resolveName?: ResolveName;
   /** If this is absent, the members' ports are not probed. */
   readonly openPortProbe?: OpenPortProbe;
   /** Returns the state of the links between regions. Omitted if they are not measured. */

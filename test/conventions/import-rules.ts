@@ -64,6 +64,7 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
   "adapters/adapters.ts": ["core/model", "core/traffic", "ports", "host", "adapters/*", "node:"],
   agent: [
     "core/model",
+    "core/dns",
     "core/traffic",
     "core/config",
     "core/observe",

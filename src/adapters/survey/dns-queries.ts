@@ -10,6 +10,7 @@ import { parseMark, type TableVersionMarker } from "../../core/dns/update.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { queryOverTcp } from "../../host/network/dns-stream.ts";
 import { describeNetworkError } from "../../host/network/failure.ts";
+import type { ResolveName } from "../../ports/resolver.ts";
 
 export interface DnsRecord {
   /** Without the final dot. */
@@ -72,6 +73,22 @@ export async function queryDnsServer({
     return { kind: "silent", because: describeNetworkError(error, null) };
   }
 }
+
+export const resolveName: ResolveName = async (server, name) => {
+  const responses = await Promise.all(
+    (["A", "AAAA"] as const).map((type) =>
+      queryDnsServer({ server, name, type, wish: { recursionDesired: true } }),
+    ),
+  );
+  const records = responses
+    .flatMap((response) => (response.kind === "answer" ? response.answers : []))
+    .filter(({ type }) => type === "A" || type === "AAAA");
+  const ttlMs = 1000 * Math.max(...records.map(({ ttlSeconds }) => ttlSeconds));
+  if (records.length > 0) return { kind: "addresses", addresses: records.map(({ text }) => text), ttlMs };
+  const [first] = responses as [DnsResult, DnsResult];
+  const because = first.kind === "silent" ? first.because : `no address for ${name} (RCODE ${first.code})`;
+  return { kind: "failed", because };
+};
 
 /** Finds a DNS server of the domain's parent zone through a resolver. Returns null if there is none. */
 export async function findParentServer(resolver: Address, domain: string): Promise<Address | null> {

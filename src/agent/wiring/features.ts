@@ -7,7 +7,7 @@ import { startAlerts } from "../../features/alerts/controller.ts";
 import { startArchiving } from "../../features/archive/controller.ts";
 import { createLiveDrills } from "../../features/drills/live-drills.ts";
 import { startFeatureLevel } from "../../features/feature-level/controller.ts";
-import { startHostChecks } from "../../features/host-checks/controller.ts";
+import { type HostChecks, startHostChecks } from "../../features/host-checks/controller.ts";
 import { startMajorUpgrades } from "../../features/major-upgrade/controller.ts";
 import { startOutcomes } from "../../features/outcomes/controller.ts";
 import { startPackageUpdates } from "../../features/package-updates/controller.ts";
@@ -17,6 +17,7 @@ import { whyNoEvacuation } from "../../features/traffic-failover/automatic-drain
 import { createTrafficFailover, trafficEveryMs } from "../../features/traffic-failover/traffic-failover.ts";
 import { expireOrders, ordersOf } from "../../features/traffic-orders/orders.ts";
 import { startDependencies } from "../checks/dependencies.ts";
+import { startResolverChecks } from "../checks/resolvers.ts";
 import { startSyntheticChecks } from "../checks/synthetic-checks.ts";
 import { countEveryMs, createDemand } from "../history/demand.ts";
 import { watchLastMoves } from "../history/last-moves.ts";
@@ -48,12 +49,42 @@ export function startFeatures(wiring: Wiring, machine: Machine) {
     renewTableSignature: (signal) => renewTableSignature(parts, signal),
   });
   const syntheticChecks = startSyntheticChecks(runtime, topology, region, parts.prober);
-  const dependencies = startDependencies(runtime, topology, parts.prober);
+  const { dependencies, hostChecks } = startChecks(wiring, machine);
   startFeatureLevel(runtime, machine.controller.state);
   const dataProtection = startDataProtection(wiring, machine);
   const traffic = createTrafficControl(wiring, machine);
   const monitoring = startMonitoring(wiring, machine, syntheticChecks);
-  return { secrets, syntheticChecks, dependencies, ...dataProtection, ...traffic, ...monitoring };
+  return { secrets, syntheticChecks, dependencies, hostChecks, ...dataProtection, ...traffic, ...monitoring };
+}
+
+/** Starts the checks of this host, and of what its services depend on. */
+function startChecks({ topology, region, parts, runtime }: Wiring, { controller }: Machine) {
+  const { checkHost } = parts;
+  const external = startDependencies(runtime, topology, parts.prober);
+  const resolvers = startResolverChecks(runtime, {
+    topology,
+    host: region,
+    resolveName: parts.resolveName,
+    table: () => controller.state().routing.signed?.table,
+    stored: () => hostChecks?.stored()?.resolvers ?? [],
+    onChange: () => hostChecks?.checkNow(),
+  });
+  const hostChecks: HostChecks | undefined =
+    checkHost &&
+    startHostChecks(runtime, {
+      state: controller.state,
+      readRequirements: (member) => parts.members.get(member)?.database.requirements?.(),
+      async checkHost(data) {
+        const own = await checkHost(data);
+        const { problems, ...measurements } = resolvers.findings();
+        return { ...own, ...measurements, problems: [...own.problems, ...problems] };
+      },
+    });
+  const dependencies = {
+    view: () => [...external.view(), ...resolvers.view()],
+    history: () => [...external.history(), ...resolvers.history()],
+  };
+  return { dependencies, hostChecks };
 }
 
 function startDataProtection({ region, parts, runtime, view }: Wiring, { controller }: Machine) {
@@ -64,13 +95,6 @@ function startDataProtection({ region, parts, runtime, view }: Wiring, { control
     state: controller.state,
     isAgentAlive: wasSeenAlive,
   });
-  const hostChecks =
-    parts.checkHost &&
-    startHostChecks(runtime, {
-      state: controller.state,
-      readRequirements: (member) => parts.members.get(member)?.database.requirements?.(),
-      checkHost: parts.checkHost,
-    });
   if (parts.runArchiveTask)
     startRestoring(
       runtime,
@@ -80,7 +104,7 @@ function startDataProtection({ region, parts, runtime, view }: Wiring, { control
       () => view().hostChecks ?? [],
     );
   const majorUpgrades = startMajorUpgrades(runtime, { ...controller, parts, archiving });
-  return { losses, archiving, hostChecks, majorUpgrades };
+  return { losses, archiving, majorUpgrades };
 }
 
 function createTrafficControl(wiring: Wiring, { controller }: Machine) {

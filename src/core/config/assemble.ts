@@ -257,6 +257,13 @@ function service(
         timeoutMs: timerSpan(timeout),
       })),
     }),
+    ...(spec.resolvers && {
+      resolvers: spec.resolvers.map(({ address, region, every }) => ({
+        address,
+        ...(region !== null && { region }),
+        everyMs: every,
+      })),
+    }),
     rules: {
       ...counts,
       holdMaxMs: timerSpan(holdMax),

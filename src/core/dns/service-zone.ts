@@ -194,7 +194,7 @@ function addressRecords(
   });
 }
 
-function hasAddresses(plan: ZonePlan, region: RegionName): boolean {
+function hasAddresses(plan: Pick<ZonePlan, "regions">, region: RegionName): boolean {
   return Object.hasOwn(plan.regions, region);
 }
 
@@ -213,8 +213,8 @@ function ttlOf(plan: ZonePlan, entry: NamedService, table: RoutingTable, { avoid
   return Math.ceil((isHealthy ? healthyTtlMs : Math.min(healthyTtlMs, plan.failingTtlMs)) / 1000);
 }
 
-function regionsFor(
-  plan: ZonePlan,
+export function regionsFor(
+  plan: Pick<ZonePlan, "regions">,
   entry: NamedService,
   table: RoutingTable,
   view: View,

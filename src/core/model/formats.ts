@@ -47,6 +47,7 @@ export const formats = {
   silences: "0.7.0",
   branches: "0.7.0",
   "asynchronous-strict": "0.7.0",
+  resolvers: "0.7.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;
 
 /** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */

@@ -1,7 +1,8 @@
 /** What a host needs besides Holdfast. `init`, `join`, `apply`, the recovery kit and the agents all use this one list. */
 import type { Diagnostic } from "./diagnostic.ts";
 import { hostOf } from "./hosts.ts";
-import type { HostName, MemberName, StoreName } from "./id.ts";
+import type { HostName, MemberName, ServiceName, StoreName } from "./id.ts";
+import type { SpanMs } from "./time.ts";
 import type { DataStore, Topology } from "./topology.ts";
 
 /**
@@ -43,6 +44,23 @@ export interface HostCheck {
   /** The installed major versions of PostgreSQL. Empty on a host without a member. */
   readonly majors: readonly number[];
   readonly problems: readonly HostProblem[];
+  /** Absent if the host watches no resolver. */
+  readonly resolvers?: readonly ResolverMeasurement[];
+}
+
+/** How long a resolver keeps the addresses of a service. */
+export interface ResolverMeasurement {
+  readonly service: ServiceName;
+  /** The DNS name that was queried. */
+  readonly name: string;
+  /** Such as `10.1.0.2:53`. */
+  readonly resolver: string;
+  /** The TTL that Holdfast publishes. */
+  readonly publishedMs: SpanMs;
+  /** The longest recent TTL in the resolver's responses, but at least `publishedMs`. */
+  readonly ttlMs: SpanMs;
+  /** How long the resolver was seen to return a region after its last withdrawal. */
+  readonly keptMs: SpanMs;
 }
 
 export type HostProblem = Pick<Diagnostic, "code" | "subject" | "severity" | "text" | "advice">;

@@ -367,6 +367,7 @@ export interface Service {
   readonly routes?: readonly HttpRoute[];
   readonly journeys: readonly SyntheticCheck[];
   readonly dependencies?: readonly Dependency[];
+  readonly resolvers?: readonly WatchedResolver[];
   readonly rules: ServiceRules;
   readonly traffic?: TrafficRules;
   readonly classes?: readonly TrafficClass[];
@@ -412,6 +413,14 @@ export interface Dependency {
   readonly url: string;
   readonly everyMs: SpanMs;
   readonly timeoutMs: SpanMs;
+}
+
+/** A recursive DNS server that clients of a service use. */
+export interface WatchedResolver {
+  readonly address: Address;
+  /** The region whose agents query it. If absent, all agents do. */
+  readonly region?: RegionName;
+  readonly everyMs: SpanMs;
 }
 
 export interface SyntheticCheckStep {

@@ -57,6 +57,8 @@ const alertAfterMs: Readonly<Record<string, SpanMs>> = {
   damaged: 0,
   disk: 0,
   "emergency-access": 0,
+  // It has outlasted the TTL already.
+  "resolver-stale": 0,
   // A restarted member is back by then.
   "store-member-silent": 30_000,
   // A standby that restarts, or follows a new primary, is back by then.

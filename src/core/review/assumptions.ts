@@ -10,6 +10,7 @@ import { trafficConditions } from "./conditions/traffic.ts";
 import { peakDemand } from "./demand.ts";
 import { crashesIn, recoveryWithoutApprovalMs, silencesIn } from "./incident.ts";
 import { type ProofFacts, recentMax } from "./proofs.ts";
+import { resolverAssumptions } from "./resolvers.ts";
 
 /**
  * The estimates of `holdfast config check`: the time until another region sees a write, and the worst
@@ -33,6 +34,7 @@ export function assumptionsOf(facts: AssumedFacts): readonly Assumption[] {
     ...demands(facts),
     ...growth(facts),
     ...dependencies(facts),
+    ...resolverAssumptions(facts),
     ...traffic(facts),
   ];
 }

@@ -46,7 +46,9 @@ export function conditionsOf(view: StatusView): readonly Diagnostic[] {
 }
 
 function ofHosts({ hostChecks = [] }: StatusView): readonly Diagnostic[] {
-  return hostChecks
+  const all = hostChecks
     .flatMap(({ problems }) => problems)
     .map(({ code, subject, severity, text, advice }) => diagnostic(code, subject, severity, text, advice));
+  // Several hosts may watch one resolver.
+  return [...new Map(all.map((one) => [one.key, one])).values()];
 }

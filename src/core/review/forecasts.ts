@@ -36,6 +36,7 @@ import {
   proofText,
   recentMax,
 } from "./proofs.ts";
+import { cachingAfterLoss } from "./resolvers.ts";
 
 export interface ForecastFacts extends ProofFacts {
   readonly view: StatusView;
@@ -92,7 +93,8 @@ export function lossOf(
   const prefix = isLoadUntested ? "this load is untested; such a loss was last tested" : "proven";
   const rtoMs = objectiveOf(facts.topology, affectedStores);
 
-  const found: Diagnostic[] = proofs.flatMap(({ lacks }) => lacks);
+  const caching = cachingAfterLoss(facts, lost);
+  const found: Diagnostic[] = [...proofs.flatMap(({ lacks }) => lacks), ...caching.findings];
   const addFinding = (code: string, severity: Severity, text: string, advice: string) =>
     found.push(diagnostic(code, key, severity, `without ${name}, ${text}`, advice));
   const fix = affectedStores.some(({ takeover }) => takeover?.needs === "approval")
@@ -137,6 +139,7 @@ export function lossOf(
             isStop ? effects[0] : affectedStores.length === 0 ? "writes continue" : pauseText(pauseMs, count),
             ...(isStop || affectedStores.length === 0 ? [] : [lossText(facts.topology, affectedStores)]),
             ...(isStop ? [] : latencyAfterLoss(facts.topology, facts.view, lost)),
+            ...caching.texts,
             ...(load === null ? [] : [`load of the other regions at ${percent}`]),
             // An earlier recovery is no evidence if the same loss would stop writes now.
             ...(isStop ? [] : [proofText(facts, { at: provenAt, ...drill }, prefix) + byAny]),

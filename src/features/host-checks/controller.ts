@@ -27,6 +27,9 @@ interface Options {
 export interface HostChecks {
   /** `living`: the last check of any other host may be outdated. */
   status(living: readonly HostName[]): Pick<StatusView, "requirements" | "hostChecks">;
+  /** This host's last check in the control store. */
+  stored(): HostCheck | undefined;
+  checkNow(): void;
 }
 
 const checkEveryMs = 10_000;
@@ -70,7 +73,7 @@ export function startHostChecks(
   };
   for (const name of Object.keys(state().dataStores))
     runtime.every(`recording the requirements of ${name}`, epochEveryMs, () => recordRequirements(name));
-  runtime.every(
+  const checking = runtime.every(
     "checking this host",
     checkEveryMs,
     async () => checks.publish(state().self, await checkHost(byStore())),
@@ -82,6 +85,8 @@ export function startHostChecks(
       requirements: byStore(),
       hostChecks: living.flatMap((host) => checks.get(host) ?? []),
     }),
+    stored: () => checks.get(state().self),
+    checkNow: checking.wake,
   };
 }
 

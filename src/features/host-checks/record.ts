@@ -18,4 +18,16 @@ export const hostCheck = z.object({
       advice: z.string(),
     }),
   ),
+  resolvers: z
+    .array(
+      z.object({
+        service: z.string(),
+        name: z.string(),
+        resolver: z.string(),
+        publishedMs: z.number().describe("the TTL that Holdfast publishes"),
+        ttlMs: z.number().describe("the longest recent TTL in the resolver's responses"),
+        keptMs: z.number().describe("how long the resolver returned a region after its last withdrawal"),
+      }),
+    )
+    .optional(),
 });

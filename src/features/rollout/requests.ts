@@ -97,6 +97,8 @@ export function beginRollout(
     return conflict(
       'asynchronous.strict needs version 0.7.0 of every agent: "holdfast status" shows which to upgrade',
     );
+  if (isTooNew(({ services }) => services.some(({ resolvers }) => resolvers), "resolvers"))
+    return conflict('resolvers needs version 0.7.0 of every agent: "holdfast status" shows which to upgrade');
   const loser = serviceLosingRequests(topology.services, next.services);
   if (loser !== null)
     return conflict(

@@ -173,6 +173,24 @@ test("recently measured failures each get a one-line forecast, and are graded pr
   assert.equal(forecasts.find(({ key }) => key === "region/west")?.measured, 2);
 });
 
+test("the slowest measurement of a resolver enters the forecast, and is compared with the TTL and the RTO", () => {
+  const regions = { west: ["192.0.2.1"], central: ["192.0.2.2"] };
+  const zone = { name: "z", domain: "shop.example", servers: [], regions, names: {}, failingTtlMs: 5000 };
+  const measured = (ttlMs: number, keptMs: number) => {
+    const usual = { service: "orders", name: "shop.example", resolver: "r:53", publishedMs: 5000 };
+    const hostChecks = [
+      { host: "west", majors: [], problems: [], resolvers: [{ ...usual, ttlMs: 5000, keptMs: 0 }] },
+      { host: "east", majors: [], problems: [], resolvers: [{ ...usual, ttlMs, keptMs }] },
+    ];
+    return readiness({ topology: { ...topology, dnsZones: [zone] }, view: { ...view, hostChecks } });
+  };
+  assert.deepEqual([measured(5000, 6000).grade, measured(20_000, 0).grade], ["proven", "unproven"]);
+  const { grade, keys, textOf } = measured(5000, 90_000);
+  assert.deepEqual([grade, keys[0]], ["weak", "resolver-cache/shop.example/r:53"]);
+  assert.match(textOf("region/west") ?? "", /up to 90 s/);
+  assert.doesNotMatch(textOf("region/east") ?? "", /resolver/);
+});
+
 test("an untested failure is graded unproven, and its drills are listed cheapest first", () => {
   const { grade, textOf, findings } = readiness({ incidents: [], drills: [] });
   assert.equal(grade, "unproven");

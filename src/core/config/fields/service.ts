@@ -254,6 +254,20 @@ export const serviceKind = object({
     ),
     "External dependencies, such as a payment provider. Every region checks that the DNS name of each resolves, that its certificate is valid, and that it responds.",
   ),
+  resolvers: optional(
+    list(
+      object({
+        address: required({ kind: "address", example: "10.1.0.2:53" }, "Address of the resolver."),
+        region: optional(
+          { kind: "reference", to: "Region" },
+          "Region whose agents query it, if the others cannot reach it. Absent: all regions.",
+        ),
+        every: byDefault(duration("5s", 1000), "5s", "How often each agent queries it."),
+      }),
+      1,
+    ),
+    "DNS resolvers of the service's clients. One that keeps a withdrawn region for longer than the TTL raises an alert. The service needs a name in a DnsZone.",
+  ),
   rules: byDefault(
     object({
       holdMax: byDefault(

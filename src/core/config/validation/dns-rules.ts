@@ -6,13 +6,27 @@ import type { Draft, Drafts, Violation } from "../draft.ts";
 import { isDefined, mayServe } from "./may-serve.ts";
 
 export function dnsViolations(drafts: Drafts): readonly Violation[] {
-  return drafts.DnsZone.flatMap((draft) => [
-    ...missingServerViolations(draft),
-    ...addressSyntaxViolations(draft),
-    ...missingListenerViolations(draft, drafts),
-    ...nameConflictViolations(draft),
-    ...missingAddressViolations(draft, drafts),
-  ]);
+  return [
+    ...drafts.DnsZone.flatMap((draft) => [
+      ...missingServerViolations(draft),
+      ...addressSyntaxViolations(draft),
+      ...missingListenerViolations(draft, drafts),
+      ...nameConflictViolations(draft),
+      ...missingAddressViolations(draft, drafts),
+    ]),
+    ...drafts.Service.flatMap((draft) => resolverViolations(draft, drafts)),
+  ];
+}
+
+function resolverViolations(draft: Draft<"Service">, { DnsZone }: Drafts): readonly Violation[] {
+  const isNamed = DnsZone.some(
+    ({ spec: { names } }) =>
+      names === undefined || Object.values(names).some((entry) => entry?.service === draft.name),
+  );
+  if (!draft.spec.resolvers || isNamed) return [];
+  const message = `no DnsZone has a name for ${quote(draft.name ?? "")}, so there is nothing to ask the resolvers`;
+  const hint = "add the service to spec.names of a DnsZone, or remove resolvers";
+  return [{ draft, path: ["spec", "resolvers"], message, hint }];
 }
 
 function addressSyntaxViolations(draft: Draft<"DnsZone">): readonly Violation[] {

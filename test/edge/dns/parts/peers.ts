@@ -134,12 +134,18 @@ export interface Stub {
   readonly ports: readonly number[];
   /** DS or DNSKEY record; without: what it says is believed unsigned. */
   readonly anchor?: string;
+  readonly minTtlSeconds?: number;
+  /** Default: a free port. */
+  readonly at?: number;
 }
 
 /** A resolver that knows one zone, and where its servers are. */
-export async function startUnbound(folder: string, { zone, ports, anchor }: Stub): Promise<Peer> {
+export async function startUnbound(
+  folder: string,
+  { zone, ports, anchor, minTtlSeconds = 0, at }: Stub,
+): Promise<Peer> {
   mkdirSync(folder, { recursive: true });
-  const port = await freePort();
+  const port = at ?? (await freePort());
   const config = `server:
   interface: 127.0.0.1
   port: ${port}
@@ -156,11 +162,12 @@ export async function startUnbound(folder: string, { zone, ports, anchor }: Stub
   module-config: "${anchor === undefined ? "" : "validator "}iterator"
   ${anchor === undefined ? "" : `trust-anchor: "${anchor}"`}
   infra-host-ttl: 2
+  cache-min-ttl: ${minTtlSeconds}
 remote-control:
   control-enable: no
 stub-zone:
   name: "${zone}"
-${ports.map((at) => `  stub-addr: 127.0.0.1@${at}`).join("\n")}
+${ports.map((one) => `  stub-addr: 127.0.0.1@${one}`).join("\n")}
 `;
   writeFileSync(join(folder, "unbound.conf"), config);
   return start(folder, port, ["/usr/sbin/unbound", "-d", "-c", join(folder, "unbound.conf")], {
