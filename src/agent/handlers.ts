@@ -7,7 +7,7 @@ import type { StatusView } from "../core/model/status.ts";
 import { degradationsOf } from "../core/model/traffic/degradation.ts";
 import { firstConditionAt } from "../core/review/alert.ts";
 import { headlineOf } from "../core/review/alert-text.ts";
-import { type IncidentRecord, titleOf } from "../core/review/incident.ts";
+import { titleOf } from "../core/review/incident.ts";
 import { type ReadinessFacts, readinessOf } from "../core/review/readiness.ts";
 import { trendsOf } from "../core/review/trends.ts";
 import { planNames } from "../features/plans/decisions/expand.ts";
@@ -43,13 +43,6 @@ const noRuns = refuse("HOLDFAST_REQUEST_UNAVAILABLE", "this agent does not run p
 
 export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandlers {
   const { clock } = parts;
-  const known = new Map<string, IncidentRecord>();
-
-  const incidents = async (): Promise<IncidentRecord[]> => {
-    for (const incident of await readIncidents(parts)) known.set(incident.id, incident);
-    return [...known.values()].sort((a, b) => b.impactAt - a.impactAt);
-  };
-
   const databases = () => [...parts.members].filter(([, { database }]) => !database.readTail);
   const kept = () => [...parts.members.values()].flatMap(({ database }) => database.lostVersions ?? []);
   const status = () => agent.view();
@@ -66,7 +59,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
   const readiness = async () => {
     try {
       const [changes, drills, demand] = await Promise.all([
-        incidents(),
+        readIncidents(parts),
         agent.drillRecords.all(),
         agent.demand.all(),
       ]);
@@ -134,7 +127,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     request: (id) => agent.state().requests[id]?.record ?? null,
     incidents: async () =>
       [
-        ...(await incidents()).map((one) => ({
+        ...(await agent.reviews.incidents()).map((one) => ({
           id: one.id,
           title: titleOf(one),
           beganAt: new Date(one.impactAt).toISOString(),
@@ -164,13 +157,8 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
       runs()
         .map(viewRun)
         .find((run) => run.id === id) ??
-      known.get(id) ??
-      (await incidents()).find((incident) => incident.id === id) ??
-      null,
-    review: async (id) => {
-      const requests = Object.values(agent.state().requests).map(({ record }) => record);
-      return agent.reviews.review(id, await incidents(), requests, runs());
-    },
+      (await agent.reviews.incident(id)),
+    review: (id) => agent.reviews.review(id, runs()),
     actions: () => agent.reviews.actions(),
     changeReview: (id, { by, ...body }, signal) => agent.reviews.change(id, body, by, signal),
     checks: () => ({ checks: agent.checks() }),
@@ -202,7 +190,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     fileDrill: (body, by, signal) => agent.drillRecords.file(body, by, signal),
     trends: async () =>
       trendsOf({
-        incidents: await incidents(),
+        incidents: await agent.reviews.incidents(),
         evidence: await agent.reviews.evidence(),
         drills: await agent.drillRecords.all(),
         availabilities: agent.state().topology.services.map(({ objectives }) => objectives.availability),

@@ -16,6 +16,7 @@ import type { RecordParts } from "../features/plans/record.ts";
 import type { ReadOnlyParts } from "../features/read-only/controller.ts";
 import type { SingletonParts } from "../features/singletons/singletons.ts";
 import type { Span } from "../host/telemetry/span-exporter.ts";
+import type { KeptRecords } from "../ports/audit.ts";
 import type { Database } from "../ports/database.ts";
 import type { Fencer } from "../ports/fencer.ts";
 import type { Journal } from "../ports/journal.ts";
@@ -57,6 +58,8 @@ export interface AgentParts
   readonly accessStatus?: () => AccessStatus;
   /** Returns the users and their permissions. If omitted, this agent knows no users. */
   readonly people?: () => UsersRecord;
+  /** The records in the audit log. If omitted, old records stay in the control store. */
+  readonly kept?: KeptRecords;
   /** Receives spans for a collector. If omitted, spans are not exported. */
   readonly spans?: (span: Span) => void;
   /** Returns the topology that this region runs, and whether the others run it too. Omitted if unknown. */

@@ -1,4 +1,4 @@
-/** Retention of past alerts in the control store: bounded, and operator notes are never deleted. */
+/** The evidence of past alerts, and operators' notes, in the control store. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -59,17 +59,6 @@ function agent(records: Map<string, string>, alarm: AlertRecord | null, since = 
   });
 }
 
-test("the oldest evidence is pruned at the limit, unless its alert has a review", async () => {
-  const ids = Array.from({ length: 60 }, (_, index) => `alarm-${1_000_000 + index}`);
-  const records = new Map(ids.map((id) => [`evidence/${id}/west`, JSON.stringify({ schema: 1 })]));
-  records.set("review/alarm-1000000", JSON.stringify({ schema: 1, notes: [], actions: [] }));
-  await agent(records, alarmOf("alarm-1000060")).collect();
-  const kept = [...records.keys()].filter((key) => key.startsWith("evidence/"));
-  assert.equal(kept.length, 51);
-  assert.equal(kept[0], "evidence/alarm-1000000/west");
-  assert.equal(kept.at(-1), "evidence/alarm-1000060/west");
-});
-
 test("a region that was down during the whole alert stores no evidence", async () => {
   const records = new Map<string, string>();
   await agent(records, alarmOf("alarm-1"), now).collect();
@@ -80,7 +69,7 @@ test("a review record that predates roles is readable, and accepts a role", asyn
   const old = { schema: 1, notes: [{ at: 1, by: "lead", text: "a" }], actions: [], later: "kept" };
   const records = new Map([["review/alarm-1", JSON.stringify(old)]]);
   const reviews = agent(records, alarmOf("alarm-1"));
-  assert.deepEqual((await reviews.review("alarm-1", [], []))?.roles, []);
+  assert.deepEqual((await reviews.review("alarm-1"))?.roles, []);
   assert.equal(await reviews.change("alarm-1", { add: "role", role: "lead" }, "deputy", signal), "");
   const role = { role: "lead", person: "deputy", by: "deputy", at: now };
   assert.deepEqual(JSON.parse(records.get("review/alarm-1") ?? ""), { ...old, roles: [role] });

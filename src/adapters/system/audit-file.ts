@@ -39,7 +39,13 @@ export class FileAuditCopy implements AuditCopy {
   async read(after: number, max: number): Promise<readonly string[]> {
     await this.#writeQueue;
     const found: string[] = [];
-    for (const file of filesAt(this.#path).toReversed()) {
+    const files: string[] = [];
+    for (const file of filesAt(this.#path)) {
+      files.unshift(file);
+      const first = await firstNumberIn(file);
+      if (0 < first && first <= after + 1) break;
+    }
+    for (const file of files) {
       const lines = (await readFile(file, "utf8")).split("\n").filter((line) => line !== "");
       const from = found.length > 0 ? 0 : lines.findIndex((line) => after < numberOf(line));
       if (from < 0) continue;
@@ -106,6 +112,12 @@ const filesAt = (path: string): readonly string[] => [
 /** Returns 0 for a corrupt line, which is therefore read along with the lines before it. */
 function numberOf(line: string): number {
   return Number(/^\{"schema":1,"n":(\d+),/.exec(line)?.[1] ?? 0);
+}
+
+async function firstNumberIn(path: string): Promise<number> {
+  await using file = await open(path, "r");
+  const { buffer, bytesRead } = await file.read(Buffer.alloc(64), 0, 64, 0);
+  return numberOf(buffer.toString("utf8", 0, bytesRead));
 }
 
 /** A crash may leave half a line. It was not acknowledged, and the control store has it. Returns the size of the file. */

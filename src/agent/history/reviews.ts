@@ -28,20 +28,20 @@ import type { StoredRecord } from "../../ports/store.ts";
 import { millis } from "../../runtime/routes.ts";
 import { failureOf, storeTimeoutMs, updateRecord, writeUntilKnown } from "../../runtime/writes.ts";
 import type { AgentParts } from "../parts.ts";
+import { recordIn } from "../store/decode.ts";
+import { listPast, readPast } from "./past-records.ts";
 import type { RecentHistory } from "./recent-history.ts";
 
 export interface Reviews {
+  /** All known changes of primary, the newest first. Old ones have no steps. */
+  incidents(): Promise<readonly IncidentRecord[]>;
+  incident(id: string): Promise<IncidentRecord | null>;
   /** All known alerts, the newest first. */
   alerts(): Promise<readonly AlertRecord[]>;
-  /** All regions' evidence of closed alerts, and this agent's evidence of the open one. */
+  /** All regions' evidence of closed alerts, and this agent's evidence of the open one. Old evidence has no changes. */
   evidence(): Promise<readonly EvidenceRecord[]>;
   /** Resolves with null if no incident has this ID. */
-  review(
-    id: string,
-    incidents: readonly IncidentRecord[],
-    requests: readonly RequestRecord[],
-    runs?: readonly Run[],
-  ): Promise<ReviewView | null>;
+  review(id: string, runs?: readonly Run[]): Promise<ReviewView | null>;
   /** The open actions of all reviews. */
   actions(): Promise<readonly OpenAction[]>;
   /** Resolves with an error message, or with an empty string once the change is stored. */
@@ -53,7 +53,7 @@ export interface Reviews {
 interface Options {
   readonly topology: Topology;
   readonly region: RegionName;
-  readonly parts: Pick<AgentParts, "store" | "clock" | "planes" | "log">;
+  readonly parts: Pick<AgentParts, "store" | "clock" | "planes" | "log" | "kept">;
   readonly recentHistory: RecentHistory;
   readonly measure: Outcomes["impact"];
   /** The latest alert, open or closed. */
@@ -61,8 +61,6 @@ interface Options {
 }
 
 const changesMax = 100;
-/** Alerts whose evidence is kept. */
-const alarmsMax = 50;
 /** Events this shortly before an alert belong to its evidence. */
 const beforeMs = 60_000;
 /** Requests of an alert that was over long ago were not counted here. */
@@ -114,39 +112,44 @@ export function createReviews({ topology, region, parts, recentHistory, measure,
     };
   };
 
-  const evidence = async (prefix: string): Promise<readonly EvidenceRecord[]> => {
-    const { records } = await store.list(prefix, clock.timeout(storeTimeoutMs));
-    return records.flatMap(({ value }) => readAs<EvidenceRecord>(evidenceRecord, value) ?? []);
-  };
+  const evidence = async (prefix: string, detail: "whole" | "outline") =>
+    (await listPast(parts, prefix, detail)).flatMap(
+      ({ value }) => readAs<EvidenceRecord>(evidenceRecord, value) ?? [],
+    );
 
-  /** Keeps the evidence of alerts that have a review. */
-  const forgetOldest = async () => {
-    const signal = clock.timeout(storeTimeoutMs);
-    const { records } = await store.list("evidence/", signal);
-    const alarmOf = (key: string) => key.split("/")[1] ?? "";
-    // Ids begin with the time, so the oldest come first.
-    const old = new Set([...new Set(records.map(({ key }) => alarmOf(key)))].slice(0, -alarmsMax));
-    if (old.size === 0) return;
-    const reviewed = (await store.list(recordKeys.review(""), signal)).records.map(({ key }) => alarmOf(key));
-    for (const id of reviewed) old.delete(id);
-    for (const { key, revision } of records)
-      if (old.has(alarmOf(key))) await writeUntilKnown(parts, key, revision, null, signal);
+  const incidents = async () =>
+    (await listPast(parts, recordKeys.incident(""), "outline"))
+      .flatMap((stored) => recordIn<IncidentRecord>(stored) ?? [])
+      .sort((a, b) => b.impactAt - a.impactAt);
+
+  const incident = async (id: string) => {
+    const key = recordKeys.incident(id);
+    // Operators also look at incidents while the control store is down.
+    const found = await readPast(parts, key).catch(
+      async (error: unknown) => (await parts.kept?.get(key)) ?? Promise.reject(error),
+    );
+    return recordIn<IncidentRecord>(found);
   };
 
   return {
+    incidents,
+    incident,
     async alerts() {
       const last = alarm();
-      const all = [...(await evidence("evidence/")).map((one) => one.alarm), ...(last ? [last] : [])];
+      const all = [
+        ...(await evidence("evidence/", "outline")).map((one) => one.alarm),
+        ...(last ? [last] : []),
+      ];
       return [...new Map(all.map((one) => [one.id, one])).values()].sort((a, b) => b.openedAt - a.openedAt);
     },
     async evidence() {
-      const known = await evidence("evidence/");
+      const known = await evidence("evidence/", "outline");
       const last = alarm();
       if (last === null || known.some((one) => one.alarm.id === last.id)) return known;
       return [...known, ownEvidence(last)];
     },
-    async review(id, incidents, requests, runs = []) {
-      const filed = await evidence(`${recordKeys.evidence(id, "")}`);
+    async review(id, runs = []) {
+      const filed = await evidence(recordKeys.evidence(id, ""), "whole");
       const last = alarm();
       // Each region files its evidence some seconds after the alert closes.
       const seen: readonly EvidenceRecord[] =
@@ -154,17 +157,17 @@ export function createReviews({ topology, region, parts, recentHistory, measure,
           ? [...filed, ownEvidence(last)]
           : filed;
       const during = seen[0]?.alarm;
-      const found = await store.get(recordKeys.review(id), clock.timeout(storeTimeoutMs));
+      const found = await readPast(parts, recordKeys.review(id));
+      const ids = during ? changesDuring(during, await incidents(), clock.wall()).map((one) => one.id) : [id];
+      const requests = await listPast(parts, recordKeys.request(""), "outline");
       return reviewOf({
         id,
         evidence: seen,
-        requests,
+        requests: requests.flatMap((stored) => recordIn<RequestRecord>(stored) ?? []),
         runs,
         measure,
         availabilities: topology.services.map(({ objectives }) => objectives.availability),
-        incidents: during
-          ? changesDuring(during, incidents, clock.wall())
-          : incidents.filter((one) => one.id === id),
+        incidents: (await Promise.all(ids.map(incident))).filter((one) => one !== null),
         record: readAs<ReviewRecord>(reviewRecord, found?.value ?? ""),
         regions: votersOf(topology),
         now: clock.wall(),
@@ -184,7 +187,12 @@ export function createReviews({ topology, region, parts, recentHistory, measure,
     },
     async change(id, body, by, signal) {
       const drills = body.add === "done" ? await createDrillRecords(parts).all() : [];
-      const change = (found: StoredRecord | null) => {
+      const key = recordKeys.review(id);
+      // The notes of a review that has left the store must not be replaced.
+      const old = await readPast(parts, key).catch((error: Error) => error);
+      if (old instanceof Error) return `the review's notes cannot be read: ${old.message}`;
+      const change = (stored: StoredRecord | null) => {
+        const found = stored ?? old;
         const known = readAs<ReviewRecord>(reviewRecord, found?.value ?? "");
         if (found && known === null)
           return "the review's notes cannot be read, and were not changed: a newer version may have written them";
@@ -192,7 +200,7 @@ export function createReviews({ topology, region, parts, recentHistory, measure,
           changedReview(known, body, by, clock.wall(), drills) ?? "there is no open action with this number"
         );
       };
-      return failureOf(await updateRecord(parts, recordKeys.review(id), change, signal));
+      return failureOf(await updateRecord(parts, key, change, signal));
     },
     async collect() {
       const now = alarm();
@@ -222,7 +230,6 @@ export function createReviews({ topology, region, parts, recentHistory, measure,
       const outcome = await writeUntilKnown(parts, key, 0, JSON.stringify(record));
       // A conflict: it was written before this agent started again.
       if (outcome.kind !== "unknown") written = now.id;
-      if (outcome.kind === "succeeded") await forgetOldest();
     },
   };
 }

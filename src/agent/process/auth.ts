@@ -2,6 +2,7 @@
 
 import { join } from "node:path";
 import { AgentClient, adminSignerOf, FileAuditCopy, systemClock } from "../../adapters/adapters.ts";
+import type { AgentEvent } from "../../core/machine/event.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { UsersRecord } from "../../core/model/access/users.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
@@ -12,6 +13,7 @@ import { createEvidence } from "../../features/auth/evidence.ts";
 import type { AccessStatus } from "../../features/auth/handlers.ts";
 import { Users } from "../../features/auth/users.ts";
 import { readFileIfAny, replaceFileAsync } from "../../host/files/atomic-file.ts";
+import type { KeptRecords } from "../../ports/audit.ts";
 import type { Log } from "../../runtime/log.ts";
 import { createRuntime } from "../../runtime/runtime.ts";
 import type { ApiOptions } from "../api/api.ts";
@@ -22,11 +24,12 @@ import type { AgentSetup } from "./setup.ts";
 export interface RunningAuth {
   readonly record: () => UsersRecord;
   readonly access: NonNullable<ApiOptions["access"]>;
+  readonly kept: KeptRecords;
   readonly statusFields: () => AccessStatus;
   /** A record of the control store has changed. */
   readonly onRecord: NonNullable<AgentOptions["onOther"]>;
   /** Called after each event of the agent. */
-  readonly follow: (state: AgentState) => void;
+  readonly follow: (state: AgentState, event: AgentEvent) => void;
   readonly close: () => Promise<void>;
 }
 
@@ -75,10 +78,17 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
   });
 
   let state: AgentState | null = null;
-  const keep = createEvidence({ topology, region, audit, isLoaded: () => state?.storeLoaded === true });
+  const kept = createEvidence({
+    topology,
+    region,
+    audit,
+    clock,
+    isLoaded: () => state?.storeLoaded === true,
+  });
   const stopping = new AbortController();
   const runtime = createRuntime({ clock, store, log }, stopping.signal);
   runtime.every("updating users and the audit log", lookEveryMs, async () => {
+    kept.release();
     if (!state?.storeLoaded) return;
     await people.reconcile();
     await audit.reconcile();
@@ -94,14 +104,16 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
       signingKey: () => secrets.signingKey,
       clientSecret: () => readFileIfAny(join(secrets.directory, "login-client-secret"))?.trim() || null,
     }),
+    kept,
     record: () => people.record,
     statusFields: () => accessStatusOf({ people, audit, clock }),
     onRecord(record) {
       people.hear(record);
       audit.receive(record);
-      keep(record);
+      kept.receive(record);
     },
-    follow(next) {
+    follow(next, event) {
+      if (event.kind === "record-changed" && event.record === null) kept.forget(event.key);
       for (const act of automaticActions(state, next)) void audit.note(act);
       if (next.storeLoaded && !state?.storeLoaded) audit.loaded();
       state = next;

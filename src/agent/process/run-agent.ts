@@ -184,6 +184,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     outcomes: { sources, previous: former?.agent.outcomes.trackers, savedLedger: history.ledger },
     accessStatus: people.statusFields,
     people: people.record,
+    kept: people.kept,
     channels,
     alertLinks,
     inForce: rollout.inForce,
@@ -268,7 +269,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     onStart: recorder.start,
     record(event, commands, state) {
       recorder.step(event, commands, state);
-      if (leaving === null) people.follow(state);
+      if (leaving === null) people.follow(state, event);
     },
     onOther(record) {
       people.onRecord(record);

@@ -23,6 +23,7 @@ import { countEveryMs, createDemand } from "../history/demand.ts";
 import { watchLastMoves } from "../history/last-moves.ts";
 import { createLosses } from "../history/losses.ts";
 import { startRecentHistory } from "../history/recent-history.ts";
+import { startRetention } from "../history/retention.ts";
 import { createReviews } from "../history/reviews.ts";
 import { startPlanning } from "../planning.ts";
 import { wasSeenAlive } from "../status/served-by.ts";
@@ -178,6 +179,7 @@ export function startOperations(wiring: Wiring, { controller }: Machine, feature
     alarm: notifying.last,
   });
   every("recording the evidence of an alert", evidenceEveryMs, reviews.collect);
+  if (parts.kept) startRetention(runtime, controller.state, parts.kept);
   const demand = createDemand(topology, region, parts, view);
   every("recording the request rate", countEveryMs, demand.collect);
   if (topology.services.length > 0) every("traffic failover", trafficEveryMs, trafficFailover.reconcile);

@@ -46,6 +46,7 @@ export const formats = {
   "declared-routes": "0.7.0",
   silences: "0.7.0",
   branches: "0.7.0",
+  retention: "0.7.0",
   "asynchronous-strict": "0.7.0",
   resolvers: "0.7.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;

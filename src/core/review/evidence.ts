@@ -77,6 +77,28 @@ export function evidenceIn(key: string, value: string): Pick<AuditDraft, "why" |
   }
 }
 
+/** Marks the copy of a record that is no evidence. Versions before 0.7.0 take every copied request for a restore. */
+const retiredPrefix = "retired/";
+
+/** Converts a record that is about to leave the control store (RETAIN-2). */
+export function copyOf(key: string, value: string): Pick<AuditDraft, "why" | "evidence"> {
+  const why = splitKey(key)[0] === "request" ? `${retiredPrefix}${key}` : key;
+  return evidenceIn(key, value) ?? { why, evidence: { record: value } };
+}
+
+/** Returns the record that an audit entry preserves, or null. */
+export function keptIn({
+  act,
+  why,
+  evidence,
+}: AuditDraft): { readonly key: string; readonly value: string } | null {
+  if (act !== keepsEvidence || typeof evidence?.record !== "string") return null;
+  return {
+    key: why.startsWith(retiredPrefix) ? why.slice(retiredPrefix.length) : why,
+    value: evidence.record,
+  };
+}
+
 function read<T>(text: string): T | null {
   try {
     return JSON.parse(text) as T;
@@ -101,15 +123,19 @@ export function evidenceOf(
     const record = entry.act === keepsEvidence ? read(String(entry.evidence.record)) : null;
     if (record !== null) newest.set(entry.why, { key: entry.why, record, entry });
   }
-  const of = <T>(prefix: string) =>
-    [...newest.values()].filter(({ key }) => splitKey(key)[0] === prefix) as readonly Kept<T>[];
+  const byKind = groupBy([...newest.values()], ({ key }) => splitKey(key)[0]);
+  const of = <T>(kind: string) => (byKind.get(kind) ?? []) as readonly Kept<T>[];
   const acts = entries.filter(({ how, outcome }) => how !== "rule" && outcome === "done");
   const incidents = of<IncidentRecord>("incident").filter(({ record }) => record.kind !== "bootstrap");
-  const alerts = [...groupBy(of<EvidenceRecord>("evidence"), ({ record }) => record.alarm.id)];
   const changes = incidents.map(({ record }) => record);
-  const isDuring = (seen: readonly Kept<EvidenceRecord>[], { record }: Kept<IncidentRecord>) =>
-    seen.some(({ record: { alarm } }) => changesDuring(alarm, changes, until).includes(record));
-  const alone = incidents.filter((one) => alerts.every(([, seen]) => !isDuring(seen, one)));
+  const alerts = [...groupBy(of<EvidenceRecord>("evidence"), ({ record }) => record.alarm.id)].map(
+    ([id, seen]) => {
+      const found = new Set(seen.flatMap(({ record }) => changesDuring(record.alarm, changes, until)));
+      return { id, seen, during: incidents.filter(({ record }) => found.has(record)) };
+    },
+  );
+  const alerted = new Set(alerts.flatMap(({ during }) => during));
+  const alone = incidents.filter((one) => !alerted.has(one));
   const runs = of<Run>("run");
   const review = (
     id: string,
@@ -122,13 +148,7 @@ export function evidenceOf(
     return reviewed(id, seen, changes, added, runs, acts);
   };
   return [
-    ...alerts.flatMap(([id, seen]) =>
-      review(
-        id,
-        seen,
-        incidents.filter((one) => isDuring(seen, one)),
-      ),
-    ),
+    ...alerts.flatMap(({ id, seen, during }) => review(id, seen, during)),
     ...alone.flatMap((one) => review(one.record.id, [], [one])),
     ...of<DrillRecord>("drill").map(drilled),
     ...runs.map(ran),

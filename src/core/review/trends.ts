@@ -120,12 +120,14 @@ export function changesDuring(
   const beganAt = firstConditionAt(alert);
   const endOf = ({ impactAt, chronicle }: IncidentRecord) => impactAt + (chronicle.t5Writable ?? 0);
   const planned = incidents.filter((one) => one.kind !== "failover" && endOf(one) < beganAt);
+  const earliest = Math.min(beganAt, alert.openedAt - beforeAlertMs);
   return incidents.filter((one) => {
+    if (endOf(one) < earliest || (alert.closedAt ?? now) < one.impactAt) return false;
     const isFollowed = planned.some(
       ({ dataStore, impactAt }) => dataStore === one.dataStore && one.impactAt < impactAt,
     );
     const from = one.kind === "failover" && !isFollowed ? alert.openedAt - beforeAlertMs : beganAt;
-    return from <= endOf(one) && one.impactAt <= (alert.closedAt ?? now);
+    return from <= endOf(one);
   });
 }
 

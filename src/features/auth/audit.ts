@@ -25,7 +25,11 @@ import { writeUntilKnown } from "../../runtime/writes.ts";
 
 /** Limits pending entries during a long store outage. Further entries go only to the agent's log. */
 const pendingMax = 1000;
+/** Copies of records make entries large, and every agent loads the store when it starts. */
+const storedBytesMax = 128 * 1024;
 const writeTimeoutMs = 2000;
+/** An emergency access is remembered for this long after it has expired, in case the clock is set back. */
+const breakGlassKeptMs = 7 * 86_400_000;
 const pageLines = 500;
 /** The store's watch delivers an entry in fewer rounds than this. */
 const roundsBeforeFetch = 2;
@@ -40,7 +44,7 @@ export interface AuditParts {
    * Fetches the lines after entry `after` from another region. Returns none if no reachable region has them.
    */
   readonly fetchFromPeers: (after: number, signal: AbortSignal) => Promise<readonly string[]>;
-  /** How many entries the control store retains. The default of 500 is about 300 KB; tests lower it. */
+  /** How many entries the control store retains at most. The default is 500; tests lower it. */
   readonly storedMax?: number;
 }
 
@@ -328,8 +332,14 @@ export class Audit {
 
   /** Every agent prunes, so a failure here does not matter. */
   async #prune(): Promise<void> {
+    let [oldest, bytes] = [this.#head.n, 0];
+    while (
+      this.#head.n - this.#storedMax + 1 < oldest &&
+      (bytes < storedBytesMax || this.#lastOnDisk.n < oldest)
+    )
+      bytes += this.#recent.get(--oldest)?.length ?? 0;
     for (const [n, revision] of [...this.#revisions]) {
-      if (this.#head.n - this.#storedMax < n) continue;
+      if (oldest <= n) continue;
       await writeUntilKnown(this.#parts, recordKeys.audit(n), revision, null, this.#writeTimeout());
       this.#revisions.delete(n);
     }
@@ -353,6 +363,11 @@ export class Audit {
   #trackBreakGlass({ at, act, who, why, outcome, evidence }: AuditDraft): void {
     const { access, until } = evidence;
     if (outcome !== "done" || typeof access !== "string") return;
+    for (const { id, until: end } of this.#breakGlassSessions.values()) {
+      if (this.#parts.clock.wall() < end + breakGlassKeptMs) continue;
+      this.#breakGlassSessions.delete(id);
+      this.#revokedBreakGlass.delete(id);
+    }
     if (act === "close-glass") this.#revokedBreakGlass.set(access, at);
     if (act !== "break-glass" || typeof until !== "number" || this.#breakGlassSessions.has(access)) return;
     this.#breakGlassSessions.set(access, { id: access, by: who, why, until });

@@ -319,3 +319,13 @@ for (const lag of ["late", "missed", "all-missed", "fetched", "restarted", "unre
     assert.deepEqual(await added(), expected);
   });
 }
+
+test("TRAIL-3: large entries leave the control store sooner, and a new region still gets all of them", async (t) => {
+  const { store, start } = await scene(t);
+  const west = await start("west");
+  for (let n = 0; n < 10; n++) await west.audit.note(act(`db-${n}`, { why: "x".repeat(50_000) }));
+  const { lines } = await copyOf(west, "west", 10);
+  await west.audit.reconcile();
+  assert.equal((await store.list("audit/", AbortSignal.timeout(5000))).records.length, 4);
+  assert.deepEqual((await copyOf(await start("central"), "central", 10)).lines, lines);
+});

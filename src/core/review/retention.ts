@@ -1,0 +1,95 @@
+/**
+ * Decides which records of past events leave the control store, which every agent loads and every recovery copies.
+ *
+ * - RETAIN-1. The store keeps the newest records of each kind, and those that a decision or a forecast still reads.
+ * - RETAIN-2. A record is deleted only once the audit log has its exact text. Lists, reviews and trends read both.
+ * - RETAIN-3. Nothing is deleted while an agent runs a version that reads only the store.
+ */
+import { groupBy } from "../model/primitives/group-by.ts";
+import { splitKey } from "../model/record.ts";
+import type { ReviewRecord } from "../model/review/review.ts";
+import type { SpanMs, WallMs } from "../model/time.ts";
+import type { Topology } from "../model/topology.ts";
+import { crashesIn, type IncidentRecord, silencesIn } from "./incident.ts";
+import { recentMax } from "./proofs.ts";
+
+/** RETAIN-1 */
+export const retained = { incidents: 20, alerts: 10, reviews: 20, requests: 50 } as const;
+
+/** A request's ID prevents a second execution for at least this long, and FAILBACK-3 counts a day's requests. */
+const requestMs: SpanMs = 25 * 3_600_000;
+const finalStatuses = ["succeeded", "refused", "failed", "unknown"];
+
+interface Keyed<R> {
+  readonly key: string;
+  readonly record: R;
+}
+
+export interface RetentionFacts {
+  readonly topology: Pick<Topology, "profile" | "dataStores">;
+  readonly incidents: readonly Keyed<IncidentRecord>[];
+  /** The keys of all evidence. */
+  readonly evidence: readonly string[];
+  readonly reviews: readonly Keyed<Pick<ReviewRecord, "notes" | "actions" | "roles">>[];
+  /** `status` is as stored, so that a value of a newer version is not taken for a final one. */
+  readonly requests: readonly Keyed<{ readonly at: WallMs; readonly status: string }>[];
+  /** The IDs of the requests that a lease refers to. */
+  readonly leaseRequests: readonly string[];
+  readonly now: WallMs;
+}
+
+/** Returns the keys of the records that may leave the control store. */
+export function expiredKeys(facts: RetentionFacts): readonly string[] {
+  return [
+    ...expiredIncidents(facts),
+    ...expiredEvidence(facts),
+    ...expiredReviews(facts),
+    ...expiredRequests(facts),
+  ];
+}
+
+function expiredIncidents({ topology, incidents }: RetentionFacts): readonly string[] {
+  const all = incidents.map(({ record }) => record).sort((a, b) => b.impactAt - a.impactAt);
+  const needed = topology.dataStores.flatMap(({ name }) => {
+    const own = all.filter(({ dataStore }) => dataStore === name);
+    const planned = own.filter(({ kind, isRestore }) => !isRestore && kind !== "failover");
+    const samples = [silencesIn(own, topology), crashesIn(own, topology), planned];
+    // Readiness asks when the primary last left and reached each member.
+    const routes = groupBy(own, ({ from, to }) => `${from} ${to}`);
+    return [
+      ...samples.flatMap((some) => some.slice(0, recentMax)),
+      ...[...routes.values()].flatMap((some) => some.slice(0, 1)),
+      // The status shows the last change, even if its host's clock was far behind.
+      ...own.toSorted((a, b) => b.epoch - a.epoch).slice(0, 1),
+    ];
+  });
+  const kept = new Set([...all.slice(0, retained.incidents), ...needed]);
+  return incidents.filter(({ record }) => !kept.has(record)).map(({ key }) => key);
+}
+
+function expiredEvidence({ evidence }: RetentionFacts): readonly string[] {
+  // An alert's ID begins with its time, so the oldest come first.
+  const byAlert = groupBy(evidence.toSorted(), (key) => key.split("/")[1] ?? "");
+  return [...byAlert.values()].slice(0, -retained.alerts).flat();
+}
+
+function expiredReviews({ reviews }: RetentionFacts): readonly string[] {
+  return reviews
+    .filter(({ record }) => record.actions.every(({ done }) => done !== null))
+    .map(({ key, record: { notes, actions, roles = [] } }) => {
+      const changes = [...notes, ...roles, ...actions.flatMap(({ done }) => done ?? [])];
+      return { key, changedAt: Math.max(0, ...changes.map(({ at }) => at)) };
+    })
+    .sort((a, b) => b.changedAt - a.changedAt)
+    .slice(retained.reviews)
+    .map(({ key }) => key);
+}
+
+function expiredRequests({ requests, leaseRequests, now }: RetentionFacts): readonly string[] {
+  return requests
+    .toSorted((a, b) => b.record.at - a.record.at)
+    .slice(retained.requests)
+    .filter(({ record }) => finalStatuses.includes(record.status) && record.at + requestMs < now)
+    .map(({ key }) => key)
+    .filter((key) => !leaseRequests.includes(splitKey(key)[1]));
+}
