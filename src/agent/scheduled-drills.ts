@@ -13,6 +13,8 @@ import {
 import { createDrillRecords } from "../features/drills/record.ts";
 import type { Runs } from "../features/plans/controller.ts";
 import { drillPlanName } from "../features/plans/decisions/expand.ts";
+import { storedRunsMax } from "../features/plans/record.ts";
+import { BoundedSet } from "../host/bounded.ts";
 import { storeTimeoutMs } from "../runtime/writes.ts";
 import type { Guard } from "./api/access.ts";
 import type { AgentParts } from "./parts.ts";
@@ -37,7 +39,7 @@ const wellForMs: SpanMs = 60_000;
 export function createScheduledDrills({ topology, parts, view, runs, guard }: Options): () => Promise<void> {
   const { clock, log } = parts;
   const rtoMs = Math.min(...topology.services.map(({ objectives }) => objectives.rtoMs));
-  const filed = new Set<string>();
+  const filed = new BoundedSet<string>(2 * storedRunsMax);
   let told = "";
   /** Since when a drill has been possible, as of the last check. */
   let wellSince: InstantMs | null = null;

@@ -22,7 +22,7 @@ export function etcdArguments(
     // this by default).
     ["--pre-vote"],
     // As in an installation.
-    ["--auto-compaction-retention", "5m"],
+    ["--auto-compaction-retention", "5m", "--snapshot-count", "5000"],
     etcdElection(profile),
   ].flat();
 }

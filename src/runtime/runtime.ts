@@ -1,5 +1,7 @@
 /** Runs the loops of an agent on the `Clock` port: it owns their timers, their cancellation and the logging of their errors. */
+
 import type { SpanMs } from "../core/model/time.ts";
+import { BoundedMap } from "../host/bounded.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Store, StoredRecord } from "../ports/store.ts";
 import type { Log } from "./log.ts";
@@ -31,7 +33,8 @@ export interface Runtime extends Ports {
 export function createRuntime(ports: Ports, signal: AbortSignal): Runtime {
   const { clock, log } = ports;
   const running = new Set<Promise<void>>();
-  const errors = new Map<string, string>();
+  // The name of a task includes its ID.
+  const errors = new BoundedMap<string, string>(1000);
 
   const spawn: Runtime["spawn"] = (name, work) => {
     const run = async () => {

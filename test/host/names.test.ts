@@ -45,6 +45,15 @@ test("a command uses the local agent's cached address while DNS servers are unre
   assert.deepEqual(found, west);
 });
 
+test("NAMES-4: a starting process gets the new address of a host that has moved, or the stored one if DNS hangs", async (t) => {
+  const file = join(temporaryFolder(t), "names.json");
+  writeFileSync(file, JSON.stringify({ "west.test": west }));
+  assert.equal(await lookUp(new DnsCache(file, () => undefined), "west.test", {}), "10.1.0.7");
+  const moved: Resolve = (_host, _options, respond) =>
+    setTimeout(respond, 5, null, [{ address: "10.1.0.8", family: 4 }]);
+  assert.equal(await lookUp(new DnsCache(file, moved), "west.test", {}), "10.1.0.8");
+});
+
 test("a failed lookup does not remove a cached address", async () => {
   const resolver = new Resolver();
   const names = new DnsCache(null, resolver.resolve);

@@ -7,12 +7,13 @@
  * ETCD-5. There are no keepalive pings, because etcd closes a connection that pings more often than every 5
  *     s. Deadlines and the watch's heartbeat detect unresponsive members.
  */
+
 import { type Client, createClient } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
 import { anySignal } from "../../host/any-signal.ts";
 import { deferred } from "../../host/deferred.ts";
 import type { AccessSource, Tls } from "./access.ts";
-import { EtcdFailure } from "./failure.ts";
+import { EtcdFailure, nameDeniedMaintenance } from "./failure.ts";
 import { Auth, KV, Maintenance, Watch } from "./generated/etcd_pb.js";
 
 export interface Clients {
@@ -168,7 +169,10 @@ function connect(url: string, { ca, certificate, key }: Tls = {}): Connection {
     kv: createClient(KV, transport),
     watch: createClient(Watch, transport),
     auth: createClient(Auth, transport),
-    maintenance: createClient(Maintenance, transport),
+    maintenance: createClient(
+      Maintenance,
+      createGrpcTransport({ baseUrl: url, sessionManager: session, interceptors: [nameDeniedMaintenance] }),
+    ),
     [Symbol.dispose]() {
       const isConnecting = session.state() === "connecting";
       session.abort();

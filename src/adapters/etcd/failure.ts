@@ -1,5 +1,5 @@
 /** Translates errors of etcd, TLS and the network into failures that operators and callers can act on. */
-import { Code, ConnectError } from "@connectrpc/connect";
+import { Code, ConnectError, type Interceptor } from "@connectrpc/connect";
 import type { StoreErrorCode } from "../../ports/store.ts";
 
 export interface Failure {
@@ -25,6 +25,15 @@ export class EtcdFailure extends Error {
     this.failure = failure;
   }
 }
+
+const deniedMaintenance = "permission denied for a maintenance call";
+
+/** etcd refuses a key and a maintenance call with the same text, but they need different roles. */
+export const nameDeniedMaintenance: Interceptor = (next) => (request) =>
+  next(request).catch((error: unknown) => {
+    const isDenied = error instanceof ConnectError && error.rawMessage.includes("permission denied");
+    throw isDenied ? new ConnectError(deniedMaintenance, error.code) : error;
+  });
 
 // Texts of etcd's errors: https://github.com/etcd-io/etcd, api/v3rpc/rpctypes/error.go. The gRPC code alone does not
 // distinguish a refusal from an uncertain result.
@@ -73,6 +82,10 @@ const failuresByText: readonly (readonly [text: string, failure: Omit<Failure, "
       ...denied("etcd requires authentication: add a user name and password, or a client certificate"),
       next: "authenticate",
     },
+  ],
+  [
+    deniedMaintenance,
+    denied("grant the user the role root, which etcd requires to report and move its leader"),
   ],
   ["permission denied", denied("grant the user's role read and write on the prefix holdfast/TOPOLOGY/")],
   [

@@ -8,6 +8,7 @@ import type { Incarnation } from "../../core/model/id.ts";
 import type { MemberInspection, ReplicaInspection } from "../../core/model/inspection.ts";
 import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import { membersAndWalCopy } from "../../core/model/topology.ts";
+import { rotateLogIfLarge } from "../../host/files/log-rotation.ts";
 import type { ClockReadings } from "../../ports/clock.ts";
 import { stagedRestoreOf } from "./archive/restored.ts";
 import { RetainedData } from "./changes/retained-data.ts";
@@ -35,7 +36,6 @@ import {
   isStarting,
   messageOf,
 } from "./server/process/connection-errors.ts";
-import { rotateLogIfLarge } from "./server/process/log-rotation.ts";
 import { PostmasterWatch } from "./server/process/postmaster.ts";
 import { isStopped } from "./server/process/process-tree.ts";
 import { statusOf } from "./server/process/starting.ts";

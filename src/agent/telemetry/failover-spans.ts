@@ -26,7 +26,7 @@ export function createFailoverSpans(
   log: Log,
 ): (state: AgentState) => void {
   const leases = new Map<StoreName, Seen>();
-  const told = new Set<string>();
+  const lastLogged = new Map<StoreName, string>();
 
   return ({ self, topology, dataStores }) => {
     for (const [name, { lease, incident, dataStore }] of Object.entries(dataStores)) {
@@ -47,8 +47,8 @@ export function createFailoverSpans(
         }
       }
       const record = incident?.record;
-      if (record?.status !== "declared" || told.has(record.id)) continue;
-      told.add(record.id);
+      if (record?.status !== "declared" || lastLogged.get(name) === record.id) continue;
+      lastLogged.set(name, record.id);
       log("info", titleOf(record), {
         ...failoverFields(topology.name, name, record.epoch),
         because: record.because,

@@ -7,7 +7,7 @@ import { exit, reportError } from "../exit.ts";
 import { orReportError } from "../failure.ts";
 import { absolutePath, requireHost } from "../host-options.ts";
 import { parseSpan } from "../input/span.ts";
-import { pidFile, runningIn, stopRunning } from "../setup/background.ts";
+import { keepLogRotated, pidFile, runningIn, stopRunning } from "../setup/background.ts";
 import { filesIn, hostOptions, missingStateProblem, regionOf, serviceUserOf } from "../setup/host.ts";
 import { commandsOf } from "../setup/processes.ts";
 import { supervise } from "../setup/supervisor.ts";
@@ -94,6 +94,7 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
   const loaded = effectiveTopology(filesIn(configDir).topology, stateDir).loaded;
   requireHost(loaded.topology, region, loaded.file);
   writeFileSync(pidFile(stateDir), `${process.pid}\n`);
+  keepLogRotated(stateDir, process.stderr.fd);
   const ending = new AbortController();
   for (const signal of ["SIGTERM", "SIGINT"] as const) process.on(signal, () => ending.abort());
   // As in a container, SIGINT skips the handover, or cuts it short.

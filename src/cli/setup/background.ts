@@ -1,7 +1,9 @@
 /** The `holdfast run` of a host: whether it runs, and its start in the background. */
+
 import { spawn } from "node:child_process";
-import { closeSync, existsSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, fstatSync, lstatSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { rotateLogIfLarge } from "../../host/files/log-rotation.ts";
 import { poll } from "../../host/poll.ts";
 import { packageDirectory } from "../../host/program-file.ts";
 import type { HostDirectories } from "./host.ts";
@@ -48,6 +50,21 @@ export function runInBackground({ configDir, stateDir }: HostDirectories): strin
   child.unref();
   closeSync(log);
   return logFile;
+}
+
+/** Rotates the log now and then, if it is this process's output (`descriptor`), which all its children share. */
+export function keepLogRotated(stateDir: string, descriptor: number): void {
+  const rotate = () => {
+    try {
+      const [file, output] = [lstatSync(logFileIn(stateDir)), fstatSync(descriptor)];
+      if (file.dev === output.dev && file.ino === output.ino)
+        rotateLogIfLarge(logFileIn(stateDir), descriptor);
+    } catch {
+      // There is no such file.
+    }
+  };
+  rotate();
+  setInterval(rotate, 60_000).unref();
 }
 
 /** A handover takes up to 60 s, and stopping every process by force another 30 s. */

@@ -91,7 +91,7 @@ export function commandsOf(
             command: "etcd",
             args: etcdArguments(stateDir),
             env: () => {
-              if (existsSync(files.etcd)) return readEnvironment(files.etcd);
+              if (existsSync(files.etcd)) return { ...etcdDefaults, ...readEnvironment(files.etcd) };
               throw new Error('this host has not joined yet: run "holdfast join" again');
             },
             isWanted: () =>
@@ -129,6 +129,9 @@ function withSecretsGroup(one: HostProcess, runner: ServiceUser): HostProcess {
 
 /** Exists while a command replaces the data of etcd. */
 export const etcdPauseFile = (stateDir: string) => join(stateDir, "etcd.paused");
+
+/** As in the unit. etcd before 3.6 keeps 100,000 log entries in memory. A flag would conflict with an operator's own setting. */
+const etcdDefaults = { ETCD_SNAPSHOT_COUNT: "5000" };
 
 /** As in the unit. */
 function etcdArguments(stateDir: string): readonly string[] {

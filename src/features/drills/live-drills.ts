@@ -27,6 +27,7 @@ import { version } from "../../core/model/version.ts";
 import { affectedServices, refuseDrill } from "../../core/review/drill-admission.ts";
 import { drillOfOrder, nextDrillStep, stopped } from "../../core/review/drill-course.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
+import { BoundedSet } from "../../host/bounded.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { AuditNote } from "../../ports/audit.ts";
 import type { Database } from "../../ports/database.ts";
@@ -102,7 +103,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
   let injected: FaultOrder | null = null;
   /** The verdict stays while the control store does not accept it, so that a stopped fault never resumes. */
   let verdict: { readonly id: string; readonly result: FaultResult } | null = null;
-  const recorded = new Set<string>();
+  const recorded = new BoundedSet<string>(100);
 
   const all = (record = known()?.record) => (record ? [record.order, ...record.before] : []);
   const running = () => all().find(({ ended }, index) => index === 0 && ended === null);

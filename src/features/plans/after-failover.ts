@@ -8,6 +8,7 @@ import type { Epoch, RegionName, StoreName } from "../../core/model/id.ts";
 import type { Run } from "../../core/model/run.ts";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
 import { regionOf, type Topology } from "../../core/model/topology.ts";
+import { BoundedSet } from "../../host/bounded.ts";
 import type { ClockReadings } from "../../ports/clock.ts";
 import type { Ports } from "../../runtime/runtime.ts";
 import { storeTimeoutMs } from "../../runtime/writes.ts";
@@ -91,7 +92,7 @@ interface DueOptions extends Pick<RunRequests, "start"> {
  */
 export function createDueStarts({ clock, log }: Ports, { due, all, start }: DueOptions): () => Promise<void> {
   /** Losses after which a plan has begun. An incident may stay known for longer than the runs are kept. */
-  const settled = new Set<string>();
+  const settled = new BoundedSet<string>(10 * keptMax);
   return async () => {
     for (const { plan, incident, since, why = `the failover ${incident}` } of due()) {
       const loss = `${plan} ${incident}`;

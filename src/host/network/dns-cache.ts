@@ -7,12 +7,17 @@
  * - NAMES-2. At most two lookups run concurrently, and only one per name. A hung lookup occupies one of
  *   libuv's four threads, which also write files.
  * - NAMES-3. The cache is stored on disk, for a process that starts during a DNS outage.
+ * - NAMES-4. A starting process briefly waits for DNS before it uses a stored address. Its own host may have
+ *   moved, and it would exit because it cannot listen, each time before it has learned the new address.
  *
  * It replaces `dns.lookup`, which Node uses for all connections, so it covers every client.
  */
+
 import dns, { type LookupAddress, type LookupAllOptions, type LookupOptions } from "node:dns";
 import { isIP } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { SpanMs } from "../../core/model/time.ts";
+import { BoundedMap } from "../bounded.ts";
 import { readFileIfAny, replaceFile } from "../files/atomic-file.ts";
 
 export type Resolve = (
@@ -30,13 +35,20 @@ export const dnsCacheFile = "names.json";
 const refreshEveryMs: SpanMs = 60_000;
 /** NAMES-2 */
 const concurrentLookupsMax = 2;
+/** NAMES-4. One wait for all names, and shorter than the 300 ms for which PostgreSQL's settings wait. */
+const confirmWithinMs: SpanMs = 250;
+/** Discovered instances keep bringing new names. */
+const namesMax = 4096;
 
 type Waiting = (error: Error | null) => void;
 
 export class DnsCache {
   readonly #resolve: Resolve;
   readonly #file: string | null;
-  readonly #known: Map<string, readonly LookupAddress[]>;
+  readonly #known = new BoundedMap<string, readonly LookupAddress[]>(namesMax);
+  /** NAMES-4. The names from the file that DNS has not confirmed yet. */
+  readonly #unconfirmed = new Set<string>();
+  #confirming: Promise<void> | null = null;
   /** The callers that wait for each lookup in progress. */
   readonly #pendingLookups = new Map<string, Waiting[]>();
   readonly #queue: (() => void)[] = [];
@@ -46,12 +58,15 @@ export class DnsCache {
   constructor(file: string | null, resolve: Resolve) {
     this.#resolve = resolve;
     this.#file = file;
-    this.#known = new Map(Object.entries(file === null ? {} : readCacheFile(file)));
+    for (const [host, addresses] of Object.entries(file === null ? {} : readCacheFile(file))) {
+      this.#known.set(host, addresses);
+      this.#unconfirmed.add(host);
+    }
   }
 
   /** Resolves the names now, so that they are cached before an outage. */
   learn(hosts: Iterable<string>): void {
-    for (const host of hosts) if (isIP(host) === 0) this.#refresh(host, () => undefined);
+    for (const host of hosts) if (isIP(host) === 0) this.#refresh(host);
   }
 
   /** The same interface as `dns.lookup`. */
@@ -72,22 +87,30 @@ export class DnsCache {
       if (matching.length > 0) deliver(respond, matching, isAll);
       else respond(error ?? notFound(host), isAll ? [] : "");
     };
-    if (known) {
-      this.#refresh(host, () => undefined);
+    if (known && this.#unconfirmed.has(host)) {
+      this.#confirming ??= sleep(confirmWithinMs).then(() => this.#unconfirmed.clear());
+      const refreshed = new Promise((resolve) => this.#refresh(host, resolve));
+      void Promise.race([refreshed, this.#confirming]).then(() =>
+        setImmediate(decide, this.#known.get(host) ?? known),
+      );
+    } else if (known) {
+      this.#refresh(host);
       setImmediate(decide, known);
     } else this.#refresh(host, (error) => decide(this.#known.get(host), error));
   };
 
-  #refresh(host: string, onDone: Waiting): void {
+  #refresh(host: string, onDone?: Waiting): void {
     const pending = this.#pendingLookups.get(host);
-    if (pending) return void pending.push(onDone);
-    const waiting = [onDone];
+    const waiting = pending ?? [];
+    if (onDone) waiting.push(onDone);
+    if (pending) return;
     this.#pendingLookups.set(host, waiting);
     const begin = (): void => {
       this.#activeLookups++;
       this.#resolve(host, { all: true }, (error, addresses) => {
         this.#activeLookups--;
         this.#pendingLookups.delete(host);
+        this.#unconfirmed.delete(host);
         if (!error && addresses.length > 0) this.#remember(host, addresses);
         for (const one of waiting) one(error);
         this.#queue.shift()?.();

@@ -16,13 +16,17 @@ type OnSocket = (...outcome: [error: Error, socket: null] | [error: null, socket
 /** undici's connector signature. */
 export type Connector = (target: ConnectTarget, onSocket: OnSocket) => void;
 
+/** A dialer listens to its trust for good, so all connectors of a trust share one. */
+const dialers = new WeakMap<ClientTrust, Dialer>();
+
 /** `expectedAt` returns the identity that the peer at an address must have. */
 export function connectorTo(
   trust: ClientTrust,
   timeoutMs: number,
   expectedAt: (host: string, port: number) => ExpectedPeer,
 ): Connector {
-  const dialer = new Dialer(trust);
+  const dialer = dialers.get(trust) ?? new Dialer(trust);
+  dialers.set(trust, dialer);
   return ({ hostname, port }, onSocket) => {
     // A URL writes an IPv6 address in brackets.
     const address = { host: hostname.replace(/^\[|\]$/g, ""), port: Number(port) };

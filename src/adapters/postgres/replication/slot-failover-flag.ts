@@ -1,6 +1,8 @@
 /** Enables `failover` on logical slots that were created without it, because PostgreSQL 17 and later synchronize only such slots. */
+
 import { setTimeout as pause } from "node:timers/promises";
 import { anySignal } from "../../../host/any-signal.ts";
+import { BoundedSet } from "../../../host/bounded.ts";
 import type { Server } from "../server/server.ts";
 import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import { ReplicationConnection } from "./replication.ts";
@@ -14,7 +16,7 @@ export class SlotFailoverFlags {
   readonly #server: Server;
   readonly #closing: AbortSignal;
   /** Slots whose consumer was disconnected once. */
-  readonly #disconnected = new Set<string>();
+  readonly #disconnected = new BoundedSet<string>(1000);
   #isAltering = false;
 
   constructor(server: Server, closing: AbortSignal) {

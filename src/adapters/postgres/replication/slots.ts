@@ -17,6 +17,7 @@
 import type { Epoch } from "../../../core/model/id.ts";
 import type { MemberDiagnostic } from "../../../core/model/member-diagnostic.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
+import { BoundedMap } from "../../../host/bounded.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { BackgroundTask } from "../background-task.ts";
 import type { Server } from "../server/server.ts";
@@ -124,7 +125,7 @@ export class Slots {
   /** When this standby stopped streaming, or null while it streams. */
   #interruptedAt: InstantMs | null = null;
   /** Slot -> when this standby last restarted to copy it. */
-  readonly #copiedAt = new Map<string, InstantMs>();
+  readonly #copiedAt = new BoundedMap<string, InstantMs>(1000);
   #lastError: string | undefined;
   /** The names of the local logical slots at the last poll. */
   #localNames: readonly string[] = [];

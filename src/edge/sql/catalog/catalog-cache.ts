@@ -1,5 +1,7 @@
 /** Caches the `Catalog` of one database. Gates and edges have no connection of their own, so the first session that needs it reads it for all. */
+
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
+import { BoundedMap } from "../../../host/bounded.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import type { InternalQuery } from "../protocol/internal-query.ts";
 import type { IdentifiersByEffect } from "./call-graph.ts";
@@ -30,7 +32,7 @@ export class CatalogCache {
   #changedAt: InstantMs = never;
   #expiredAt: InstantMs = never;
   /** When a read of the catalog last failed, by role. */
-  readonly #failedAt = new Map<string, InstantMs>();
+  readonly #failedAt = new BoundedMap<string, InstantMs>(1000);
   /** For each effect: a keyword or identifier that has lost it -> when a read showed that. */
   readonly #lostAt = new Map(lastingEffects.map((effect) => [effect, new Map<string, InstantMs>()]));
   /** When a read last showed that an identifier has lost such an effect. */

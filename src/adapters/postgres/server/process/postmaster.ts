@@ -5,6 +5,7 @@ import { closeSync, fchownSync, fstatSync, openSync, readSync, rmSync } from "no
 import { setPriority } from "node:os";
 import { dirname, join } from "node:path";
 import { noInspector } from "../../../../host/exec.ts";
+import { rotateLogIfLarge } from "../../../../host/files/log-rotation.ts";
 import { initialPriority } from "../../../../host/priority.ts";
 import { programFile } from "../../../../host/program-file.ts";
 import { signalTo } from "../../../../host/signal.ts";
@@ -12,7 +13,6 @@ import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
 import type { Binaries } from "./binaries.ts";
 import { hasSandbox, type Sandbox } from "./landlock.ts";
-import { rotateLogIfLarge } from "./log-rotation.ts";
 import {
   findPostmasterByPidFile,
   findTree,

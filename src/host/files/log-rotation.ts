@@ -1,7 +1,18 @@
-/** Rotates a server's log, and removes the oldest of its rotated files. */
-import { copyFileSync, readdirSync, renameSync, rmSync, statfsSync, statSync, truncateSync } from "node:fs";
+/** Rotates a log file, and removes the oldest of its rotated files. */
+import {
+  constants,
+  copyFileSync,
+  ftruncateSync,
+  lstatSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  truncateSync,
+} from "node:fs";
 import { basename, dirname, join } from "node:path";
-import type { SpanMs, WallMs } from "../../../../core/model/time.ts";
+import type { SpanMs, WallMs } from "../../core/model/time.ts";
 
 const logMaxBytes = 8 * 2 ** 20;
 /** Debian's logrotate keeps ten weeks of PostgreSQL's log. */
@@ -11,19 +22,20 @@ const keepMaxBytes = 2 ** 30;
 const freeShareMax = 0.05;
 
 /**
- * Moves a large log to `PATH.1`, whose earlier content gets its time as a suffix. The server opened the file for appending, so
- * it continues at the new end.
+ * Moves a large log to `PATH.1`, whose earlier content gets its time as a suffix. Writers have opened the file for appending, so
+ * they continue at the new end. With `descriptor`, root never writes through a link that the directory's owner has made.
  */
-export function rotateLogIfLarge(path: string): void {
+export function rotateLogIfLarge(path: string, descriptor?: number): void {
   try {
     const { size, mtimeMs } = statSync(path);
     if (size <= logMaxBytes) return;
-    const previous = statSync(`${path}.1`, { throwIfNoEntry: false });
+    const previous = lstatSync(`${path}.1`, { throwIfNoEntry: false });
     if (previous)
       renameSync(`${path}.1`, `${path}.${previous.mtime.toISOString().replace(/[-:]|\.\d+/g, "")}`);
     removeOldest(path, mtimeMs);
-    copyFileSync(path, `${path}.1`);
-    truncateSync(path);
+    copyFileSync(path, `${path}.1`, constants.COPYFILE_EXCL);
+    if (descriptor === undefined) truncateSync(path);
+    else ftruncateSync(descriptor);
   } catch {
     // There is no log yet, or the disk is full.
   }
