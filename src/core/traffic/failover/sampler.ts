@@ -7,6 +7,8 @@
  *   of the others.
  * - SAMPLE-3. If the region is already chosen at random, as during a gradual return, requests are only
  *   recorded.
+ * - SAMPLE-4. If a region is slow but fails nothing, requests are diverted only while the other region may be
+ *   faster: far from the primary, a page can take longer than in a short stall beside it.
  */
 import type { RegionName, ServiceName } from "../../model/id.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
@@ -27,6 +29,7 @@ import {
 } from "./compare.ts";
 import { RecentResponses } from "./recent.ts";
 import { type CompletedTry, type RequestOrigin, Suspicion } from "./suspicion.ts";
+import { mayBeFasterElsewhere } from "./trials.ts";
 
 /** About 150 requests distinguish a region with a failure rate of 20 % from a healthy one. */
 const comparedPerSecond = 60;
@@ -133,6 +136,9 @@ export class TrafficSampler {
     ] as const;
     if (!this.#tryConsumeQuota(limits, now)) return null;
     this.#reviewed.samples++;
+    // SAMPLE-4
+    if (suspicion.isOnlySlow(now) && !mayBeFasterElsewhere(this.#samples, region, now))
+      return this.#startSample(origin, region, false, now);
     return this.#startSample(
       origin,
       this.#context.chance() < 1 - suspicion.divertedShare ? region : alternative,

@@ -109,6 +109,11 @@ export class Suspicion {
     return this.#isBefore(this.#slowUntil, now);
   }
 
+  /** Whether the region is slower than usual, and none of its last responses has failed. */
+  isOnlySlow(now: InstantMs): boolean {
+    return this.hasSlowed(now) && this.#last.over(lastResponsesMax).failed === 0;
+  }
+
   get divertedShare(): number {
     return divertedShares[Math.min(this.#futileComparisons, divertedShares.length - 1)] as number;
   }

@@ -225,7 +225,19 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     latency: (one, usualMs) => usualMs + (isSick(one) ? 200 : 0) + (one.region === "west" ? 0 : 20 * 70),
     check(outcome) {
       stays()(outcome);
-      assert.ok(Math.max(...elsewhere(outcome).map(({ t }) => t)) < 10);
+      assert.ok(elsewhere(outcome).length < 30, `${elsewhere(outcome).length} requests`);
+    },
+  },
+  "a short stall beside the primary diverts no request after it has ended": {
+    seconds: 30,
+    latency: (one, usualMs) =>
+      usualMs + (isSick(one) && one.t < 2 ? 800 : 0) + (one.region === "west" ? 0 : 3000),
+    check(outcome) {
+      stays()(outcome);
+      assert.deepEqual(
+        elsewhere(outcome).filter(({ t }) => 3 < t),
+        [],
+      );
     },
   },
   "a small region gets only what it can serve, and the rest once it has grown": {
