@@ -113,7 +113,11 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
         (standby) => standby.member === member.name && standby.incarnation === report.incarnation,
       )
     )
-      waitReasons.push(`${member.name} has just joined, and commits do not wait for it yet`);
+      waitReasons.push(
+        dataStore.replication === "asynchronous"
+          ? `${member.name} has just joined or lags, and does not keep the RPO yet`
+          : `${member.name} has just joined, and commits do not wait for it yet`,
+      );
     else
       return {
         kind: "hand-over",

@@ -13,6 +13,7 @@ import {
   hasKeptUp,
   isCurrent,
   isLagging,
+  isNeededForMove,
   isRemote,
   mayRunUnprotected,
   noteProtection,
@@ -74,9 +75,12 @@ function wantedStandbys(
     published.some((one) => one.member === member && one.incarnation === incarnation);
   // While the store is down, a publication could not be withdrawn again (RPO-1).
   const mayAdd = !hasUnconfirmedWrite(draft);
-  const candidates = candidatesOf(context, draft, record).filter(
-    (one) => isPublished(one) || (mayAdd && isCurrent(draft, one.member)),
+  const all = candidatesOf(context, draft, record);
+  const successors = all.filter(
+    (one) => isNeededForMove(draft, one.member) && (isPublished(one) || (mayAdd && published.length === 0)),
   );
+  if (successors.length > 0) return successors;
+  const candidates = all.filter((one) => isPublished(one) || (mayAdd && isCurrent(draft, one.member)));
   const timely = candidates.filter((one) =>
     isPublished(one) ? !isLagging(draft, one.member) : hasKeptUp(draft, one.member),
   );

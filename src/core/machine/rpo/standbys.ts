@@ -8,6 +8,8 @@
  *   primary's own, so the standby's return holds no write.
  * RPO-5. Writes may have continued beyond the published position (RPO-2), so a record with a bound gains only members that
  *   are within the RPO themselves.
+ * RPO-6. While most regions cannot reach the primary, a standby that streams is published although it lags. Holding writes
+ *   then costs little, and without a successor the outage would last.
  */
 
 import { hostOf } from "../../model/hosts.ts";
@@ -83,6 +85,12 @@ export function hasKeptUp(draft: DataStoreDraft, member: MemberName): boolean {
   const { dataStore, holderState, local } = draft;
   const laggedAt = holderState?.progress?.[member]?.laggedAt ?? Number.NEGATIVE_INFINITY;
   return isCurrent(draft, member) && laggedAt + keepUpMs(dataStore) <= local.inspectionStartedAt;
+}
+
+/** RPO-6 */
+export function isNeededForMove({ holderState, local }: DataStoreDraft, member: MemberName): boolean {
+  const isStreaming = local.inspection?.replicas.some((one) => one.member === member && one.streaming);
+  return holderState?.unusable?.symptom === "down" && isStreaming === true;
 }
 
 /** RPO-5: whether the next write of a synchronous data store's lease may list the member. */
