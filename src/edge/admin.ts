@@ -87,6 +87,16 @@ const readersCommandSchema = z.object({
   fallback: z.object({ freshAt: z.number() }).optional(),
 });
 
+const positionRequest = z.object({
+  member: z.string(),
+  last: z
+    .object({
+      id: z.number(),
+      position: z.object({ epoch: z.number(), lsn: z.number(), isPrimary: z.boolean() }).nullable(),
+    })
+    .nullable(),
+});
+
 const signedTrust = z.object({ trust: z.string(), keyId: z.string(), signature: z.string() });
 
 const drainRequest = z.object({ member: z.string(), waitMs: z.number().min(0).max(60_000) });
@@ -235,6 +245,10 @@ export class AdminServer {
         return this.#withGate(await readJson(request, readersCommandSchema), async (gate, order) =>
           commandResult(await gate.orderReaders(order)),
         );
+      case "POST /v1/gate/position":
+        return this.#withGate(await readJson(request, positionRequest), async (gate, { last }) => ({
+          id: await gate.positions.nextRequest(last),
+        }));
       case "POST /v1/gate/drain":
         return this.#withGate(await readJson(request, drainRequest), async (gate, { waitMs }) => ({
           open: await gate.drain(waitMs),

@@ -88,6 +88,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
   });
   monitor.onBusy = (instances) => frontend.busy.receive(instances, monotonicNow());
   client.linkKey = trust.linkKey;
+  frontend.updatePaths(monitor.view, trust.linkKey);
   trust.onKeys = (keys) => {
     tables.setKeys(keys);
     client.linkKey = trust.linkKey;
@@ -105,7 +106,11 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
   metrics.gauge("holdfast_edge_withdrawn_services", {}, () => withdrawal.current.services.length);
   const applyTableToGate = (gate: GateControl, { stores }: RoutingTable): void => {
     const store = gate.config.dataStore === null ? undefined : stores[gate.config.dataStore];
-    if (store) gate.follow(store.epoch, store.changing);
+    const readers = store?.localReads && {
+      region: config.region,
+      hasPrimary: store.writer?.region === config.region,
+    };
+    if (store) gate.follow(store.epoch, store.changing, readers);
   };
   const gates = new MemberGates(config.gates, (gateConfig) => {
     const gate =

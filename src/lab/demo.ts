@@ -43,6 +43,8 @@ export interface DemoOptions {
   readonly withDisks?: boolean;
   /** Between any two regions, which then have networks of their own. Needs root. */
   readonly roundTripMs?: number | undefined;
+  /** Gives each edge an address for read-only SQL clients. */
+  readonly readLagMaxMs?: number;
   readonly withLoad: boolean;
   /** Whether clients find the service through a DNS name. */
   readonly withNames?: boolean;
@@ -104,6 +106,7 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
     rpoMs: options.rpoMs,
     mode: options.mode ?? "auto",
     withNames: options.withNames ?? false,
+    ...(options.readLagMaxMs !== undefined && { readLagMaxMs: options.readLagMaxMs }),
     ...(options.archive && { archive: options.archive(root) }),
     ...(network && {
       networks: Object.fromEntries(network.regions.map((place) => [place.name, place])),

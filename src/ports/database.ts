@@ -1,6 +1,6 @@
 /** Port to one member of a data store, from the host that it runs on. */
 
-import type { Lsn } from "../core/model/database/lsn.ts";
+import type { Lsn, MemberPosition } from "../core/model/database/lsn.ts";
 import type { ReadRequirements } from "../core/model/host-requirements.ts";
 import type { Epoch, Incarnation, MemberName } from "../core/model/id.ts";
 import type { MemberInspection } from "../core/model/inspection.ts";
@@ -209,6 +209,8 @@ export interface Database {
    * respond.
    */
   roleKeys(timeoutMs: SpanMs): Promise<RoleKeys>;
+  /** Reads how far the member has written or replayed. Rejects if it does not respond. Not set if it serves no clients. */
+  position?(timeoutMs: SpanMs): Promise<MemberPosition>;
   /**
    * Runs one read-only statement and returns its value as text, or "" for NULL or no row. Rejects on failure.
    */

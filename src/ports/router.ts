@@ -1,5 +1,6 @@
 /** Port to a data plane (edge or HAProxy), which applies routing tables, and to the gate in front of a member. */
 
+import type { MemberPosition } from "../core/model/database/lsn.ts";
 import type { Epoch, Generation, MemberName, RegionName, StoreName } from "../core/model/id.ts";
 import type { EdgeFault } from "../core/model/review/fault.ts";
 import type { SignedTable } from "../core/model/routing.ts";
@@ -89,6 +90,12 @@ export interface ReadersOrder {
   readonly fallback?: { readonly freshAt: InstantMs };
 }
 
+/** The result of the query with which a gate's request `id` was served. `position` is null if the query failed. */
+export interface PositionReading {
+  readonly id: number;
+  readonly position: MemberPosition | null;
+}
+
 export interface Gate {
   /** Resolves with false if the gate has seen a higher epoch and refuses the order. */
   order(order: GateOrder): Promise<boolean>;
@@ -102,6 +109,15 @@ export interface Gate {
    * they have had time to do so. If this is not set or rejects, they log in after the switchover.
    */
   prepareMoves?(member: MemberName, next: NextPrimary, signal: AbortSignal): Promise<void>;
+  /**
+   * Delivers the last reading, and waits until the gate needs the member's position again. Resolves with the id of that request, or with
+   * null after some seconds without one. Rejects if the gate does not respond.
+   */
+  nextPositionRequest?(
+    member: MemberName,
+    last: PositionReading | null,
+    signal: AbortSignal,
+  ): Promise<number | null>;
   /** Waits until no session has an open transaction or the signal aborts. Resolves with the number of open transactions. */
   drain(member: MemberName, signal: AbortSignal): Promise<number>;
   /** Lists the clients of the member. Rejects if the gate does not respond. */

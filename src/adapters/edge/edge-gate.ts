@@ -7,7 +7,7 @@ import type { NextPrimary, SessionInfo } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { anySignal } from "../../host/any-signal.ts";
-import type { Gate, GateOrder, ReadersOrder } from "../../ports/router.ts";
+import type { Gate, GateOrder, PositionReading, ReadersOrder } from "../../ports/router.ts";
 import { AdminClient, type AdminResponse, type EdgeClientOptions, EdgeError } from "./admin-client.ts";
 import { GateOrders, orderTimeoutMs } from "./gate-orders.ts";
 
@@ -15,6 +15,8 @@ import { GateOrders, orderTimeoutMs } from "./gate-orders.ts";
 const drainPieceMs: SpanMs = 100;
 /** Longer than the gate's own timeout (`session-group.ts`). */
 const prepareTimeoutMs: SpanMs = 10_000;
+/** Longer than the gate keeps a request for positions open (`position-feed.ts`). */
+const positionRequestTimeoutMs: SpanMs = 7000;
 
 /** Requests in flight, by edge. A response lists the sessions of all members, so later callers share it, and its deadline. */
 const listings = new Map<string, Promise<AdminResponse>>();
@@ -59,6 +61,31 @@ export class EdgeGate implements Gate {
   async prepareMoves(member: MemberName, next: NextPrimary, signal: AbortSignal): Promise<void> {
     const within = anySignal([signal, AbortSignal.timeout(prepareTimeoutMs)]);
     await this.#client.call("POST", "/v1/gate/prepare", { member, next }, within);
+  }
+
+  async nextPositionRequest(
+    member: MemberName,
+    last: PositionReading | null,
+    signal: AbortSignal,
+  ): Promise<number | null> {
+    // At 250 calls a second, `AbortSignal.timeout` would keep thousands of timers.
+    const request = new AbortController();
+    const abort = () => request.abort();
+    const timer = setTimeout(abort, positionRequestTimeoutMs);
+    signal.addEventListener("abort", abort);
+    try {
+      const { status, body } = await this.#client.call(
+        "POST",
+        "/v1/gate/position",
+        { member, last },
+        request.signal,
+      );
+      if (status !== 200) throw unexpected("WAL position", status, body);
+      return (body as { readonly id: number | null }).id;
+    } finally {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", abort);
+    }
   }
 
   /**

@@ -1,5 +1,6 @@
 /** The port `database` for one PostgreSQL member on this host. */
 
+import type { MemberPosition } from "../../core/model/database/lsn.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Epoch, MemberName } from "../../core/model/id.ts";
 import type { MemberInspection } from "../../core/model/inspection.ts";
@@ -44,6 +45,7 @@ import { queryScalar } from "./server/checks/user-query.ts";
 import { DeclaredObjects } from "./server/declared-objects.ts";
 import { initializeMember } from "./server/initialize.ts";
 import { applyNewPasswords, inspectLogins, roleKeysOf } from "./server/passwords.ts";
+import { PositionReader } from "./server/position.ts";
 import type { Server } from "./server/server.ts";
 import { standbyName } from "./server/settings/settings.ts";
 import { isPending } from "./server/storage/adoption.ts";
@@ -60,6 +62,7 @@ const beforeAdoption: ReadonlySet<string> = new Set(["initialize", "copy the old
 
 export class PostgresMember implements Database {
   readonly #server: Server;
+  #positions: PositionReader | null = null;
   readonly #file: MemberFile;
   readonly #commits: Commits;
   readonly #inspector: Inspector;
@@ -413,6 +416,11 @@ export class PostgresMember implements Database {
     return roleKeysOf(this.#server, timeoutMs);
   }
 
+  position(timeoutMs: SpanMs): Promise<MemberPosition> {
+    this.#positions ??= new PositionReader(this.#server);
+    return this.#positions.read(timeoutMs);
+  }
+
   queryScalar(query: ScalarQuery, timeoutMs: number): Promise<string> {
     return queryScalar(this.#server, query, timeoutMs);
   }
@@ -493,6 +501,7 @@ export class PostgresMember implements Database {
     this.checkpoints.close();
     this.#commits.close();
     this.#inspector.close();
+    this.#positions?.close();
     this.#server.close();
   }
 

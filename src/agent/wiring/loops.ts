@@ -6,6 +6,7 @@ import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import { inspectEveryMs } from "../../core/model/profile.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { publishedRoundTrips } from "../../core/traffic/distance/round-trips.ts";
+import { startPositionReads } from "../checks/positions.ts";
 import { startProbing } from "../checks/probing.ts";
 import { startReachability } from "../checks/reachability.ts";
 import { inspectRound, neighboursRound, rolesRound } from "../checks/rounds.ts";
@@ -94,6 +95,7 @@ export function startNetworkLoops(
   );
   startReachability(runtime, controller, parts);
   rolesRound(parts, topology, rolesEveryMs, runtime);
+  startPositionReads(parts, topology, runtime);
   if (fallbacks.size > 0 || topology.edges.some(({ tcpReads }) => tcpReads !== undefined))
     loops.set(
       "readers",

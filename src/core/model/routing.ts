@@ -74,6 +74,17 @@ export interface StoreRoute {
   readonly intactSince?: Epoch | undefined;
   /** See `DataStore`. Edges before 0.5 ignore it. */
   readonly replayAfterLocks?: boolean | undefined;
+  /** Set if a service of this data store has `readYourWrites`. Edges before 0.7 ignore it. */
+  readonly localReads?: LocalReads | undefined;
+}
+
+export interface LocalReads {
+  readonly members: readonly {
+    readonly member: MemberName;
+    readonly region: RegionName;
+    readonly gate: Address;
+  }[];
+  readonly cookieMaxAgeMs: number;
 }
 
 /** How the primary's data descend from those of earlier epochs. Edges need it to recover SQL sessions (ADR 0055). */

@@ -27,6 +27,7 @@ import { type Digest, digestOf } from "./accept.ts";
 import { hasReducedTraffic, tryVersions } from "./canary.ts";
 import { inCanonicalOrder, isSameJson } from "./canonical.ts";
 import { orderedStep, stricter } from "./degrade.ts";
+import { localReadsOf, storesWithLocalReads } from "./distance/own-writes.ts";
 import { placeService } from "./distance/placement.ts";
 import type { RoundTripOf } from "./distance/round-trips.ts";
 import { sitesOf } from "./distance/sites.ts";
@@ -88,8 +89,15 @@ export function compileTable(request: CompileArguments): RoutingTable {
     health: facts.health,
   };
   const regions = drainRegions(topology, drainFacts);
+  const withLocalReads = storesWithLocalReads(topology);
   const stores = Object.fromEntries(
-    topology.dataStores.map((store) => [store.name, storeRoute(store, facts, regions, previous)]),
+    topology.dataStores.map((store) => {
+      const route = storeRoute(store, facts, regions, previous);
+      return [
+        store.name,
+        withLocalReads.has(store.name) ? { ...route, localReads: localReadsOf(store) } : route,
+      ];
+    }),
   );
   const regionOrder = new Map(topology.regions.map(({ name }, index) => [name, index]));
   const capacities = sharedCapacitiesOf(topology);

@@ -26,8 +26,10 @@ import { AccessLog } from "../requests/access-log.ts";
 import { ServingCheck } from "../requests/can-serve.ts";
 import { HoldQueue } from "../requests/hold-queue.ts";
 import { HttpProxy } from "../requests/http-proxy.ts";
+import { PositionCookies } from "../requests/position-cookie.ts";
 import { WebSockets } from "../requests/websockets.ts";
 import { GateDialer, type LocalGates } from "../sql/gate-dialer.ts";
+import { MemberPositions } from "../sql/member-positions.ts";
 import { PrimaryWatch } from "../sql/primary-watch.ts";
 import { SqlTls } from "../sql/protocol/sql-tls.ts";
 import type { CancelSession, CancelTarget, ExpectedPrimary } from "../sql/proxy/session-listener.ts";
@@ -72,6 +74,8 @@ export class Serving implements Frontend {
   readonly #backends: ServiceBackends;
   readonly #holdQueue: HoldQueue;
   readonly #primaries: PrimaryWatch;
+  readonly #positions: MemberPositions;
+  readonly #positionCookies = new PositionCookies();
   readonly #outages: PrimaryOutages;
   readonly #webSockets: WebSockets;
   readonly #proxy: HttpProxy;
@@ -140,11 +144,14 @@ export class Serving implements Frontend {
       drainMs: config.drainMs,
     });
     const counters = new TrafficCounters(metrics);
+    this.#positions = new MemberPositions(gates);
     const context = {
       edge: config.name,
       hasConcurrencySetting: limits.least !== concurrencyRules.least || limits.most !== concurrencyRules.most,
       holdQueue,
       primaries,
+      positions: this.#positions,
+      positionCookies: this.#positionCookies,
       outages,
       readOnly: this.readOnly,
       counters,
@@ -266,6 +273,7 @@ export class Serving implements Frontend {
 
   updatePaths(view: PathsView, linkKey: string): void {
     this.#paths.update(view, linkKey);
+    this.#positionCookies.setLinkKey(linkKey);
     this.#holdQueue.wakeAll();
   }
 
@@ -337,6 +345,7 @@ export class Serving implements Frontend {
     this.#certificates?.close();
     await this.#sql.close();
     this.#primaries.close();
+    this.#positions.close();
     this.levels.close();
     await this.#backends.close();
     await this.#spans?.close(spansGraceMs);

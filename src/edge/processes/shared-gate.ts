@@ -22,6 +22,7 @@ import type {
   GateControl,
   GateCounts,
   GateUpdate,
+  ReaderPlacement,
   ReadersCommand,
 } from "../sql/gate/gate-control.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
@@ -48,6 +49,7 @@ export class SharedGate implements GateControl {
   readonly #hasPort = deferred<void>();
   /** Resolves when the workers have applied the last order that was not a renewal. */
   #applied: Promise<void> = Promise.resolve();
+  #readers: ReaderPlacement | undefined;
 
   /** `workers` returns the workers that have joined (WORKER-2) and have not exited. */
   constructor(config: GateConfig, metrics: Metrics, workers: () => readonly WorkerProcess[]) {
@@ -59,6 +61,10 @@ export class SharedGate implements GateControl {
 
   get state(): GateControl["state"] {
     return this.#mirror.state;
+  }
+
+  get positions(): GateControl["positions"] {
+    return this.#mirror.positions;
   }
 
   /** Tries the address first: a worker that cannot listen exits. */
@@ -77,6 +83,9 @@ export class SharedGate implements GateControl {
     if (this.boundAddress === null) return;
     const config = { ...this.config, listen: this.boundAddress };
     worker.send({ kind: "gate-add", config, orders: this.#mirror.orders });
+    const args: Args<"follow"> = [0, false, this.#readers];
+    if (this.#readers)
+      worker.send({ kind: "gate-call", id: null, member: config.member, method: "follow", args });
     await worker.callGate({ member: config.member, method: "listen", args: [] }, prepareTimeoutMs);
   }
 
@@ -98,8 +107,9 @@ export class SharedGate implements GateControl {
   }
 
   /** Applies a routing table's epoch. A worker gets it before the table, so confirming the table confirms both (WORKER-1). */
-  follow(epoch: Epoch, isChanging: boolean): void {
-    this.#broadcast("follow", [epoch, isChanging]);
+  follow(epoch: Epoch, isChanging: boolean, readers?: ReaderPlacement): void {
+    this.#readers = readers;
+    this.#broadcast("follow", [epoch, isChanging, readers]);
     this.#mirror.follow(epoch, isChanging);
   }
 

@@ -7,7 +7,7 @@ import type { SqlTls } from "../sql/protocol/sql-tls.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import type { FromWorker, ToGates } from "./worker-messages.ts";
 
-type ResolveCancelRequest = (member: MemberName, request: Buffer) => Promise<Buffer | null>;
+type AskMainProcess = <Reply>(message: (id: number) => FromWorker) => Promise<Reply | null>;
 
 export class WorkerGates {
   readonly byMember = new Map<MemberName, MemberGate>();
@@ -16,20 +16,20 @@ export class WorkerGates {
   readonly #tls: SqlTls | null;
   readonly #trust: LiveTrust;
   readonly #send: (message: FromWorker) => void;
-  readonly #resolveCancelRequest: ResolveCancelRequest;
+  readonly #ask: AskMainProcess;
 
   constructor(
     metrics: Metrics,
     tls: SqlTls | null,
     trust: LiveTrust,
     send: (message: FromWorker) => void,
-    resolveCancelRequest: ResolveCancelRequest,
+    ask: AskMainProcess,
   ) {
     this.#metrics = metrics;
     this.#tls = tls;
     this.#trust = trust;
     this.#send = send;
-    this.#resolveCancelRequest = resolveCancelRequest;
+    this.#ask = ask;
   }
 
   /** An order takes effect during this call, so orders keep their sequence. */
@@ -69,7 +69,8 @@ export class WorkerGates {
   #siblings(member: MemberName): GateSiblings {
     return {
       share: (update) => this.#send({ kind: "gate-update", member, update }),
-      redirect: (request) => this.#resolveCancelRequest(member, request),
+      redirect: (request) => this.#ask((id) => ({ kind: "find-session", id, member, request })),
+      readPosition: () => this.#ask((id) => ({ kind: "read-position", id, member })),
     };
   }
 }

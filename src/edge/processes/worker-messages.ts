@@ -83,13 +83,14 @@ export type ToGates =
 /** A worker handles these at once too: a table would release the statement that is to be cancelled. */
 export type CancelMessage =
   | { readonly kind: "cancel"; readonly id: number; readonly request: Buffer }
-  /** The response to `find-session`. */
-  | { readonly kind: "session-found"; readonly id: number; readonly value: unknown };
+  /** The response to `find-session` or `read-position`. */
+  | { readonly kind: "reply"; readonly id: number; readonly value: unknown };
 
-/** Messages that the main process relays to the other workers. */
+/** Messages that the main process relays to the other workers, or to the agent. */
 export type ToSiblings =
   | { readonly kind: "busy"; readonly instance: number }
   | { readonly kind: "gate-update"; readonly member: string; readonly update: GateUpdate }
+  | { readonly kind: "read-position"; readonly member: string; readonly id: number }
   /** `member`: the member whose gate received the cancel request; null if an SQL listener received it. */
   | {
       readonly kind: "find-session";

@@ -191,6 +191,7 @@ export class WorkerProcess {
         return this.#pendingRequests.get(message.id)?.(message.value);
       case "busy":
       case "gate-update":
+      case "read-position":
       case "find-session":
         return owner.relayToSiblings(this, message);
       case "load-report":

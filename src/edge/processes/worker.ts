@@ -46,8 +46,8 @@ const metrics = new Metrics();
 const tableLoader = new TableLoader(null);
 const trust = new LiveTrust(null);
 const gatesReady = deferred<WorkerGates>();
-const sessionSearches = new Map<number, (found: unknown) => void>();
-let lastSearchId = 0;
+const awaitedReplies = new Map<number, (reply: unknown) => void>();
+let lastRequestId = 0;
 let serving: Serving | null = null;
 let sqlTls: SqlTls | null = null;
 let logForwarder: LogForwarder | null = null;
@@ -57,16 +57,20 @@ function send(message: FromWorker, sent?: () => void): void {
   process.send?.(message, undefined, undefined, () => sent?.());
 }
 
+function askMainProcess<Reply>(message: (id: number) => FromWorker): Promise<Reply | null> {
+  return new Promise((resolve) => {
+    const id = ++lastRequestId;
+    awaitedReplies.set(id, (reply) => {
+      awaitedReplies.delete(id);
+      resolve(reply as Reply | null);
+    });
+    send(message(id));
+  });
+}
+
 /** Asks all workers for the session that a cancel request names (`session-search.ts`). */
 function findInOtherWorkers<Found>(member: string | null, request: Buffer): Promise<Found | null> {
-  return new Promise((resolve) => {
-    const id = ++lastSearchId;
-    sessionSearches.set(id, (found) => {
-      sessionSearches.delete(id);
-      resolve(found as Found | null);
-    });
-    send({ kind: "find-session", id, member, request });
-  });
+  return askMainProcess((id) => ({ kind: "find-session", id, member, request }));
 }
 
 async function handleMessage(message: ToWorker): Promise<void> {
@@ -134,7 +138,7 @@ async function initialize({ config, workerShare, table }: ToWorker & { kind: "in
     logForwarder = new LogForwarder(sendLines, accessLog.bufferMaxBytes / workerShare.of, dropped);
   }
   sqlTls = sqlTlsOf(config, metrics);
-  const gates = new WorkerGates(metrics, sqlTls, trust, send, findInOtherWorkers);
+  const gates = new WorkerGates(metrics, sqlTls, trust, send, askMainProcess);
   gates.onReadOnly = (store, offer) => serving?.readOnly.update(store, offer);
   gatesReady.resolve(gates);
   serving = new Serving({
@@ -194,7 +198,7 @@ function isForGates(message: ToWorker | ToGates): message is ToGates {
 
 let queue: Promise<void> = Promise.resolve();
 process.on("message", (message: ToWorker | ToGates | CancelMessage) => {
-  if (message.kind === "session-found") return sessionSearches.get(message.id)?.(message.value);
+  if (message.kind === "reply") return awaitedReplies.get(message.id)?.(message.value);
   if (message.kind === "cancel")
     return send({ kind: "result", id: message.id, value: serving?.cancel(message.request) ?? null });
   // An error crashes this process, and a new worker replaces it.

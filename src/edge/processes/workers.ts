@@ -363,12 +363,15 @@ export class Workers implements Frontend, WorkerOwner {
     if (message.kind === "busy") return this.#busy.report(message.instance, monotonicNow());
     if (message.kind === "gate-update")
       return this.#gates.get(message.member)?.broadcastUpdate(worker, message.update);
-    const { id, member, request } = message;
+    const reply = (value: unknown) => worker.send({ kind: "reply", id: message.id, value: value ?? null });
+    if (message.kind === "read-position")
+      return void Promise.resolve(this.#gates.get(message.member)?.positions.read()).then(reply);
+    const { member, request } = message;
     const found =
       member === null
         ? findSession(this.#joined, (other, timeoutMs) => other.cancel(request, timeoutMs))
         : this.#gates.get(member)?.resolveCancelRequest(request);
-    void found?.then((value) => worker.send({ kind: "session-found", id, value: value ?? null }));
+    void found?.then(reply);
   }
 
   writeAccessLog(text: string, lines: number): void {

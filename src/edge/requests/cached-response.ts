@@ -10,13 +10,16 @@ export class CachedResponse {
   readonly #scope: ExchangeScope;
   readonly #outgoing: OutgoingRequest;
   readonly #invalidationsAtStart: number;
+  readonly #followsWrite: boolean;
   /** The cached response that the service is asked to revalidate. */
   #validating: CacheEntry | null = null;
   /** The parts of a streamed response so far. */
   #stream: { head: ParsedHead; region: string; chunks: Buffer[]; bytes: number; bytesMax: number } | null =
     null;
 
-  constructor(scope: ExchangeScope, outgoing: OutgoingRequest) {
+  /** `followsWrite`: the client has just written, so it gets only immutable responses from the cache. */
+  constructor(scope: ExchangeScope, outgoing: OutgoingRequest, followsWrite = false) {
+    this.#followsWrite = followsWrite;
     this.#scope = scope;
     this.#outgoing = outgoing;
     this.#invalidationsAtStart = scope.context.cache.invalidations;
@@ -40,7 +43,7 @@ export class CachedResponse {
 
   /** Finds a cached response of any age up to `staleMaxMs`, from an allowed region. */
   findStale(because: string, allowed: AllowedRegions | null): CacheHit | null {
-    if (this.#staleMaxMs <= 0 || !isPlainRead(this.#scope.request)) return null;
+    if (this.#staleMaxMs <= 0 || this.#followsWrite || !isPlainRead(this.#scope.request)) return null;
     const hit = this.#scope.context.cache.findStale(this.request, this.#staleMaxMs, because);
     return hit === null || allowed?.has(hit.region) === false ? null : hit;
   }
@@ -49,7 +52,7 @@ export class CachedResponse {
   reuse(allowed: AllowedRegions | null): Extract<CacheLookup, { kind: "hit" }> | null {
     const { cache } = this.#scope.context;
     if (cache.bytes === 0 || !isPlainRead(this.#scope.request)) return null;
-    const reused = cache.reuse(this.request, this.#staleMaxMs <= 0);
+    const reused = cache.reuse(this.request, this.#staleMaxMs <= 0 || this.#followsWrite);
     // Region restrictions also apply to cached responses (EXCHANGE-4 in `exchange.ts`).
     if (reused === null || allowed?.has(reused.region) === false) return null;
     if (reused.kind === "hit") return reused;

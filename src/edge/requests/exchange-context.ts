@@ -6,6 +6,7 @@ import { isSafe } from "../../core/traffic/retry.ts";
 import type { ResponseCache } from "../cache/response-cache.ts";
 import type { EdgeLevels, ServiceLevel } from "../levels.ts";
 import type { Paths } from "../links/paths.ts";
+import type { MemberPositions } from "../sql/member-positions.ts";
 import type { PrimaryWatch } from "../sql/primary-watch.ts";
 import type { ReadOnlyStores } from "../sql/read-only-stores.ts";
 import type { RequestSpan } from "../telemetry/request-spans.ts";
@@ -16,6 +17,7 @@ import type { UpstreamRequest } from "../upstreams/upstream-connection.ts";
 import type { AccessRecord } from "./access-log.ts";
 import type { GrpcCall } from "./grpc-call.ts";
 import type { HoldQueue } from "./hold-queue.ts";
+import type { PositionCookies } from "./position-cookie.ts";
 import type { WebSockets } from "./websockets.ts";
 
 export interface ExchangeRequest {
@@ -41,6 +43,8 @@ export interface ExchangeContext {
   readonly hasConcurrencySetting: boolean;
   readonly holdQueue: HoldQueue;
   readonly primaries: PrimaryWatch;
+  readonly positions: MemberPositions;
+  readonly positionCookies: PositionCookies;
   readonly paths: Paths;
   readonly outages: PrimaryOutages;
   readonly readOnly: ReadOnlyStores;

@@ -43,6 +43,7 @@ import { HeldRequest, type HoldOptions } from "./held-request.ts";
 import { logMalformedResponse } from "./malformed-responses.ts";
 import { Measurement } from "./measurement.ts";
 import { OutgoingRequest } from "./outgoing-request.ts";
+import { ReadAfterWrite, withPositionCookie } from "./own-writes.ts";
 import {
   chargeRetryAfterOutage,
   mayRetryAfterOutage,
@@ -97,6 +98,7 @@ export class Exchange implements AttemptListener {
   readonly #tries: Tries;
   readonly #user: UserRegion;
   readonly #measurement: Measurement;
+  readonly #afterWrite: ReadAfterWrite | null;
   /** Retries after a 5xx that a missing primary caused, and whether the last response was discarded for that. */
   #outageRetries = 0;
   #isDiscardedForOutage = false;
@@ -114,23 +116,24 @@ export class Exchange implements AttemptListener {
     this.#context = context;
     this.#backend = backend;
     this.#request = request;
-    this.#responder = responder;
     this.#picker = backend.picker;
     this.#class = trafficClass;
     this.#level = context.levels.of(backend);
     this.#level.countRequest();
     const scope = { context, backend, request, class: this.#class, level: this.#level };
     this.#scope = scope;
+    this.#responder = withPositionCookie(scope, responder, () => 0 < this.#accounting.tries);
+    this.#afterWrite = ReadAfterWrite.of(scope);
     this.#accounting = new RequestAccounting(scope);
     this.#outgoing = new OutgoingRequest(request);
-    this.#cache = new CachedResponse(scope, this.#outgoing);
+    this.#cache = new CachedResponse(scope, this.#outgoing, this.#afterWrite?.hasCookie);
     this.#tries = new Tries(scope, this.#outgoing, this.#accounting, this);
     this.#user = new UserRegion(scope);
     this.#measurement = new Measurement(scope, this.#user);
     backend.active++;
     backend.requests++;
     backend.retryCounter.request(this.#accounting.arrivedAt);
-    responder.onAbort = () => this.#onClientAbort();
+    this.#responder.onAbort = () => this.#onClientAbort();
     request.call?.watch(() => this.#onGrpcDeadline());
   }
 
@@ -190,7 +193,7 @@ export class Exchange implements AttemptListener {
   #chooseTarget(degradationAction: DegradationAction): void {
     if (degradationAction === "divert")
       this.#picker = divertedPicker(this.#backend, this.#class, this.#allowed) ?? this.#picker;
-    if (!this.#request.safe) this.#picker = this.#picker.forWrites;
+    if (!this.#request.safe || this.#afterWrite?.prefersPrimary) this.#picker = this.#picker.forWrites;
     const { affinity } = this.#backend.rules;
     const key = affinity === null ? null : this.#outgoing.keyHash(affinity);
     const { tried } = this.#tries;
@@ -220,14 +223,20 @@ export class Exchange implements AttemptListener {
       this.proceed();
       return;
     }
+    const replay = this.#afterWrite?.check(upstream.region) ?? "send";
+    if (replay !== "send") {
+      if (replay === "hold") this.#hold("the standby may lack the user's last write");
+      else void replay.then(() => this.proceed());
+      return;
+    }
     if (!this.#tries.mayBegin) {
       this.#hold("the retry budget is spent");
       return;
     }
-    const isPinned = upstream !== preferred || pinned !== null;
+    const isPinned = upstream !== preferred || pinned !== null || this.#afterWrite !== null;
     const isFirst = this.#accounting.tries === 0;
     const target = isFirst ? this.#measurement.begin(upstream, this.#picker, key, isPinned) : upstream;
-    this.#tries.begin(target, this.#picker);
+    this.#tries.begin(target, this.#picker, this.#afterWrite === null);
   }
 
   /** Handles a request that finds all targets at capacity: sheds it if it is sheddable and not queued, otherwise holds it. */

@@ -99,7 +99,8 @@ export class Tries {
     return mayRetryNow(backend, this.#nextIsResend);
   }
 
-  begin(upstream: Upstream, picker: TargetPicker): void {
+  /** `mayUseAnyTarget` is false if only `upstream` was checked for this request, so that it must not be hedged. */
+  begin(upstream: Upstream, picker: TargetPicker, mayUseAnyTarget: boolean): void {
     const { backend } = this.#scope;
     const afterMs = backend.rules.hedgePercentile === null ? 0 : backend.hedgeAfterMs;
     const isRetry = this.#nextIsRetry;
@@ -110,7 +111,7 @@ export class Tries {
     this.#main = this.#createTry(upstream, isRetry, isResend);
     this.#watchFailover();
     this.#start(this.#main);
-    if (afterMs <= 0 || isRetry || !this.#mayHedge || this.#main === null) return;
+    if (afterMs <= 0 || isRetry || !mayUseAnyTarget || !this.#mayHedge || this.#main === null) return;
     this.#hedgeTimer = setTimeout(() => this.#hedge(), afterMs);
   }
 

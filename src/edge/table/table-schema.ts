@@ -22,6 +22,12 @@ const storeRoute = z.object({
   stalled: z.boolean().optional(),
   holdMs: spanMs.optional(),
   replayAfterLocks: z.boolean().optional(),
+  localReads: z
+    .object({
+      members: z.array(z.object({ member: z.string(), region: z.string(), gate: address })),
+      cookieMaxAgeMs: spanMs,
+    })
+    .optional(),
   /** As in `history`, for a data store without session continuity. */
   intactSince: nonNegativeInt.optional(),
   history: z

@@ -32,6 +32,7 @@ export const trafficRules = z.object({
   balance: z
     .object({
       regions: openEnum(["local-first", "shared"], "local-first"),
+      readYourWrites: z.boolean().optional(),
       pick: openEnum(["weight", "latency"], "weight"),
       overprovisioning: z.number().min(1),
       panicBelow: share,

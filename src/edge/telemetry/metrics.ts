@@ -149,6 +149,10 @@ const helpTexts: Readonly<Record<string, string>> = {
     "SQL statements and transactions that stalled on a dead connection to a reachable gate.",
   holdfast_edge_sql_login_seconds: "Time from a SQL client's startup packet to its login or refusal.",
   holdfast_edge_late_total: "Responses that exceeded the latency target of their class.",
+  holdfast_edge_position_cookies_total:
+    "Cookies set after writes, by whether the primary's WAL position was known.",
+  holdfast_edge_reads_after_write_total:
+    "Reads that may follow a write: served by a standby that had replayed it, or why not.",
   holdfast_edge_refused_total: "Requests refused because they were ambiguous or must not be forwarded.",
   holdfast_edge_connections: "Clients' HTTP connections open now.",
   holdfast_edge_websockets: "WebSockets open now.",

@@ -210,6 +210,17 @@ export class TrafficCounters {
     this.#metrics.count("holdfast_edge_reused_total");
   }
 
+  positionCookie(service: string, isKnown: boolean): void {
+    this.#metrics.count("holdfast_edge_position_cookies_total", {
+      service,
+      position: isKnown ? "known" : "unknown",
+    });
+  }
+
+  readAfterWrite(service: string, outcome: string): void {
+    this.#metrics.count("holdfast_edge_reads_after_write_total", { service, outcome });
+  }
+
   holdRefused(): void {
     this.#metrics.count("holdfast_edge_hold_refused_total");
   }

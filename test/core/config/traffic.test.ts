@@ -21,6 +21,25 @@ function trafficOf(text: string): TrafficRules | undefined {
   return topologyOf(text).services[0]?.traffic;
 }
 
+test("readYourWrites needs writes-follow-primary, one data store and an address for reads", () => {
+  const setting = (regions: string, value = true) =>
+    withService(`balance: { regions: ${regions}, readYourWrites: ${value} }`);
+  const withReads = (text: string) =>
+    text.replace(/^ {2}tcp:/m, '  tcpReads: { orders-db: "127.0.0.1:7999" }\n  tcp:');
+  const valid = withReads(setting("writes-follow-primary"));
+  assert.equal(trafficOf(valid)?.balance?.readYourWrites, true);
+  assert.ok(!Object.hasOwn(trafficOf(setting("local-first", false))?.balance ?? {}, "readYourWrites"));
+  for (const text of [
+    withReads(setting("follow-primary")),
+    setting("writes-follow-primary"),
+    edit(valid, "  dataStores: [orders-db]", "  dataStores: []"),
+  ]) {
+    const compiled = compile(text);
+    const paths = compiled.kind === "invalid" ? compiled.problems.map(({ path }) => path) : [];
+    assert.equal(paths.filter((path) => path.endsWith("balance.readYourWrites")).length, 1);
+  }
+});
+
 test("a service has no traffic rules by default, and each configured rule gets its defaults", () => {
   assert.equal(trafficOf(three), undefined);
   assert.ok(!Object.hasOwn(topologyOf(three).services[0] ?? {}, "traffic"));

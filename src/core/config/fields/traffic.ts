@@ -100,6 +100,10 @@ export const trafficFields = {
         "local-first",
         "`local-first`: the edge's own region, then the others in the order of the failover plan. `shared`: all active regions, by weight. `follow-primary`: the region of the primary first. `writes-follow-primary`: the same for unsafe methods only.",
       ),
+      readYourWrites: optional(
+        { kind: "boolean" } as const,
+        "With `writes-follow-primary`: after an unsafe request, edges set a cookie with the primary's WAL position, and serve that user's reads only where it has been replayed. A write from another region takes one more round trip.",
+      ),
       pick: byDefault(
         choice("weight", "latency"),
         "weight",
@@ -278,7 +282,7 @@ export function assembleTraffic(
         others: requests.others,
       },
     }),
-    ...(balance && { balance }),
+    ...(balance && { balance: balanceOf(balance) }),
     ...(affinity && { affinity }),
     ...(slowStart !== null && { slowStartMs: slowStart }),
     ...(outliers && { outliers: compileOutliers(outliers) }),
@@ -307,4 +311,12 @@ function compileFailover({ slowAbove, holdDown, ...rest }: NonNullable<TrafficSp
 
 function compileChecks({ every, timeout, ...rest }: NonNullable<TrafficSpec["checks"]>) {
   return { ...rest, everyMs: timerSpan(every), timeoutMs: timerSpan(timeout) };
+}
+
+/** Omits an unused `readYourWrites`, so that the digests of earlier topologies stay the same. */
+function balanceOf<Spec extends { readonly readYourWrites: boolean | null }>({
+  readYourWrites,
+  ...rest
+}: Spec) {
+  return { ...rest, ...(readYourWrites && { readYourWrites }) };
 }

@@ -22,7 +22,7 @@ import { postgresViolations } from "./postgres-rules.ts";
 import { routeViolations } from "./route-rules.ts";
 import { standbyViolations } from "./standby-rules.ts";
 import { survivalViolations } from "./survival-rules.ts";
-import { requestLimitViolations } from "./traffic-rules.ts";
+import { readYourWritesViolations, requestLimitViolations } from "./traffic-rules.ts";
 import { walCopyViolations } from "./wal-copy-rules.ts";
 
 export function findViolations(drafts: Drafts, baseDir: string): readonly Violation[] {
@@ -235,6 +235,7 @@ function serviceViolations(drafts: Drafts): readonly Violation[] {
       violations.push({ draft, path: ["spec", "sovereignty"], message, hint });
     }
     violations.push(
+      ...readYourWritesViolations(drafts, draft),
       ...requestLimitViolations(drafts, draft, (limitRegions, limitJurisdictions) =>
         nonWitnessRegions
           .filter(

@@ -1,4 +1,4 @@
-/** Validates the per-request sovereignty limits of a service. */
+/** Validates the settings of a service that apply to single requests: sovereignty limits and `readYourWrites`. */
 import { parseNetwork } from "../../model/traffic/network.ts";
 import { quote } from "../decoding/scalar.ts";
 import type { Draft, Drafts, Violation } from "../draft.ts";
@@ -54,4 +54,42 @@ export function requestLimitViolations(
     violations.push({ draft, path: basePath, message, hint, related });
   }
   return violations;
+}
+
+export function readYourWritesViolations(drafts: Drafts, draft: Draft<"Service">): readonly Violation[] {
+  const { balance, dataStores } = draft.spec;
+  if (!balance?.readYourWrites || dataStores === undefined) return [];
+  const violation = (message: string, hint: string) => [
+    { draft, path: ["spec", "balance", "readYourWrites"], message, hint },
+  ];
+  if (balance.regions !== undefined && balance.regions !== "writes-follow-primary")
+    return violation(
+      `readYourWrites does not apply to ${balance.regions}`,
+      'set "regions: writes-follow-primary", or remove it',
+    );
+  if (dataStores.length !== 1)
+    return violation(
+      `readYourWrites needs exactly one data store, and this service has ${dataStores.length}`,
+      "list the one whose replicas it reads in spec.dataStores",
+    );
+  const store = drafts.DataStore.find(({ name }) => name !== undefined && name === dataStores[0]);
+  if (store?.name === undefined) return [];
+  const { name } = store;
+  if (store.spec.writes)
+    return violation(
+      `${name} is active-active, so each region reads where it writes`,
+      "remove readYourWrites",
+    );
+  const [router] = drafts.Router;
+  if (router)
+    return violation(
+      `${router.spec.plane?.kind ?? "another data plane"} cannot apply readYourWrites`,
+      "its users would get stale reads: remove the setting or the router",
+    );
+  if (drafts.Edge.every(({ spec }) => spec.tcpReads === null || (spec.tcpReads && !(name in spec.tcpReads))))
+    return violation(
+      `no edge has an address for reads from ${name}`,
+      `add "tcpReads: { ${name}: HOST:PORT }" to each Edge, and connect the service's replica to it`,
+    );
+  return [];
 }

@@ -1,7 +1,20 @@
 /** A position in PostgreSQL's write-ahead log as a whole number of bytes. */
 
+import type { Epoch } from "../id.ts";
+
 /** WAL position in bytes. A JavaScript integer is exact up to 2^53: 9 petabytes of WAL. */
 export type Lsn = number;
+
+/** A position in the history of one epoch. */
+export interface WalPosition {
+  readonly epoch: Epoch;
+  readonly lsn: Lsn;
+}
+
+/** How far a primary has written, or a standby has replayed. */
+export interface MemberPosition extends WalPosition {
+  readonly isPrimary: boolean;
+}
 
 /** `16/B374D848` -> 97500059720. Throws a RangeError on anything else, since a position is never guessed. */
 export function parseLsn(text: string): Lsn {

@@ -50,6 +50,8 @@ export interface BalanceRules {
    * are `local-first` with a `Preference` in the route.
    */
   readonly regions: "local-first" | "shared" | "follow-primary" | "writes-follow-primary";
+  /** Whether edges track each user's last write in a cookie (`core/traffic/distance/own-writes.ts`). */
+  readonly readYourWrites?: boolean | undefined;
   /** `latency` draws two upstreams by weight, and picks the faster. */
   readonly pick: "weight" | "latency";
   /** Traffic spills over from a region when its healthy share times this factor is below 1. Envoy: 1.4. */

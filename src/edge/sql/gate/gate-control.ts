@@ -1,9 +1,11 @@
 /** The interface through which an edge's main process controls a gate, which runs in that process or in all workers. */
+import type { MemberPosition } from "../../../core/model/database/lsn.ts";
 import type { Epoch, RegionName } from "../../../core/model/id.ts";
 import type { NextPrimary, SessionInfo } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import type { ForwardingMode, GateCommand, GateState } from "../../../core/sql/gate.ts";
+import type { PositionFeed } from "./position-feed.ts";
 
 /** What a gate forwards at an instant. The values appear in the edge's admin API. */
 export const forwarding = {
@@ -33,6 +35,13 @@ export interface ReadersCommand {
   readonly fallback?: { readonly freshAt: InstantMs } | undefined;
 }
 
+/** OWNWRITES-4. Set if the data store has `localReads`. */
+export interface ReaderPlacement {
+  /** The gate's own region. */
+  readonly region: RegionName;
+  readonly hasPrimary: boolean;
+}
+
 export interface GateCounts {
   readonly sessions: number;
   readonly busy: number;
@@ -44,6 +53,7 @@ export interface GateControl {
   /** The gate's listen address, or null while it is not listening. */
   readonly boundAddress: Address | null;
   readonly state: GateState & { readonly verdict: ForwardingMode };
+  readonly positions: PositionFeed;
   /** Called with the epoch in which clients may now log in, or with null when they no longer may. */
   onLogin: ((epoch: Epoch | null) => void) | null;
   listen(): Promise<Address>;
@@ -52,7 +62,7 @@ export interface GateControl {
   /** READERS-1. Returns why the order was refused, or an empty string. */
   orderReaders(order: ReadersCommand): Promise<string>;
   /** Applies its data store's entry of a routing table. */
-  follow(epoch: Epoch, isChanging: boolean): void;
+  follow(epoch: Epoch, isChanging: boolean, readers?: ReaderPlacement): void;
   /** Resolves with the number of sessions that are still busy after `waitMs`. */
   drain(waitMs: SpanMs): Promise<number>;
   /** PRELOGIN-1. Resolves with the number of sessions whose edges were notified. */
@@ -71,6 +81,8 @@ export type GateUpdate =
 /** The other processes that run the same gate. */
 export interface GateSiblings {
   share(update: GateUpdate): void;
+  /** Reads from the `PositionFeed` of the main process. */
+  readPosition(): Promise<MemberPosition | null>;
   /** SHAREDGATE-3. Resolves with the cancel request for PostgreSQL, or with null if the request must not be forwarded. */
   redirect(cancelRequest: Buffer): Promise<Buffer | null>;
 }

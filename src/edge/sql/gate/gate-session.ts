@@ -514,6 +514,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     this.#database = startup.database;
     this.identity.application = startup.application;
     this.identity.isReplication = startup.isReplication;
+    this.identity.onlyReads = startup.onlyReads;
     if (!this.#owner.isForReaders) this.proof = new CommitProof(this, startup);
     if (startup.canMove) this.#reporter = new StateReporter(this, this.#owner, startup);
     if (this.identity.hostName !== null) this.#owner.edgeConnected(this.identity.hostName);

@@ -9,6 +9,7 @@
  */
 
 import { createServer, type Server, type Socket } from "node:net";
+import type { MemberPosition } from "../../../core/model/database/lsn.ts";
 import type { Epoch, RegionName, StoreName } from "../../../core/model/id.ts";
 import type { NextPrimary, SessionInfo } from "../../../core/model/session.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
@@ -20,6 +21,7 @@ import { LiveTrust } from "../../../host/trust/live-trust.ts";
 import { listen } from "../../listen.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
 import { EdgeLiveness } from "../edge-heartbeat.ts";
+import type { GatePosition } from "../position-wire.ts";
 import { silentPeers } from "../protocol/silent-peers.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import type { ReadOnlyOffer } from "../read-only-stores.ts";
@@ -31,8 +33,11 @@ import {
   type GateCounts,
   type GateSiblings,
   type GateUpdate,
+  type ReaderPlacement,
   type ReadersCommand,
 } from "./gate-control.ts";
+import { PositionFeed } from "./position-feed.ts";
+import { PositionResponder } from "./position-responder.ts";
 import { PrePromotionLogins } from "./pre-promotion-logins.ts";
 import { ProbeResponder } from "./probe-responder.ts";
 import { SessionGroup } from "./session-group.ts";
@@ -60,6 +65,9 @@ export class MemberGate implements GateControl {
   readonly #prePromotionLogins: PrePromotionLogins;
   readonly #edgeTls: EdgeTls;
   readonly #probes = new ProbeResponder(() => this.#isPrimary);
+  readonly positions = new PositionFeed();
+  readonly #positionResponder: PositionResponder;
+  #readerPlacement: ReaderPlacement | undefined;
   readonly #metrics: Metrics;
   readonly #removeGauges: () => void;
   #reportTimer: NodeJS.Timeout | null = null;
@@ -85,6 +93,9 @@ export class MemberGate implements GateControl {
       siblings?.share({ kind: "dead-connection", address });
     };
     this.config = config;
+    this.#positionResponder = new PositionResponder(async () =>
+      this.#describe(await (siblings?.readPosition() ?? this.positions.read())),
+    );
     this.#metrics = metrics;
     const edgeTls = new EdgeTls(
       trust,
@@ -98,6 +109,7 @@ export class MemberGate implements GateControl {
       tryAccept: (socket: Socket, firstBytes: Buffer, tcpSocket: Socket) =>
         edgeTls.tryAccept(socket, firstBytes) ||
         this.#probes.tryAccept(socket, firstBytes) ||
+        this.#positionResponder.tryAccept(socket, firstBytes) ||
         this.#edgeLiveness.tryAccept(socket, firstBytes) ||
         (!this.#isPrimary && this.#prePromotionLogins.tryAccept(socket, firstBytes, tcpSocket)),
     };
@@ -106,7 +118,9 @@ export class MemberGate implements GateControl {
     this.#prePromotionLogins = new PrePromotionLogins(
       { ...common, isForReaders: false, isBeforePromotion: true },
       (socket, firstBytes) =>
-        edgeTls.tryAccept(socket, firstBytes) || this.#probes.tryAccept(socket, firstBytes),
+        edgeTls.tryAccept(socket, firstBytes) ||
+        this.#probes.tryAccept(socket, firstBytes) ||
+        this.#positionResponder.tryAccept(socket, firstBytes),
     );
     this.writers = new SessionGroup({
       ...common,
@@ -152,6 +166,7 @@ export class MemberGate implements GateControl {
   async listen(): Promise<Address> {
     this.#reportTimer = setInterval(() => {
       for (const group of [this.writers, this.#readers]) group.reportIdle(reportsAtOnceMax);
+      this.#reportDistantReaders();
     }, reportEveryMs).unref();
     this.#boundAddress = await listen(this.#server, this.config.listen, `the gate of ${this.config.member}`);
     return this.#boundAddress;
@@ -166,8 +181,11 @@ export class MemberGate implements GateControl {
   }
 
   /** Applies the epoch of a new routing table. `isChanging`: a change of primary is in progress. */
-  follow(epoch: Epoch, isChanging: boolean): void {
+  follow(epoch: Epoch, isChanging: boolean, readers?: ReaderPlacement): void {
     this.writers.observeEpoch(epoch);
+    this.#readerPlacement = readers;
+    // OWNWRITES-4
+    if (readers?.hasPrimary && !this.#readers.fallback) this.#readers.evict(evictWithinMs);
     // This shortens the pause of the coming switchover.
     if (isChanging) this.writers.warmUpAll();
   }
@@ -228,6 +246,24 @@ export class MemberGate implements GateControl {
     return "";
   }
 
+  /** OWNWRITES-4. An edge can move a session back to its own region only at a state report, which a busy session would never get. */
+  #reportDistantReaders(): void {
+    const region = this.#readerPlacement?.region;
+    if (region === undefined) return;
+    for (const group of [this.writers, this.#readers]) {
+      if (group.forwardingMode() !== forwarding.everything) continue;
+      for (const { identity, reporter } of group.sessions)
+        if (identity.onlyReads && identity.origin.region !== region) reporter?.reportWhenIdle();
+    }
+  }
+
+  /** A primary whose lease has expired may lack the writes of its successor. */
+  #describe(position: MemberPosition | null): GatePosition {
+    const isStalePrimary = position?.isPrimary && this.writers.forwardingMode() !== forwarding.everything;
+    const servesReaders = this.#readers.forwardingMode() !== forwarding.closed;
+    return { position: isStalePrimary ? null : position, servesReaders };
+  }
+
   #offerReadOnly(): void {
     const { member, dataStore } = this.config;
     const [readers, gate] = [this.#readers, this.#boundAddress];
@@ -272,6 +308,8 @@ export class MemberGate implements GateControl {
       this.#prePromotionLogins.close();
       this.#edgeTls.close();
       this.#probes.close();
+      this.#positionResponder.close();
+      this.positions.close();
       this.#edgeLiveness.close();
     });
   }

@@ -225,6 +225,11 @@ export class StateReporter {
     this.report();
   }
 
+  reportWhenIdle(): void {
+    this.#session.history.wantsReport = true;
+    this.report();
+  }
+
   /** Makes the edge move the session as soon as it is idle. */
   forceMove(): void {
     this.#mustMove = true;

@@ -1,12 +1,13 @@
 /**
  * Routes read-only clients: to the member in their own region, even if it is the primary; else to the nearest standby that accepts them;
- * else to the primary.
+ * else to the primary. A data store with `localReads` uses no standby of another region, and its sessions return to the local one
+ * (OWNWRITES-4).
  *
  * A gate refuses connections while its standby lags too much (READERS-1). So an edge needs no lag reports: it tries the nearest gate,
  * and remembers a refusal for a moment.
  */
 import type { MemberName, RegionName } from "../../../core/model/id.ts";
-import type { RoutingTable } from "../../../core/model/routing.ts";
+import type { RoutingTable, StoreRoute } from "../../../core/model/routing.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 
@@ -24,12 +25,17 @@ export interface Replica {
  */
 const refusedForMs: SpanMs = 1000;
 
+/** How long established sessions stay away from a standby that has refused or dismissed one. A futile move costs a new login. */
+const returnAfterMs: SpanMs = 5000;
+
 export class ReplicaRouter {
   readonly #region: RegionName;
   readonly #replicas: readonly Replica[];
   readonly #refusedUntil = new Map<Replica, InstantMs>();
+  readonly #returnAt = new Map<Replica, InstantMs>();
   /** The standbys that the routing table allows; empty before the first table. */
   #standbys: readonly Replica[] = [];
+  #isLocalOnly = false;
 
   /** `region` is the clients' region. `replicas` are ordered nearest first. */
   constructor(region: RegionName, replicas: readonly Replica[]) {
@@ -38,12 +44,16 @@ export class ReplicaRouter {
   }
 
   /** Updates the eligible standbys from a routing table. */
-  applyRoutingTable({ regions }: RoutingTable, primary: MemberName | undefined): void {
+  applyRoutingTable({ regions }: RoutingTable, route: StoreRoute | null): void {
+    const primary = route?.writer?.member;
+    this.#isLocalOnly = route?.localReads !== undefined;
     const isPrimaryLocal = this.#replicas.some(
       ({ member, region }) => member === primary && region === this.#region,
     );
     // A drained region gets no clients.
-    const serves = ({ region }: Replica) => ["active", "standby"].includes(regions[region] ?? "active");
+    const serves = ({ region }: Replica) =>
+      ["active", "standby"].includes(regions[region] ?? "active") &&
+      (!this.#isLocalOnly || region === this.#region);
     this.#standbys = isPrimaryLocal
       ? []
       : this.#replicas.filter((replica) => replica.member !== primary && serves(replica));
@@ -60,5 +70,18 @@ export class ReplicaRouter {
 
   recordRefusal(replica: Replica, now: InstantMs): void {
     this.#refusedUntil.set(replica, now + refusedForMs);
+    this.recordDeparture(replica, now);
+  }
+
+  /** The standby's gate has asked a session to leave. */
+  recordDeparture(replica: Replica, now: InstantMs): void {
+    this.#returnAt.set(replica, now + returnAfterMs);
+  }
+
+  /** Whether a session on `current`, or on the primary if that is null, belongs elsewhere. */
+  isMisplaced(current: Replica | null, now: InstantMs): boolean {
+    if (!this.#isLocalOnly) return false;
+    if (current !== null) return current.region !== this.#region;
+    return this.#standbys.some((replica) => (this.#returnAt.get(replica) ?? now) <= now);
   }
 }

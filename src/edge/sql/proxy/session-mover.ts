@@ -8,9 +8,11 @@
  * - SESSIONMOVE-3. The next member has all data that the session has read from the previous one. No session continues across lost
  *   writes, as after a restore or a forced failover, whatever the replication mode and `sessionContinuity` are.
  */
+
 import type { Epoch } from "../../../core/model/id.ts";
 import { intactSinceOf } from "../../../core/model/routing.ts";
 import type { NextPrimary } from "../../../core/model/session.ts";
+import { monotonicNow } from "../../../host/monotonic.ts";
 import { logEvent } from "../../telemetry/process-log.ts";
 import { Login } from "../handover/login.ts";
 import { type ClientOrigin, withOrigin } from "../protocol/startup-packet.ts";
@@ -67,9 +69,14 @@ export class SessionMover {
 
   /** Handles a state report of the gate (SESSIONMOVE-1). Returns true if the session is now moving. */
   handleStateReport(target: GateTarget, report: StateReport): boolean {
+    const router = this.#listener.replicaRouter;
+    if (report.isMoveRequested && target.replica !== null)
+      router?.recordDeparture(target.replica, monotonicNow());
     // A recovery begins again when the gate closes this session.
     const mayMove =
-      report.isMoveRequested && !this.#session.isRecovering && !this.#hasLostWritesOf(target.epoch);
+      (report.isMoveRequested || router?.isMisplaced(target.replica, monotonicNow())) &&
+      !this.#session.isRecovering &&
+      !this.#hasLostWritesOf(target.epoch);
     const move = mayMove ? this.#recorder.move(report, this.#session.startup, this.#storedKeyOf) : null;
     if (move !== null) {
       // The request of a read-only client, or one to a standby, may run twice.

@@ -154,7 +154,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
     this.#route = next;
     if (next?.history?.fork) this.#forks.set(next.epoch, next.history.fork);
     for (const epoch of this.#forks.keys()) if (this.#forks.size > forksMax) this.#forks.delete(epoch);
-    this.replicaRouter?.applyRoutingTable(table, next?.writer?.member);
+    this.replicaRouter?.applyRoutingTable(table, next);
     if (before && next && isSamePrimary(before, next)) {
       if (before.changing && !next.changing)
         for (const session of this.#sessions) session.switchoverCancelled();
@@ -192,7 +192,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
   /** The members that may serve clients that only read, the nearest first. */
   replaceReplicas(replicas: readonly Replica[], table: RoutingTable | null): void {
     this.replicaRouter = new ReplicaRouter(this.config.region, replicas);
-    if (table) this.replicaRouter.applyRoutingTable(table, this.#route?.writer?.member);
+    if (table) this.replicaRouter.applyRoutingTable(table, this.#route);
   }
 
   /** Stops accepting clients. Open sessions continue. */

@@ -91,3 +91,64 @@ test("a gate serves readers until its agent's deadline, and closes them before i
   for (const client of busy) await client.end();
   await gate.close();
 });
+
+test("OWNWRITES-4: a busy reader leaves a distant standby, returns to the local one, and follows a primary in its region", async () => {
+  await using stack = new AsyncDisposableStack();
+  const postgres = stack.use(await startPostgres());
+  const to = { host: "127.0.0.1", port: postgres.port };
+  const startGates = async (region: string, members: readonly string[]) => {
+    const gates = members.map((member) => ({ member, dataStore: "db", listen: anyPort, target: to }));
+    const edge = stack.use(await startHere(edgeConfig(stack.use(folder()).path, { region, gates })));
+    const admin = { ...anyPort, port: Number(new URL(edge.admin).port) };
+    const control = new RepeatingGate({ admin, token: adminToken });
+    stack.defer(() => control.close());
+    const locations = members.map((member) => ({ member, region, gate: edge.gates[member] ?? anyPort }));
+    return { edge, control, locations };
+  };
+  const west = await startGates("west", ["west-a", "west-b"]);
+  const east = await startGates("east", ["east-a", "east-b"]);
+  const members = [...west.locations, ...east.locations];
+  const tcpReads = { db: { listen: anyPort, copies: members } };
+  const edge = stack.use(await startHere(edgeConfig(stack.use(folder()).path, { tcpReads })));
+  let generation = 0;
+  const apply = async (primary: string, epoch: number, hasLocalReads: boolean) => {
+    const writer = members.find(({ member }) => member === primary) ?? null;
+    const localReads = { members, cookieMaxAgeMs: 60_000 };
+    const stores = { db: { epoch, writer, changing: false, ...(hasLocalReads && { localReads }) } };
+    const next = signed(
+      table(++generation, { epoch, services: { orders: service([target("west", 1)]) }, stores }),
+    );
+    for (const each of [edge, west.edge, east.edge]) await each.apply(next);
+  };
+  const forEver = {
+    mode: "open",
+    holdAt: Number.POSITIVE_INFINITY,
+    cutAt: Number.POSITIVE_INFINITY,
+  } as const;
+  const readers = { epoch: 1, until: monotonicNow() + 600_000, leave: false };
+  const isAt = async ({ control }: typeof west, member: string) =>
+    (await control.sessions(member, AbortSignal.timeout(5000))).some(({ backendPid }) => backendPid !== null);
+
+  await east.control.order({ member: "east-a", epoch: 1, ...forEver });
+  await east.control.orderReaders({ member: "east-b", ...readers });
+  await apply("east-a", 1, false);
+  const client = clientOf(edge.tcpReads.db?.port ?? 0);
+  await client.connect();
+  let isDone = false;
+  const reading = (async () => {
+    for (let sent = 0; !isDone; sent++)
+      assert.equal((await client.query("select $1::int as n", [sent])).rows[0].n, sent);
+  })();
+  await until(() => isAt(east, "east-b"), "it reads from the distant standby");
+
+  await apply("east-a", 1, true);
+  await until(() => isAt(east, "east-a"), "it has moved to the primary");
+  await west.control.orderReaders({ member: "west-a", ...readers });
+  await until(() => isAt(west, "west-a"), "it has returned to its region");
+  await west.control.order({ member: "west-b", epoch: 2, ...forEver });
+  await apply("west-b", 2, true);
+  await until(() => isAt(west, "west-b"), "it has moved to the primary of its region");
+  isDone = true;
+  await reading;
+  await client.end();
+});

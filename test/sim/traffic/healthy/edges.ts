@@ -90,7 +90,7 @@ export function edgeIn(region: string) {
     () => null,
     () => undefined,
   );
-  const context: Omit<ExchangeContext, "webSockets"> = {
+  const context: Omit<ExchangeContext, "webSockets" | "positions" | "positionCookies"> = {
     edge: region,
     hasConcurrencySetting: false,
     holdQueue: new HoldQueue(metrics),
