@@ -1,33 +1,37 @@
 /**
  * `npm run bench -- plain-balancer`: Django under gunicorn without a fault, through edges and through a plain HAProxy in each region.
  *
- *     npm run bench -- plain-balancer --django PYTHON [--seconds 60] [--json FILE]
+ *     npm run bench -- plain-balancer --django PYTHON [--replicas] [--loads 10,50,80] [--seconds 60] [--json FILE]
  *
  * Needs root, HAProxy, and a Python with Django, psycopg2 and gunicorn. The regions are 70, 80 and 140 ms apart. Users log in and open
  * three pages, at 10 %, 50 % and 80 % of what a distant region can serve, while every instance is restarted once.
  *
  * Exits 1 if edges fail more requests than HAProxy at any load. A lost session counts as a failure.
+ *
+ * With --replicas, pages have 20 queries and use the guide's replica configuration, and one request in ten writes. It compares
+ * `readYourWrites` with the other placements, and exits 1 if its users miss a write or get an error.
  */
-import { chmodSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
+import { resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { percentile } from "../src/core/model/primitives/percentile.ts";
-import { startDemo } from "../src/lab/demo.ts";
 import { prepareEnvironment } from "../src/lab/own-environment.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
 import { writeResults } from "./parts/results.ts";
-import { site, startSite, withSite } from "./plain-balancer-parts/site.ts";
+import { compareReplicaPlacements } from "./plain-balancer-parts/placements.ts";
+import { shop, site, startDistantSite } from "./plain-balancer-parts/site.ts";
 
 const values = benchFlags(import.meta.url, {
   django: { type: "string" },
   seconds: { type: "string", default: "60" },
+  replicas: { type: "boolean", default: false },
+  loads: { type: "string", default: "10,50,80" },
   json: { type: "string" },
 });
 const python = resolve(
   values.django ?? refuse("--django must name a Python with Django, psycopg2 and gunicorn"),
 );
 const seconds = numberFlag("seconds", values.seconds);
+const loads = values.loads.split(",").map((percent) => numberFlag("loads", percent) / 100);
 const stop = new AbortController();
 for (const event of ["SIGINT", "SIGTERM"]) process.on(event, () => stop.abort(new Error("interrupted")));
 const { signal } = stop;
@@ -73,38 +77,12 @@ async function runUsers(origins: readonly string[], load: number) {
 
 async function measure(): Promise<boolean> {
   await using stack = new AsyncDisposableStack();
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-plain-"));
-  chmodSync(folder, 0o755);
-  stack.defer(() => rmSync(folder, { recursive: true, force: true }));
-  const demo = await startDemo({
-    profile: "fitted",
-    witness: false,
-    store: "etcd",
-    rtoMs: 30_000,
-    rpoMs: 0,
-    folder,
-    stateFile: null,
-    roundTripMs: 12,
-    withLoad: false,
-    rates: { orders: 0, reads: 0 },
-    version: "bench",
-    compile: withSite,
-    reportProgress: console.error,
-    signal,
-  });
-  stack.defer(() => demo.close());
-  demo.setRoundTrips([
-    [0, 70, 80],
-    [70, 0, 140],
-    [80, 140, 0],
-  ]);
-  const deploy = await startSite(demo.world, python, stack, signal);
-  await sleep(10_000, undefined, { signal });
-  const { regions } = demo.world.layout;
-  const haproxies = regions.map(({ host }) => `http://${host}:${site.haproxyPort}`);
-  const edges = regions.map(({ host, ports }) => `http://${host}:${ports.edge}`);
+  const { regions } = await startDistantSite(shop, python, stack, signal);
+  const deploy = () => Promise.all(regions.map((region) => region.deploy()));
+  const haproxies = regions.map(({ haproxy }) => haproxy);
+  const edges = regions.map(({ edge }) => edge);
   const rows = [];
-  for (const load of [0.1, 0.5, 0.8]) {
+  for (const load of loads) {
     const [haproxy] = await Promise.all([runUsers(haproxies, load), deploy()]);
     const [holdfast] = await Promise.all([runUsers(edges, load), deploy()]);
     console.log(`${100 * load} % load`);
@@ -115,5 +93,11 @@ async function measure(): Promise<boolean> {
   return rows.every(({ haproxy, holdfast }) => holdfast.failed <= haproxy.failed);
 }
 
+async function measureReplicas(): Promise<boolean> {
+  const rows = await compareReplicaPlacements({ python, loads, seconds, signal });
+  writeResults(values.json, { rows });
+  return rows.every(({ placements }) => placements.cookie?.failed === 0 && placements.cookie.missed === 0);
+}
+
 prepareEnvironment();
-process.exit((await measure()) ? 0 : 1);
+process.exit((await (values.replicas ? measureReplicas() : measure())) ? 0 : 1);
