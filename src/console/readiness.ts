@@ -6,6 +6,7 @@ import {
   type Grade,
   gradeText,
   type ReadinessView,
+  sharedSupplierAdvice,
 } from "../core/model/review/readiness.ts";
 import { Card, Command, StatusIcon, type Tone } from "./components.ts";
 import { html } from "./html.ts";
@@ -23,7 +24,15 @@ function markOf({ grade, text }: Forecast): VNode {
 export function Readiness(): VNode | null {
   const { answer, problem } = useQuery<ReadinessView>("/v1/readiness");
   if (answer === null) return null;
-  const { grade, forecasts, findings, assumptions, standbys, unprotected = [] } = answer;
+  const {
+    grade,
+    forecasts,
+    findings,
+    assumptions,
+    standbys,
+    unprotected = [],
+    sharedSuppliers = [],
+  } = answer;
   return html`<${Card} title="Are you ready?">
     <p class="lead"><${StatusIcon} tone=${tones[grade]} title=${grade} /> ${gradeText(answer)}</p>
     ${problem && html`<p class="bad" role="alert">This is the agent's last report: ${problem}</p>`}
@@ -41,6 +50,10 @@ export function Readiness(): VNode | null {
     ${
       unprotected.length > 0 &&
       html`<p class="quiet">Not protected, and not checked: ${unprotected.map(({ text }) => text).join("; ")}.</p>`
+    }
+    ${
+      sharedSuppliers.length > 0 &&
+      html`<p class="quiet">Not declared: ${sharedSuppliers.map(({ text }) => text).join("; ")}. ${sharedSupplierAdvice}</p>`
     }
     <details class="more"><summary>Assumptions, growth and standby modes</summary>
       <ul class="conditions">${assumptions.map(

@@ -17,6 +17,8 @@ export interface Sample {
 export interface DependencySample extends Sample {
   /** Null if the dependency does not use TLS, or the probe failed before the handshake. */
   readonly certificateEndsAt: WallMs | null;
+  /** The IP address that the probe connected to, if any. */
+  readonly address?: string;
 }
 
 export interface Prober {

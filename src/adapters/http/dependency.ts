@@ -14,15 +14,26 @@ import type { DependencySample } from "../../ports/prober.ts";
 export async function probeDependency(url: string, timeoutMs: SpanMs): Promise<DependencySample> {
   const began = performance.now();
   let certificateEndsAt: number | null = null;
+  let address: string | undefined;
   const watch = (socket: Socket) =>
-    socket.once("secureConnect", () => {
-      certificateEndsAt = Date.parse((socket as TLSSocket).getPeerCertificate().valid_to) || null;
-    });
+    socket
+      .once("connect", () => {
+        address = socket.remoteAddress;
+      })
+      .once("secureConnect", () => {
+        certificateEndsAt = Date.parse((socket as TLSSocket).getPeerCertificate().valid_to) || null;
+      });
   const failure = await probe(url, AbortSignal.timeout(timeoutMs), watch).catch((error: unknown) =>
     describeServiceError(error, timeoutMs),
   );
   const problem = failure === null ? "" : `${url.startsWith("http") ? `GET ${url}: ` : ""}${failure}`;
-  return { ok: failure === null, tookMs: performance.now() - began, problem, certificateEndsAt };
+  return {
+    ok: failure === null,
+    tookMs: performance.now() - began,
+    problem,
+    certificateEndsAt,
+    ...(address && { address }),
+  };
 }
 
 /** Resolves with null if the dependency is up. */

@@ -201,6 +201,18 @@ export const readinessResponse = z.looseObject({
     .array(z.looseObject({ key: text, text, advice: text }))
     .optional()
     .describe("state that Holdfast neither replicates nor observes, and that no grade covers"),
+  sharedSuppliers: z
+    .array(
+      z.looseObject({
+        kind: text.describe("resolver, gateway, time-server, archive or dependency"),
+        name: text,
+        regions: z.array(text),
+        soleFor: z.array(text).describe("the regions with a host that has no alternative"),
+        text,
+      }),
+    )
+    .optional()
+    .describe("what several regions rely on, although no failure domain declares it"),
   basis: z
     .looseObject({ version: text, topology: text, peakRps: z.number(), bytes: z.number() })
     .describe(

@@ -78,7 +78,8 @@ function startChecks({ topology, region, parts, runtime }: Wiring, { controller 
       async checkHost(data) {
         const own = await checkHost(data);
         const { problems, ...measurements } = resolvers.findings();
-        return { ...own, ...measurements, problems: [...own.problems, ...problems] };
+        const suppliers = [...(own.suppliers ?? []), ...external.suppliers()];
+        return { ...own, ...measurements, problems: [...own.problems, ...problems], suppliers };
       },
     });
   const dependencies = {

@@ -9,6 +9,7 @@ import {
   grades,
   gradeText,
   type ReadinessView,
+  sharedSupplierAdvice,
 } from "../../core/model/review/readiness.ts";
 import { changesSince } from "../../core/review/readiness-changes.ts";
 import { readAs } from "../../host/files/read-as.ts";
@@ -75,7 +76,7 @@ const colours: Readonly<Record<Grade, Colour>> = {
 };
 
 function readinessText(view: ReadinessView, since: Since, paint: Paint): string {
-  const { grade, forecasts, findings, assumptions, standbys } = view;
+  const { grade, forecasts, findings, assumptions, standbys, sharedSuppliers = [] } = view;
   const section = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : ["", paint("bold", title), ...lines];
   const lines = [
@@ -89,6 +90,10 @@ function readinessText(view: ReadinessView, since: Since, paint: Paint): string 
     ...section(
       "Not protected, and not checked",
       (view.unprotected ?? []).map(({ text, advice }) => `${text}: ${advice}`),
+    ),
+    ...section(
+      "Shared by regions, and not declared",
+      sharedSuppliers.length === 0 ? [] : [...sharedSuppliers.map(({ text }) => text), sharedSupplierAdvice],
     ),
     ...section("Assumptions", assumptionLines(assumptions)),
     ...section(

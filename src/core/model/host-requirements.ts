@@ -46,6 +46,20 @@ export interface HostCheck {
   readonly problems: readonly HostProblem[];
   /** Absent if the host watches no resolver. */
   readonly resolvers?: readonly ResolverMeasurement[];
+  /** Absent from agents before 0.7.0. */
+  readonly suppliers?: readonly Supplier[];
+}
+
+/** Something outside a host that the host relies on. Equal suppliers of two hosts are taken to be the same. */
+export interface Supplier {
+  /** `resolver`, `gateway`, `time-server`, `archive` or `dependency`. */
+  readonly kind: string;
+  /** A host name or an address. */
+  readonly name: string;
+  /** The data store of an archive, `SERVICE/NAME` of a dependency, or the address family of a gateway. */
+  readonly of?: string;
+  /** A gateway's hardware address, since separate networks often use the same private address. */
+  readonly device?: string;
 }
 
 /** How long a resolver keeps the addresses of a service. */

@@ -28,6 +28,7 @@ import {
   lossOf,
 } from "./forecasts.ts";
 import { type StandbyFacts, standbysOf } from "./standbys.ts";
+import { sharedSuppliers } from "./suppliers.ts";
 import { unprotectedIn } from "./unprotected.ts";
 import { affectsCustomers } from "./verdict.ts";
 
@@ -83,6 +84,7 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
     assumptions,
     standbys: standbys.map(({ standby }) => standby),
     unprotected: unprotectedIn(topology),
+    sharedSuppliers: sharedSuppliers(topology, view.hostChecks ?? []),
     basis: {
       version,
       topology: topology.digest,

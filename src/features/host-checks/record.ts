@@ -30,4 +30,14 @@ export const hostCheck = z.object({
       }),
     )
     .optional(),
+  suppliers: z
+    .array(
+      z.object({
+        kind: z.string().describe("resolver, gateway, time-server, archive or dependency"),
+        name: z.string(),
+        of: z.string().optional(),
+        device: z.string().optional(),
+      }),
+    )
+    .optional(),
 });

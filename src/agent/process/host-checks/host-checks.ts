@@ -1,6 +1,6 @@
-/** What an agent checks on its own host: its requirements, the expiry of CAs, and the size of its etcd member. */
+/** What an agent checks on its own host: its requirements, its suppliers, the expiry of CAs, and the size of its etcd member. */
 import { listInstallations } from "../../../adapters/adapters.ts";
-import type { HostProblem, Requirement } from "../../../core/model/host-requirements.ts";
+import type { HostProblem, Requirement, Supplier } from "../../../core/model/host-requirements.ts";
 import type { CheckHost } from "../../../features/host-checks/controller.ts";
 import { membersIn } from "../../units.ts";
 import { hasManagedEtcd, possibleEtcdMember } from "../local-etcd-member.ts";
@@ -8,19 +8,21 @@ import type { AgentSetup } from "../setup.ts";
 import { checkEtcdSize } from "./etcd-size.ts";
 import { checkExpiry } from "./expiry.ts";
 import { findUnmetRequirements } from "./requirements.ts";
+import { findSuppliers } from "./suppliers.ts";
 
-/** Certificates and etcd's size change slowly. */
+/** Certificates, suppliers and etcd's size change slowly. */
 const slowChecksEveryMs = 60_000;
 
 export function createHostCheck(setup: AgentSetup, commandsFile: string): CheckHost {
   const { topology, region: host, secretsDir, stateDir, pgBin, trust } = setup;
   const runsEtcd = hasManagedEtcd(secretsDir) && possibleEtcdMember(topology, host) !== null;
-  let slow = { nextAt: 0, problems: [] as readonly HostProblem[] };
+  let slow = { nextAt: 0, problems: [] as readonly HostProblem[], suppliers: [] as readonly Supplier[] };
   return async (data) => {
     if (slow.nextAt <= performance.now()) {
       const expiry = await checkExpiry(host, secretsDir, trust.live.credentials?.texts, Date.now());
       const size = runsEtcd ? await checkEtcdSize(host, secretsDir, stateDir) : [];
-      slow = { nextAt: performance.now() + slowChecksEveryMs, problems: [...expiry, ...size] };
+      const suppliers = await findSuppliers(topology, host);
+      slow = { nextAt: performance.now() + slowChecksEveryMs, problems: [...expiry, ...size], suppliers };
     }
     const unmet = await findUnmetRequirements(
       topology,
@@ -42,6 +44,7 @@ export function createHostCheck(setup: AgentSetup, commandsFile: string): CheckH
       host,
       majors: [...new Set(installations.map(({ major }) => major))],
       problems: [...problems, ...slow.problems],
+      suppliers: slow.suppliers,
     };
   };
 }

@@ -32,6 +32,8 @@ export interface ReadinessView {
   readonly standbys: readonly StandbyView[];
   /** What no grade covers. Absent from agents before 0.4.0. */
   readonly unprotected?: readonly Unprotected[];
+  /** Absent from agents before 0.7.0. Equal addresses are only a hint, so these affect no grade. */
+  readonly sharedSuppliers?: readonly SharedSupplier[];
   /** The conditions under which readiness was assessed. */
   readonly basis: {
     readonly version: string;
@@ -50,6 +52,20 @@ export interface Unprotected {
   readonly text: string;
   readonly advice: string;
 }
+
+/** A supplier that several regions rely on, and that no failure domain declares. */
+export interface SharedSupplier {
+  /** `resolver`, `gateway`, `time-server`, `archive` or `dependency`. */
+  readonly kind: string;
+  readonly name: string;
+  readonly regions: readonly RegionName[];
+  /** The regions with a host that has no alternative. */
+  readonly soleFor: readonly RegionName[];
+  readonly text: string;
+}
+
+export const sharedSupplierAdvice =
+  "Give each region its own, or declare it in failureDomains to forecast their loss together.";
 
 /** A region's disaster recovery tier, and how soon it could serve. */
 export interface StandbyView {

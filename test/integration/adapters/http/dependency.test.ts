@@ -68,8 +68,9 @@ test("a certificate's expiry is reported, and an untrusted certificate is a fail
   });
   process.env = { ...before, SSL_CERT_FILE: certFile };
   assert.deepEqual(await problems(), ["", "", ""]);
-  const { ok, problem, certificateEndsAt } = await look();
+  const { ok, problem, certificateEndsAt, address } = await look();
   assert.equal(ok, true, problem);
+  assert.deepEqual([address, (await handshake()).address], ["127.0.0.1", "127.0.0.1"]);
   assert.equal((await handshake()).certificateEndsAt, certificateEndsAt);
   // It is made for one day.
   const leftMs = (certificateEndsAt ?? 0) - Date.now();
