@@ -15,3 +15,8 @@ export function hostIn(url = ""): string {
 export function withoutCredentials(url: string): string {
   return url.replace(/^(https?:\/\/)[^/?#]*@/i, "$1");
 }
+
+/** Whether the same name means a different server on each host: a loopback or link-local address. */
+export function isHostLocal(name: string): boolean {
+  return /^(localhost$|127\.[\d.]+$|169\.254\.[\d.]+$|::1$|fe80:)/i.test(name);
+}

@@ -1,5 +1,6 @@
 /** Finds the suppliers that the hosts of several regions share, although no failure domain says so. */
 
+import { isHostLocal } from "../model/address.ts";
 import { sharedDomains } from "../model/failure-domain.ts";
 import type { HostCheck, Supplier } from "../model/host-requirements.ts";
 import { regionOfHost } from "../model/hosts.ts";
@@ -16,11 +17,6 @@ const kinds: Readonly<Record<string, (of: string) => readonly [title: string, ef
   archive: (of) => [`the archive host of ${of}`, "backups can be neither written nor restored"],
   dependency: (of) => [`the host of the dependency ${of}`, "the dependency fails"],
 };
-
-/** Whether the same name means a different server on each host: a loopback or link-local address. */
-export function isHostLocal(name: string): boolean {
-  return /^(localhost$|127\.[\d.]+$|169\.254\.[\d.]+$|::1$|fe80:)/i.test(name);
-}
 
 function isShareable({ kind, name, device }: Supplier): boolean {
   // An IPv6 router that derives its link-local address from its hardware address is unique, unlike `fe80::1`.

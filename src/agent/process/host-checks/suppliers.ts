@@ -5,11 +5,11 @@
 import { readdir, readFile } from "node:fs/promises";
 import { isIP } from "node:net";
 import { join } from "node:path";
+import { isHostLocal } from "../../../core/model/address.ts";
 import type { Supplier } from "../../../core/model/host-requirements.ts";
 import { hostOf } from "../../../core/model/hosts.ts";
 import type { HostName } from "../../../core/model/id.ts";
 import type { Topology } from "../../../core/model/topology.ts";
-import { isHostLocal } from "../../../core/review/suppliers.ts";
 
 /** Returns the words of each line, without comments. A file that cannot be read has no lines. */
 type Read = (path: string) => Promise<readonly (readonly string[])[]>;
