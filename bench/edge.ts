@@ -7,8 +7,9 @@
  * per request, which is more reliable when the load generator's core is the limit, or when the machine is busy with other things.
  * Exits 1 when a target is missed.
  *
- * With `--telemetry` it compares our edge with itself instead: without spans, metrics by OTLP and the access log, and with each of
- * them (`--kinds spans,metrics,log,all`). With `--tls`: plain text compared with mutual TLS between processes, and HTTPS for clients,
+ * With `--telemetry` it compares our edge with itself instead: without spans, metrics and logs by OTLP, and the access log, and with
+ * each of them (`--kinds spans,metrics,log,records-all,records,all`).
+ * With `--tls`: plain text compared with mutual TLS between processes, and HTTPS for clients,
  * ours and HAProxy's.
  */
 import { execFileSync } from "node:child_process";

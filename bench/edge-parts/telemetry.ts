@@ -1,6 +1,6 @@
 /**
  * The cost of telemetry: an edge without it, compared with edges that have spans, OTLP metrics, the access
- * log, or all three.
+ * log, OTLP logs, or all of them.
  */
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -17,8 +17,11 @@ export interface TelemetryOptions {
   readonly kinds: readonly string[];
 }
 
-/** Spans of 1 % of the requests, metrics every 15 seconds, the access log, and all of it. */
-export const telemetryKinds = ["spans", "metrics", "log", "all"] as const;
+/**
+ * Spans of 1 % of the requests, metrics every 15 seconds, the access log's file, log records of every request
+ * and of 1 %, and all of it with 1 %.
+ */
+export const telemetryKinds = ["spans", "metrics", "log", "records-all", "records", "all"] as const;
 
 const edgeCore = "0";
 
@@ -35,12 +38,15 @@ export async function measureTelemetry(
   const tracing = { tracing: { collector: url, share: 0.01 } };
   const metrics = { metrics: { collector: url, everyMs: 15_000 } };
   const log = (name: string) => ({ accessLog: { file: join(folder, `${name}.log`) } });
+  const records = (share: number) => ({ logs: { collector: url, share } });
   const settings: Readonly<Record<string, Readonly<Record<string, unknown>>>> = {
     none: {},
     spans: tracing,
     metrics,
     log: log("one"),
-    all: { ...tracing, ...metrics, ...log("all") },
+    "records-all": records(1),
+    records: records(0.01),
+    all: { ...tracing, ...metrics, ...records(0.01), ...log("all") },
   };
   const running: { stop(): Promise<void> }[] = [];
   try {

@@ -88,6 +88,7 @@ export { findBackup, listBackups } from "./postgres/backup/backup-directory.ts";
 export { testBackup } from "./postgres/backup/restore-test.ts";
 export { pruneBackups, takeBackup } from "./postgres/backup/take-backup.ts";
 export { inspectPrograms, isDiskFailure, openMember, type Programs } from "./postgres/open.ts";
+export { errorsInLog } from "./postgres/server/checks/logged-errors.ts";
 export { findRefusedSettings } from "./postgres/server/checks/refused-settings.ts";
 export { predictSandboxConflicts } from "./postgres/server/checks/sandbox-conflicts.ts";
 export { findExtensions, lacksExtension } from "./postgres/server/checks/used-extensions.ts";

@@ -215,7 +215,12 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     metrics: () => {
       // The next scrape gets the result, so that no scrape waits for the control store.
       if (judged === null || judgedForMs < clock.wall() - judged.at) void readiness().catch(() => undefined);
-      const counted = { ...agent.counters(), archives: status().archives ?? [], readiness: judged };
+      const counted = {
+        ...agent.counters(),
+        archives: status().archives ?? [],
+        readiness: judged,
+        droppedLogs: parts.droppedLogs?.() ?? 0,
+      };
       return agentMetrics(agent.state(), clock.now(), counted, parts.certificates);
     },
     async *events(signal): AsyncIterable<ApiEvent> {

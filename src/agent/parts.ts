@@ -62,6 +62,8 @@ export interface AgentParts
   readonly kept?: KeptRecords;
   /** Receives spans for a collector. If omitted, spans are not exported. */
   readonly spans?: (span: Span) => void;
+  /** Returns the number of log records that have not reached a collector. */
+  readonly droppedLogs?: () => number;
   /** Returns the topology that this region runs, and whether the others run it too. Omitted if unknown. */
   readonly inForce?: () => ActiveTopologyView;
   /**

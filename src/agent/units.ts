@@ -48,10 +48,18 @@ export function walCopiesIn({ dataStores }: Topology, region: string) {
 }
 
 /** All hosts that a process of this topology may have to reach. */
-export function reachedHosts({ regions, dataStores, services, edges, store }: Topology): ReadonlySet<string> {
+export function reachedHosts({
+  regions,
+  dataStores,
+  services,
+  edges,
+  store,
+  logs,
+}: Topology): ReadonlySet<string> {
   const urls = [
     ...services.flatMap(({ endpoints }) => endpoints.flatMap(listedUrlsOf)),
     ...(store.kind === "etcd" ? store.endpoints : []),
+    ...[logs?.collector ?? "", logs?.fallback ?? ""].filter((url) => URL.canParse(url)),
   ];
   const addresses = [
     ...hostsOf({ regions }).map(({ agent }) => agent),
@@ -156,6 +164,7 @@ export function writeEdgeConfig(
     ...serving,
     ...(topology.tracing && { tracing: topology.tracing }),
     ...(topology.metrics && { metrics: topology.metrics }),
+    ...(topology.logs && { logs: topology.logs }),
     name: edge.name,
     region: edge.region,
     ...(edge.hostName && { host: edge.hostName }),
@@ -202,7 +211,7 @@ function saveEdgeConfig(place: UnitContext, path: string, config: object): strin
 }
 
 /**
- * Updates the SQL client addresses and `cache` in the configurations of this host's edges, which apply them without a
+ * Updates the SQL client addresses, `cache` and `logs` in the configurations of this host's edges, which apply them without a
  * restart. All other settings are written, and take effect, at an edge's next start.
  */
 export function renewEdgeConfigs(place: UnitContext, previous?: Topology): void {
@@ -216,7 +225,12 @@ export function renewEdgeConfigs(place: UnitContext, previous?: Topology): void 
       const setsCache = [edge, previous?.edges.find(({ name }) => name === edge.name)].some(
         (one) => one?.cache !== undefined,
       );
-      const next = { ...before, ...sqlOf(topology, edge), ...(setsCache && { cache: edge.cache }) };
+      const next = {
+        ...before,
+        ...sqlOf(topology, edge),
+        ...(setsCache && { cache: edge.cache }),
+        logs: topology.logs,
+      };
       if (JSON.stringify(next) !== JSON.stringify(before)) saveEdgeConfig(place, path, next);
     }
 }

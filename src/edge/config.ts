@@ -1,6 +1,7 @@
 /** The configuration of one edge, read from a JSON file and validated. Errors name the field. */
 
 import { z } from "zod";
+import { sensitiveParts } from "../core/model/primitives/log-settings.ts";
 import { concurrencyRules } from "../core/traffic/concurrency.ts";
 import { parseJson } from "../host/files/json.ts";
 import { describeIssue } from "../host/files/schema-errors.ts";
@@ -164,6 +165,15 @@ const edgeConfig = z.strictObject({
   tracing: z.strictObject({ collector: z.url(), share: z.number().min(0).max(1) }).optional(),
   /** An OpenTelemetry collector that gets what `/metrics` shows. */
   metrics: z.strictObject({ collector: z.url(), everyMs: z.number().min(1000) }).optional(),
+  /** OpenTelemetry collectors that get the edge's log and its requests. */
+  logs: z
+    .strictObject({
+      collector: z.string(),
+      fallback: z.string().optional(),
+      share: z.number().min(0).max(1),
+      include: z.array(z.enum(sensitiveParts)).optional(),
+    })
+    .optional(),
   accessLog: accessLog.optional(),
   /** Format of the edge's own log on standard error. Default: `text`. */
   log: z.enum(["text", "json"]).optional(),

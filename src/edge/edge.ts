@@ -34,7 +34,7 @@ import { TcpRoutes } from "./tcp-routes/tcp-routes.ts";
 import { LogSink } from "./telemetry/log-sink.ts";
 import { Metrics, metricsText } from "./telemetry/metrics.ts";
 import { outcomesIn } from "./telemetry/outcomes.ts";
-import { logError, logEvent } from "./telemetry/process-log.ts";
+import { exportLog, logError, logEvent } from "./telemetry/process-log.ts";
 
 export interface RunningEdge extends ServingAddresses {
   readonly admin: Address;
@@ -57,6 +57,7 @@ const metricsFlushTimeoutMs = 500;
 export async function startEdge(initialConfig: EdgeConfig, file: string | null = null): Promise<RunningEdge> {
   const { adminToken, ...config } = initialConfig;
   const metrics = new Metrics();
+  exportLog(config.logs, config, metrics);
   const trust = await Trust.open(config.stateDir, { token: adminToken, keys: config.keys });
   const certificate = await EdgeCertificate.open(config.stateDir, config.processTls ?? null);
   const tables = await TableHolder.open(config.stateDir, trust, metrics);
@@ -173,6 +174,8 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
       : new LiveConfig(file, initialConfig, async (next) => {
           const { tcp, tcpReads, tcpRoutes, gates: gateConfigs } = next;
           frontend.configureCache(next.cache);
+          exportLog(next.logs, config, metrics);
+          frontend.configureLogs(next.logs);
           const problems = [
             await frontend.changeSql({ tcp, tcpReads }),
             ...(await gates.change(gateConfigs)),
@@ -261,7 +264,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     ? new MetricsExporter({
         url: config.metrics.collector,
         everyMs: config.metrics.everyMs,
-        resource: { ...logResource("edge", version, config.region), "service.instance.id": config.name },
+        resource: logResource("edge", version, config.region, config.name),
         read: async () => metricsText(await frontend.metrics()),
       })
     : null;

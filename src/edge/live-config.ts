@@ -13,6 +13,7 @@ const liveFields = [
   "tcpRoutes",
   "gates",
   "cache",
+  "logs",
 ] as const satisfies readonly (keyof EdgeConfig)[];
 export type LiveFields = Pick<EdgeConfig, (typeof liveFields)[number]>;
 

@@ -18,7 +18,7 @@ import { raiseOwnPriority } from "../host/priority.ts";
 import { setProcessName } from "../host/process-name.ts";
 import { findSingletons, killSingletons } from "../host/singleton-processes.ts";
 import { type FencerConfig, readFencerFile } from "./config.ts";
-import { createLog } from "./log.ts";
+import { createLog, flushLogs } from "./log.ts";
 import { MemberFencer } from "./member-fencer.ts";
 import { assertNotRunning, openSocket } from "./socket.ts";
 import { FencerStateFile } from "./state-file.ts";
@@ -57,6 +57,7 @@ async function main(): Promise<void> {
     await Promise.all(fencers.map((fencer) => fencer.close(reason)));
     await watchdog?.close();
     await Promise.all(guarded.map(({ socket }) => socket.close()));
+    await flushLogs(100);
     process.exit(exitCode);
   };
   process.on("SIGTERM", () => void stop("the fencer received a signal to stop", 0));

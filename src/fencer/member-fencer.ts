@@ -10,6 +10,7 @@ import {
   keepAlive,
   neverArmed,
 } from "./deadline.ts";
+import type { FencerLog } from "./log.ts";
 import type { FencerStateFile, SavedState } from "./state-file.ts";
 
 export interface MemberFencerDeps {
@@ -19,7 +20,7 @@ export interface MemberFencerDeps {
   readonly kill: (signal: AbortSignal) => Promise<number>;
   readonly stateFile: FencerStateFile;
   /** `traceEpoch`: epoch of the change of primary that the line belongs to. */
-  readonly log: (text: string, traceEpoch?: Epoch) => void;
+  readonly log: FencerLog;
   readonly boot: string;
   readonly aheadMaxMs: SpanMs;
 }
@@ -89,7 +90,7 @@ export class MemberFencer {
     this.#armingUnwritten = true;
     if (!(await this.#deps.stateFile.saveDurably(this.#stateToSave()))) return this.#writeFailure();
     this.#armingUnwritten = false;
-    if (!isRenewal) this.#deps.log(`armed for epoch ${request.epoch}`, request.epoch);
+    if (!isRenewal) this.#deps.log(`armed for epoch ${request.epoch}`, request.epoch, "info");
     // The disk may have taken longer than the deadline allowed.
     if (this.#state.kind !== "armed") return { done: false, because: "the fencer has fired in the meantime" };
     return { done: true, because: "" };
@@ -103,7 +104,8 @@ export class MemberFencer {
     const outcome = disarm(before, request);
     if (outcome.kind === "refused") return { done: false, because: outcome.because };
     this.#state = outcome.state;
-    if (before.kind !== "disarmed") this.#deps.log(`disarmed in epoch ${request.epoch}`, request.epoch);
+    if (before.kind !== "disarmed")
+      this.#deps.log(`disarmed in epoch ${request.epoch}`, request.epoch, "info");
     return (await this.#deps.stateFile.saveDurably(this.#stateToSave()))
       ? { done: true, because: "" }
       : this.#writeFailure();

@@ -20,9 +20,10 @@ type Official = Readonly<Record<string, Readonly<Record<string, Readonly<Record<
 const { opentelemetry } = createRequire(import.meta.url)(
   "@opentelemetry/otlp-transformer/build/src/generated/root",
 ) as { readonly opentelemetry: { readonly proto: { readonly collector: Official } } };
-const { trace, metrics } = opentelemetry.proto.collector;
+const { trace, metrics, logs } = opentelemetry.proto.collector;
 const messages: Readonly<Record<string, Message | undefined>> = {
   "/v1/traces": trace?.v1?.ExportTraceServiceRequest,
+  "/v1/logs": logs?.v1?.ExportLogsServiceRequest,
   "/v1/metrics": metrics?.v1?.ExportMetricsServiceRequest,
 };
 
@@ -38,6 +39,14 @@ interface SentSpan {
   readonly spanId: string;
   readonly parentSpanId?: string;
   readonly name: string;
+  readonly attributes: readonly Attribute[];
+}
+interface SentRecord {
+  readonly timeUnixNano: string;
+  readonly severityText: string;
+  readonly traceId?: string;
+  readonly spanId?: string;
+  readonly body: { readonly stringValue: string };
   readonly attributes: readonly Attribute[];
 }
 interface Point {
@@ -57,7 +66,18 @@ interface SentMetric {
 
 export type Values = Readonly<Record<string, string | number>>;
 
+export interface ReceivedRecord extends Omit<SentRecord, "attributes" | "body" | "timeUnixNano"> {
+  /** Milliseconds since 1970. */
+  readonly at: number;
+  readonly text: string;
+  readonly attributes: Values;
+  readonly resource: Values;
+}
+
 export class Collector {
+  readonly logs: ReceivedRecord[] = [];
+  /** A status rejects every request, and `silent` never responds. */
+  fault: number | "silent" | null = null;
   readonly spans: (Omit<SentSpan, "attributes"> & {
     readonly attributes: Values;
     readonly resource: Values;
@@ -87,8 +107,12 @@ export class Collector {
   }
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    // A sender may be killed in the middle of a request.
+    const body = await text(request).catch(() => null);
+    if (body === null || this.fault === "silent") return;
+    if (this.fault !== null) return void response.writeHead(this.fault).end();
     try {
-      this.#take(request.url ?? "", await text(request));
+      this.#take(request.url ?? "", body);
       response.writeHead(200, { "content-type": "application/json" }).end("{}");
     } catch (error) {
       this.problems.push(String(error));
@@ -102,6 +126,9 @@ export class Collector {
     const sent = JSON.parse(body) as {
       readonly resourceSpans?: readonly (Resource & {
         readonly scopeSpans: readonly { spans: SentSpan[] }[];
+      })[];
+      readonly resourceLogs?: readonly (Resource & {
+        readonly scopeLogs: readonly { logRecords: SentRecord[] }[];
       })[];
       readonly resourceMetrics?: readonly (Resource & {
         readonly scopeMetrics: readonly { metrics: SentMetric[] }[];
@@ -121,6 +148,15 @@ export class Collector {
         this.spans.push({
           ...span,
           attributes: valuesOf(span.attributes),
+          resource: valuesOf(resource.attributes),
+        });
+    for (const { resource, scopeLogs } of sent.resourceLogs ?? [])
+      for (const { timeUnixNano, body, ...record } of scopeLogs.flatMap(({ logRecords }) => logRecords))
+        this.logs.push({
+          ...record,
+          at: Number(timeUnixNano) / 1e6,
+          text: body.stringValue,
+          attributes: valuesOf(record.attributes),
           resource: valuesOf(resource.attributes),
         });
     for (const { resource, scopeMetrics } of sent.resourceMetrics ?? [])

@@ -1,4 +1,5 @@
 /** An agent's log on stderr: JSON lines, or plain lines on a terminal. */
+import type { LogRecord } from "../../host/telemetry/log-exporter.ts";
 import { linesTo, type Send, toStderr } from "../../host/telemetry/log-lines.ts";
 
 export type LogLevel = "debug" | "info" | "warn" | "error";
@@ -17,6 +18,8 @@ export interface LoggerOptions {
   readonly pretty: boolean;
   /** Fields that every JSON line has after its text. */
   readonly resource?: Readonly<Record<string, string>>;
+  /** Also gets every line, even one that the output drops. */
+  readonly copyTo?: (line: LogRecord) => void;
   /** Default: stderr. */
   readonly write?: Send;
 }
@@ -29,6 +32,7 @@ export function createLogger(options: LoggerOptions): Logger {
   const make = (boundDetails: Readonly<Record<string, unknown>>): Logger => ({
     log(level, text, details = {}) {
       if (ranks[level] < ranks[options.level]) return;
+      options.copyTo?.({ level, text, fields: details });
       lines.writeLine((dropped) => {
         const all = { ...boundDetails, ...details, ...(dropped > 0 && { dropped }) };
         return options.pretty

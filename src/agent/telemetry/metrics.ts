@@ -18,6 +18,7 @@ export interface AgentCounters {
   readonly commands: number;
   /** Notifiers that messages do not reach. */
   readonly unsent?: number;
+  readonly droppedLogs?: number;
   readonly journeys?: readonly SyntheticCheckView[];
   readonly firing?: readonly Diagnostic[];
   readonly outcomes?: OutcomesView;
@@ -322,6 +323,12 @@ export function agentMetrics(
       help: "Notification receivers that this agent cannot reach.",
       type: "gauge",
       rows: [[{}, counted.unsent ?? 0]],
+    },
+    {
+      name: "holdfast_logs_dropped_total",
+      help: "Log records of this agent, its fencers and PostgreSQL that did not reach a collector.",
+      type: "counter",
+      rows: state.topology.logs ? [[{}, counted.droppedLogs ?? 0]] : [],
     },
     {
       name: "holdfast_build_info",

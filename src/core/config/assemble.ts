@@ -46,6 +46,7 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     rehearse,
     tracing,
     metrics,
+    logs,
   } = whole(topology);
   const dataStores = drafts.DataStore.flatMap((draft) =>
     dataStore(draft, drafts.Region, baseDir, backupSchedule),
@@ -70,6 +71,14 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     routers: drafts.Router.map((draft) => router(draft, baseDir)),
     ...(tracing && { tracing }),
     ...(metrics && { metrics: { collector: metrics.collector, everyMs: metrics.every } }),
+    ...(logs && {
+      logs: {
+        collector: logs.collector,
+        ...(logs.fallback !== null && { fallback: logs.fallback }),
+        share: logs.share,
+        ...(logs.include !== null && { include: logs.include }),
+      },
+    }),
     ...(drafts.DnsZone.length > 0 && {
       dnsZones: drafts.DnsZone.map((draft) => assembleDnsZone(nameOf(draft), whole(draft), baseDir)),
     }),

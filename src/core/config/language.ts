@@ -18,10 +18,11 @@ import { dnsZoneKind } from "./fields/dns-zone.ts";
 import { servingFields } from "./fields/edge.ts";
 import { followPrimaryFields } from "./fields/follow-primary.ts";
 import { hostField, hostsField } from "./fields/hosts.ts";
-import { notificationKind, url } from "./fields/notification.ts";
+import { notificationKind } from "./fields/notification.ts";
 import { postgresFields } from "./fields/postgres.ts";
 import { readOnlyFallbackField } from "./fields/read-only.ts";
 import { serviceKind } from "./fields/service.ts";
+import { telemetryFields } from "./fields/telemetry.ts";
 import { guardrailKind } from "./plans/guardrail-kind.ts";
 import { dataChecks, planKind } from "./plans/kind.ts";
 
@@ -72,30 +73,7 @@ const topology = object({
     "{ embedded: {} }",
     "The control store, which all regions share.",
   ),
-  tracing: optional(
-    object({
-      collector: required(
-        url("http://10.1.0.9:4318"),
-        "An OpenTelemetry collector (OTLP over HTTP), optionally with credentials and a path in the URL. Edges send spans of requests, and agents send spans of changes of primary.",
-      ),
-      share: byDefault(
-        { kind: "share", example: "1%" },
-        "1%",
-        "Sampling rate for requests that arrive without a trace. A client that sends `traceparent` decides for itself.",
-      ),
-    }),
-    "Traces. Absent: none.",
-  ),
-  metrics: optional(
-    object({
-      collector: required(
-        url("http://10.1.0.9:4318"),
-        "An OpenTelemetry collector (OTLP over HTTP), optionally with credentials and a path in the URL. Agents and edges export the same metrics to it as at `/metrics`.",
-      ),
-      every: byDefault(duration("15s", 1000, 3_600_000), "15s", "How often."),
-    }),
-    "Metrics for a collector. Absent: they are only at `/metrics`.",
-  ),
+  ...telemetryFields,
   failback: byDefault(
     object({
       mode: byDefault(

@@ -49,6 +49,7 @@ export const formats = {
   retention: "0.7.0",
   "asynchronous-strict": "0.7.0",
   resolvers: "0.7.0",
+  logs: "0.7.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;
 
 /** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */
@@ -65,6 +66,7 @@ const edgeFormats: ReadonlySet<string> = new Set<FormatName>([
   "member-targets",
   "session-risks",
   "declared-routes",
+  "logs",
   "singletons",
 ]);
 

@@ -116,6 +116,8 @@ export interface ServiceRoute {
   readonly prefer?: Preference;
   /** This and the following fields are absent unless the topology configures them. */
   readonly grpc?: GrpcMethods;
+  /** Region -> the declared version of the service, for logs, spans and outcomes. A target's own `version` takes precedence. */
+  readonly versions?: Readonly<Record<RegionName, string>>;
   /** If this field is absent, requests select the service by its name. */
   readonly routes?: readonly HttpRoute[];
   /** The targets that a drain has removed from `targets`, as a last resort (DRAIN-5). Absent if there are none. */

@@ -7,6 +7,7 @@ import type { StoragePolicy } from "./database/storage.ts";
 import type { EdgeName, HostName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
 import type { Notifier } from "./notification.ts";
 import type { DataCheck, UserPlan } from "./plan.ts";
+import type { LogSettings } from "./primitives/log-settings.ts";
 import type { LeaseProfile } from "./profile.ts";
 import type { SpanMs } from "./time.ts";
 import type { Levels, TrafficClass } from "./traffic/degradation.ts";
@@ -48,6 +49,8 @@ export interface Topology {
   };
   /** Where metrics are pushed. `/metrics` serves them in any case. */
   readonly metrics?: { readonly collector: string; readonly everyMs: SpanMs };
+  /** If this field is absent, logs stay on their hosts. */
+  readonly logs?: LogSettings;
   /** At least one, in failover order: the first eligible region takes over. */
   readonly regions: readonly Region[];
   readonly dataStores: readonly DataStore[];

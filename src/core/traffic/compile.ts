@@ -313,6 +313,7 @@ function serviceRoute(
   );
   const isReachable = (target: Target) => target.weight > 0 && regions[target.region] !== "drained";
   const relayed = [...service.endpoints, ...(service.versions ?? [])].filter(({ relays }) => relays);
+  const versions = service.endpoints.flatMap(({ region, version }) => (version ? [[region, version]] : []));
   const alive = targets.filter((target) => health[target.region] !== "down");
   const used = alive.some(isReachable) ? alive : targets;
   const drained = listed.filter(
@@ -331,6 +332,7 @@ function serviceRoute(
     ...(service.traffic && { traffic: service.traffic }),
     ...(service.routes && { routes: service.routes }),
     ...(service.grpc && { grpc: service.grpc }),
+    ...(versions.length > 0 && { versions: Object.fromEntries(versions) }),
     ...(relayed.length > 0 && { relayed: relayed.map(targetOf) }),
     ...degradationOf(capacities, service, level),
   };

@@ -1,5 +1,6 @@
 /** The part of an edge that serves clients: this process itself, or several others (`workers.ts`). */
 
+import type { LogSettings } from "../../core/model/primitives/log-settings.ts";
 import type { RoutingTable } from "../../core/model/routing.ts";
 import type { SessionMoveSettings } from "../../core/model/session.ts";
 import type { Address } from "../../core/model/topology.ts";
@@ -37,6 +38,8 @@ export interface Frontend {
   injectFault(fault: TimedFault): void;
   /** Applies the edge's setting `cache`. */
   configureCache(setting: boolean | undefined): void;
+  /** Applies the edge's setting `logs`. */
+  configureLogs(settings: LogSettings | undefined): void;
   /** Drops the cached responses of one service, or of all. Resolves with whether every process has confirmed it. */
   purgeCache(service: string | null): Promise<boolean> | boolean;
   updatePaths(view: PathsView, linkKey: string): void;

@@ -1,6 +1,7 @@
 /** The serving part of one process: HTTP and TCP listeners, and everything that a request passes through. */
 
 import { join } from "node:path";
+import type { LogSettings } from "../../core/model/primitives/log-settings.ts";
 import type { RoutingTable, ServiceRoute } from "../../core/model/routing.ts";
 import type { SessionMoveSettings } from "../../core/model/session.ts";
 import type { ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
@@ -13,6 +14,8 @@ import { fullShare, shareOfLimit, type WorkerShare } from "../../core/traffic/wo
 import { instancesFile } from "../../host/instances/discovery.ts";
 import { RelayClient } from "../../host/instances/relay-client.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import { LogExporter } from "../../host/telemetry/log-exporter.ts";
+import { logResource } from "../../host/telemetry/log-resource.ts";
 import { SpanExporter } from "../../host/telemetry/span-exporter.ts";
 import { LiveTrust } from "../../host/trust/live-trust.ts";
 import { Challenges } from "../acme/account.ts";
@@ -39,6 +42,8 @@ import { ReadOnlyStores } from "../sql/read-only-stores.ts";
 import type { LineSink } from "../telemetry/log-sink.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import type { MetricsSnapshot } from "../telemetry/metrics-sum.ts";
+import { exportLog, reportCollector } from "../telemetry/process-log.ts";
+import { RequestRecords } from "../telemetry/request-records.ts";
 import { RequestSpans } from "../telemetry/request-spans.ts";
 import { TrafficCounters } from "../telemetry/traffic-counters.ts";
 import { PrimaryOutages } from "../upstreams/primary-outages.ts";
@@ -81,6 +86,12 @@ export class Serving implements Frontend {
   readonly #proxy: HttpProxy;
   readonly #certificates: Certificates | null;
   readonly #spans: SpanExporter | null;
+  readonly #logSink: LineSink | null;
+  /** Requests have their own queue, so that they cannot crowd out the edge's events. */
+  readonly #requestExporter = new LogExporter({
+    onDropped: (count) => this.#metrics.counter("holdfast_edge_logs_dropped_total").add(count),
+    report: reportCollector,
+  });
   readonly #sqlTls: SqlTls | null;
   readonly #sql: SqlListeners;
   readonly #paths: Paths;
@@ -170,10 +181,9 @@ export class Serving implements Frontend {
     this.#certificates = config.tls
       ? new Certificates({ ...config.tls, managedFile: managedCertificateFile(config, "tls") }, metrics)
       : null;
-    const { accessLog } = config;
-    if (accessLog && logSink)
-      proxy.log = new AccessLog(config.region, accessLog.query, proxy.listener.networks, logSink);
-    const spans = config.tracing ? exporterOf(config, config.tracing.collector) : null;
+    this.#logSink = logSink;
+    const resource = logResource("edge", version, config.region, config.name);
+    const spans = config.tracing ? new SpanExporter({ url: config.tracing.collector, resource }) : null;
     this.#spans = spans;
     if (spans && config.tracing) {
       proxy.spans = new RequestSpans(spans, config.tracing.share);
@@ -203,6 +213,7 @@ export class Serving implements Frontend {
     this.busy = backends.busy;
     this.#webSockets = webSockets;
     this.#proxy = proxy;
+    this.configureLogs(config.logs);
   }
 
   applyTable(table: RoutingTable): void {
@@ -264,6 +275,16 @@ export class Serving implements Frontend {
 
   configureCache(setting: boolean | undefined): void {
     this.cache.configure(setting);
+  }
+
+  configureLogs(settings: LogSettings | undefined): void {
+    const { name, region, accessLog } = this.#config;
+    exportLog(settings, this.#config, this.#metrics);
+    this.#requestExporter.configure(settings, logResource("edge", version, region, name));
+    const records = settings ? new RequestRecords(this.#requestExporter, settings, region) : null;
+    const file = accessLog && this.#logSink ? { sink: this.#logSink, query: accessLog.query } : null;
+    this.#proxy.log =
+      file || records ? new AccessLog(region, this.#proxy.listener.networks, file, records) : null;
   }
 
   purgeCache(service: string | null): boolean {
@@ -348,7 +369,7 @@ export class Serving implements Frontend {
     this.#positions.close();
     this.levels.close();
     await this.#backends.close();
-    await this.#spans?.close(spansGraceMs);
+    await Promise.all([this.#spans?.close(exportGraceMs), this.#requestExporter.flush(exportGraceMs)]);
   }
 }
 
@@ -364,17 +385,7 @@ function isHttp2({ grpc, targets }: ServiceRoute): boolean {
   return grpc !== undefined || targets[0]?.protocol !== undefined;
 }
 
-const spansGraceMs = 1000;
-
-function exporterOf({ name, region }: Pick<EdgeConfig, "name" | "region">, url: string): SpanExporter {
-  const resource = {
-    "service.name": "holdfast-edge",
-    "service.instance.id": name,
-    "service.version": version,
-    "holdfast.region": region,
-  };
-  return new SpanExporter({ url, resource });
-}
+const exportGraceMs = 1000;
 
 /** The services whose writes go to one of these data stores. */
 function backendsUsing(stores: readonly string[], backends: ServiceBackends): ServiceBackend[] {

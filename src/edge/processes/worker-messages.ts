@@ -1,5 +1,6 @@
 /** The messages between the main process of an edge and its workers. */
 
+import type { LogSettings } from "../../core/model/primitives/log-settings.ts";
 import type { SessionMoveSettings } from "../../core/model/session.ts";
 import type { PathsView } from "../../core/traffic/distance/link-health.ts";
 import type { WorkerShare } from "../../core/traffic/worker-share.ts";
@@ -41,6 +42,7 @@ export type ToWorker =
   /** Another worker has seen a write, so cached responses for these keys are invalid. */
   | { readonly kind: "cache-invalidated"; readonly keys: readonly string[] }
   | { readonly kind: "cache-setting"; readonly setting: boolean | undefined }
+  | { readonly kind: "log-settings"; readonly settings: LogSettings | undefined }
   | { readonly kind: "cache-purge"; readonly id: number; readonly service: string | null }
   /** `expected` is null when no new primary is expected any more. */
   | { readonly kind: "expect-primary"; readonly store: string; readonly expected: ExpectedPrimary | null }

@@ -19,7 +19,7 @@ import type { SqlTls } from "../sql/protocol/sql-tls.ts";
 import { TableLoader } from "../table/table-loader.ts";
 import { LogForwarder } from "../telemetry/log-forwarder.ts";
 import { Metrics } from "../telemetry/metrics.ts";
-import { setUpLog } from "../telemetry/process-log.ts";
+import { flushLog, setUpLog } from "../telemetry/process-log.ts";
 import { setGcFlags } from "./gc-flags.ts";
 import { Serving, sqlTlsOf } from "./serving.ts";
 import { WorkerGates } from "./worker-gates.ts";
@@ -96,6 +96,8 @@ async function handleMessage(message: ToWorker): Promise<void> {
       return serving?.cache.evict(message.keys);
     case "cache-setting":
       return serving?.configureCache(message.setting);
+    case "log-settings":
+      return serving?.configureLogs(message.settings);
     case "cache-purge":
       serving?.purgeCache(message.service);
       return send({ kind: "result", id: message.id, value: true });
@@ -187,7 +189,7 @@ function createReport(): WorkerReport {
 async function shutDown(): Promise<void> {
   await serving?.close();
   if (serving) await (await gatesReady.promise).close();
-  await logForwarder?.end(logFlushTimeoutMs);
+  await Promise.all([logForwarder?.end(logFlushTimeoutMs), flushLog()]);
   if (serving) send({ kind: "report", id: null, report: createReport() }, () => process.exit(0));
   else process.exit(0);
 }

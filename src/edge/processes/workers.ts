@@ -19,6 +19,7 @@
  */
 
 import cluster from "node:cluster";
+import type { LogSettings } from "../../core/model/primitives/log-settings.ts";
 import type { RoutingTable } from "../../core/model/routing.ts";
 import type { SessionMoveSettings } from "../../core/model/session.ts";
 import type { Address } from "../../core/model/topology.ts";
@@ -195,6 +196,11 @@ export class Workers implements Frontend, WorkerOwner {
     for (const worker of this.#joined) worker.send({ kind: "cache-setting", setting });
   }
 
+  configureLogs(settings: LogSettings | undefined): void {
+    this.#config = { ...this.#config, logs: settings };
+    for (const worker of this.#joined) worker.send({ kind: "log-settings", settings });
+  }
+
   async purgeCache(service: string | null): Promise<boolean> {
     const confirmations = this.#joined.map((worker) => worker.purgeCache(service, reportTimeoutMs));
     return (await Promise.all(confirmations)).every(Boolean);
@@ -327,6 +333,7 @@ export class Workers implements Frontend, WorkerOwner {
     if (this.#table && worker.initialSequence !== this.#table.sequence)
       worker.send({ kind: "table", ...this.#table });
     worker.send({ kind: "cache-setting", setting: this.#config.cache });
+    worker.send({ kind: "log-settings", settings: this.#config.logs });
     worker.send({ kind: "sql", addresses: { tcp: this.#config.tcp, tcpReads: this.#config.tcpReads } });
     for (const [store, roleKeys] of this.#roles) worker.send({ kind: "roles", store, roleKeys });
     worker.send({ kind: "paths", ...this.#paths });

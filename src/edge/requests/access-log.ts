@@ -1,5 +1,5 @@
 /**
- * The access log: one JSON line per finished request. When disabled, it costs one comparison with null.
+ * The access log: one JSON line per finished request, a log record for a collector, or both. When disabled, it costs one comparison with null.
  * Fields that many lines share are serialized once: the connection's address, the service's class and the host.
  */
 import { version } from "../../core/model/version.ts";
@@ -8,6 +8,7 @@ import { logResource } from "../../host/telemetry/log-resource.ts";
 import type { ClientPeer, TrustedNetworks } from "../clients/client-peer.ts";
 import type { RequestHead } from "../clients/request-head.ts";
 import type { LineSink } from "../telemetry/log-sink.ts";
+import { quoted, type RequestRecords } from "../telemetry/request-records.ts";
 
 /**
  * How a request ended: `answered` by the service, after a retry (`retried`) or a wait (`held`); `cached` or `stale`: with a fresh
@@ -36,10 +37,15 @@ export class AccessRecord {
   readonly #protocol: string;
   readonly #requestId: string;
   readonly #arrivedAt = monotonicNow();
-  #responseFields = ',"status":null,"region":null';
-  #serviceFields = ',"service":null,"generation":0,"epoch":0,"class":null,"priority":null';
+  #status: number | null = null;
+  #region: string | null = null;
+  #service: string | null = null;
+  #table: LoggedTable | null = null;
+  #class: LoggedClass | null = null;
   /** The `traceparent` header sent to the service; null if none is sent. */
-  trace: string | null = null;
+  #trace: string | null = null;
+  #hasSpan = false;
+  readonly #triedRegions: string[] = [];
   bytes = 0;
   upstreamMs = 0;
   outcome: Outcome | null = null;
@@ -60,28 +66,83 @@ export class AccessRecord {
   }
 
   setService(service: string, table: LoggedTable, trafficClass: LoggedClass): void {
-    this.#serviceFields = this.#log.serviceFields(service, table, trafficClass);
+    this.#service = service;
+    this.#table = table;
+    this.#class = trafficClass;
+  }
+
+  setTrace(trace: string | null, hasSpan: boolean): void {
+    this.#trace = trace;
+    this.#hasSpan = hasSpan;
+  }
+
+  addTry(region: string): void {
+    const tried = this.#triedRegions;
+    if (tried.length < triedRegionsMax && tried.at(-1) !== region) tried.push(region);
   }
 
   setResponse(region: string | null, status: number): void {
-    this.#responseFields = `,"status":${status},"region":${quoted(region)}`;
+    this.#status = status;
+    this.#region = region;
   }
 
-  finish(tries: number, heldMs: number): void {
-    const log = this.#log;
+  /** `serviceVersion`: the version that has responded. */
+  finish(tries: number, heldMs: number, serviceVersion: string | null = null): void {
+    const { file, records } = this.#log;
     const outcome = this.outcome ?? defaultOutcome(tries, heldMs);
+    const status = this.#status;
+    const isOrdinary =
+      status !== null &&
+      status < 500 &&
+      this.code === null &&
+      outcome !== "broken" &&
+      tries <= 1 &&
+      heldMs === 0;
+    // RECORD-1
+    const isExported = records !== null && (!isOrdinary || this.#hasSpan || records.isSampled());
+    if (file === null && !isExported) return;
+    const log = this.#log;
     const head = this.#head;
     const peer = this.#peer;
     const forwardedFor = head?.forwardedFor ?? "";
     const client = forwardedFor === "" ? peer.address : log.networks.clientOf(peer, forwardedFor);
     const durationMs = monotonicNow() - this.#arrivedAt;
+    if (isExported) {
+      const trace = this.#trace ?? head?.trace ?? null;
+      records.push({
+        requestId: this.#requestId,
+        trace: trace !== null && traceparent.test(trace) ? trace : null,
+        client,
+        scheme: peer.scheme,
+        method: head?.method ?? null,
+        host: head?.host ?? null,
+        target: head?.path ?? null,
+        service: this.#service,
+        trafficClass: this.#class?.name ?? null,
+        epoch: this.#table?.epoch ?? 0,
+        generation: this.#table?.generation ?? 0,
+        status,
+        region: this.#region,
+        version: serviceVersion,
+        triedRegions: this.#triedRegions,
+        tries,
+        heldMs,
+        durationMs,
+        bytes: this.bytes,
+        outcome,
+        code: this.code,
+      });
+    }
+    if (file === null) return;
     const requestFields =
       head === null
         ? ',"method":null,"host":null,"path":null'
-        : `,"method":${quoted(head.method)}${log.host(head.host)},"path":${quoted(log.query ? head.path : withoutQuery(head.path))}`;
-    log.push(
-      `{"time":"${log.isoNow()}","requestId":"${this.#requestId}","traceId":${quoted(traceIdOf(head?.trace ?? null))}${idsOf(this.trace)}${log.resource}` +
-        `,"client":"${client}","protocol":"${this.#protocol}","scheme":"${peer.scheme}"${requestFields}${this.#responseFields}${this.#serviceFields}` +
+        : `,"method":${quoted(head.method)}${log.host(head.host)},"path":${quoted(file.query ? head.path : withoutQuery(head.path))}`;
+    file.sink.push(
+      `{"time":"${log.isoNow()}","requestId":"${this.#requestId}","traceId":${quoted(traceIdOf(head?.trace ?? null))}${idsOf(this.#trace)}${log.resource}` +
+        `,"client":"${client}","protocol":"${this.#protocol}","scheme":"${peer.scheme}"${requestFields}` +
+        `,"status":${status},"region":${quoted(this.#region)}${log.serviceFields(this.#service, this.#table, this.#class)}` +
+        (serviceVersion === null ? "" : `,"version":${quoted(serviceVersion)}`) +
         `,"tries":${tries},"heldMs":${Math.round(heldMs)},"bytes":${this.bytes}` +
         `,"durationMs":${hundredths(durationMs)},"upstreamMs":${hundredths(this.upstreamMs)}` +
         `,"outcome":"${outcome}","code":${quoted(this.code)}}\n`,
@@ -89,12 +150,21 @@ export class AccessRecord {
   }
 }
 
-export class AccessLog {
+/** A held request may alternate between two regions for many seconds. */
+const triedRegionsMax = 16;
+
+export interface AccessLogFile {
+  readonly sink: LineSink;
+  /** Whether to log query strings, which contain user input and sometimes tokens. */
   readonly query: boolean;
+}
+
+export class AccessLog {
+  readonly file: AccessLogFile | null;
+  readonly records: RequestRecords | null;
   readonly networks: TrustedNetworks;
   /** The fields that identify this process, the same in every line. */
   readonly resource: string;
-  readonly #sink: LineSink;
   readonly #serviceFieldCache = new WeakMap<
     LoggedClass,
     { readonly table: LoggedTable; readonly text: string }
@@ -104,19 +174,21 @@ export class AccessLog {
   #second = -1;
   #timestampPrefix = "";
 
-  /** `query`: also log query strings, which contain user input and sometimes tokens. */
-  constructor(region: string, query: boolean, networks: TrustedNetworks, sink: LineSink) {
+  constructor(
+    region: string,
+    networks: TrustedNetworks,
+    file: AccessLogFile | null,
+    records: RequestRecords | null,
+  ) {
     this.resource = `,${JSON.stringify(logResource("edge", version, region)).slice(1, -1)}`;
-    this.query = query;
     this.networks = networks;
-    this.#sink = sink;
+    this.file = file;
+    this.records = records;
   }
 
-  push(line: string): void {
-    this.#sink.push(line);
-  }
-
-  serviceFields(service: string, table: LoggedTable, trafficClass: LoggedClass): string {
+  serviceFields(service: string | null, table: LoggedTable | null, trafficClass: LoggedClass | null): string {
+    if (table === null || trafficClass === null)
+      return ',"service":null,"generation":0,"epoch":0,"class":null,"priority":null';
     const cached = this.#serviceFieldCache.get(trafficClass);
     if (cached?.table === table) return cached.text;
     const { generation, epoch } = table;
@@ -174,14 +246,6 @@ function idsOf(trace: string | null): string {
 }
 
 const traceparent = /^[0-9a-f]{2}-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}/;
-
-/** Quotes `text` for JSON. Printable ASCII without quotes and backslashes skips `JSON.stringify`. */
-function quoted(text: string | null): string {
-  if (text === null) return "null";
-  return needsNoEscape.test(text) ? `"${text}"` : JSON.stringify(text);
-}
-
-const needsNoEscape = /^[\x20\x21\x23-\x5b\x5d-\x7e]*$/;
 
 function defaultOutcome(tries: number, heldMs: number): Outcome {
   if (heldMs > 0) return "held";

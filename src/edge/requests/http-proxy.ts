@@ -100,7 +100,7 @@ export class HttpProxy implements RequestHandler {
       trace = newTraceparent();
       headers.push("traceparent", trace);
     }
-    if (record !== null) record.trace = trace;
+    record?.setTrace(trace, span !== null);
     const { epoch, generation } = backend.table;
     headers.push("x-request-id", requestId, "x-holdfast-edge", this.#context.edge);
     headers.push("x-holdfast-epoch", String(epoch), "x-holdfast-generation", String(generation));

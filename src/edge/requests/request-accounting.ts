@@ -31,6 +31,8 @@ export class RequestAccounting implements PendingRequest {
   heldMs = 0;
   stalledMs = 0;
   wasHeld = false;
+  /** The version of the service that has responded, if the topology declares it. */
+  version: string | null = null;
   /** An operator's order refuses the request, so its outcome does not count against the objectives. */
   isExcused = false;
   /** Until when a streamed request body made progress, or waited for the client. */
@@ -116,7 +118,10 @@ export class RequestAccounting implements PendingRequest {
     const { name, latencyTargetMs, isLongRunning } = this.#scope.class;
     if (this.#isCheck) counters.checkResponded(service, status);
     else if (this.isExcused) counters.excused(service, status);
-    else counters.clientErrorsOf(service).record(request.client, 500 <= status, now);
+    else {
+      counters.clientErrorsOf(service).record(request.client, 500 <= status, now);
+      if (this.version !== null) counters.versionResponded(service, this.version, status);
+    }
     const isUpload = request.call === null && hasStreamedBody(request);
     if (this.#isCheck || this.isExcused || isUpload || isLongRunning || this.#body === "events")
       counters.exemptFromLatency(service, tookMs / 1000);
@@ -141,9 +146,10 @@ export class RequestAccounting implements PendingRequest {
     if (this.#pending?.left(this, monotonicNow()))
       context.counters.clientErrorsOf(backend.name).record(request.client, true, monotonicNow());
     if (this.#uncounted !== null) this.#addToCounters(this.#uncounted, monotonicNow());
-    request.record?.finish(this.tries, this.heldMs);
+    request.record?.finish(this.tries, this.heldMs, this.version);
     request.span?.finish({
       service: backend.name,
+      version: this.version,
       epoch: backend.table.epoch,
       generation: backend.table.generation,
       tries: this.tries,

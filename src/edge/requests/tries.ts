@@ -162,6 +162,7 @@ export class Tries {
     const { context, backend, request, level } = this.#scope;
     const isFirst = ++this.#accounting.tries === 1;
     this.#tried.push(upstream);
+    request.record?.addTry(upstream.region);
     if (isResend) backend.retryCounter.resent(monotonicNow());
     const { tryTimeoutMs } = backend.route.rules;
     const isWrite = !request.safe;
@@ -211,6 +212,7 @@ export class Tries {
     if (hedgePercentile !== null && this.#mayHedge && !current.isLongPoll)
       backend.hedgeAfterMs = updatePercentile(backend.hedgeAfterMs, first.elapsedMs, hedgePercentile);
     this.abandonOther(current);
+    this.#accounting.version = current.version;
     if (request.record !== null) request.record.upstreamMs = current.elapsedMs;
     // A refusal may be one client's rate limit, and its time says nothing about capacity.
     if (status !== 503 && status !== 429) current.recordLatency(false);

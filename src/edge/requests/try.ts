@@ -27,6 +27,8 @@ export interface TryKind {
 
 export class Try extends Attempt {
   readonly target: Upstream;
+  /** The version of the service when the try began: a rollback may remove its target before it responds. */
+  readonly version: string | null;
   readonly isWrite: boolean;
   readonly kind: string;
   /** Whether the try counts in `pendingSlowTries` of its target. */
@@ -73,6 +75,7 @@ export class Try extends Attempt {
     this.#table = backend.table;
     this.#holdQueue = holdQueue;
     this.target = upstream;
+    this.version = backend.versionAt(upstream);
     this.#isRetry = isRetry;
     this.isWrite = isWrite;
     upstream.inFlight++;

@@ -79,6 +79,7 @@ const serviceRoute = z.object({
     .optional(),
   drained: z.array(target).optional(),
   relayed: z.array(target).optional(),
+  versions: z.record(z.string(), z.string()).optional(),
   routes: z.array(z.object({ host: z.string().optional(), prefix: z.string() })).optional(),
   grpc: z.object({ readOnly: z.array(z.string()), idempotent: z.array(z.string()) }).optional(),
   allow: z.array(z.string()),

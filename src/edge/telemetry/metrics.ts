@@ -164,9 +164,12 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_certificates_total: "Changed certificates, by outcome; alert on every refusal.",
   holdfast_edge_access_log_dropped_total:
     "Lines of the access log that were lost because the output was too slow.",
+  holdfast_edge_logs_dropped_total: "Log records that did not reach a collector.",
   holdfast_edge_spans_dropped: "Spans that the collector did not accept in time.",
   holdfast_edge_request_seconds: "Time from the request headers to the end of the response.",
   holdfast_edge_tries_total: "Upstream attempts that produced no response for the client, by outcome.",
+  holdfast_edge_version_requests_total:
+    "Responses that users got from a declared version of a service, by outcome.",
   holdfast_edge_version_seconds:
     "Time to the response headers, for attempts at a service that has two versions in a region.",
   holdfast_edge_version_failures_total:

@@ -1,9 +1,15 @@
 /** Reduces an edge's metrics to the outcomes of each service and data store, which agents read. */
-import { type EdgeCounters, latencyBoundsMs, noOutcomes } from "../../core/model/review/outcomes.ts";
+import {
+  type EdgeCounters,
+  latencyBoundsMs,
+  noOutcomes,
+  type VersionCounts,
+} from "../../core/model/review/outcomes.ts";
 import type { FamilySnapshot, HistogramSnapshot } from "./metrics.ts";
 
 type Count = "served" | "failed" | "abandoned" | "slow" | "waiting" | "oneClientErrors";
-type Row = Pick<EdgeCounters, "kind" | "name"> & Record<Count | "sumMs", number> & { slowerThan: number[] };
+type Row = Pick<EdgeCounters, "kind" | "name"> &
+  Record<Count | "sumMs", number> & { slowerThan: number[]; versions?: Record<string, VersionCounts> };
 
 const byOutcome = (labels: string) => /outcome="(\w+)"/.exec(labels)?.[1] as Count;
 const countOf: Readonly<Record<string, (labels: string) => Count>> = {
@@ -47,6 +53,8 @@ export function outcomesIn(families: readonly FamilySnapshot[]): readonly EdgeCo
     return row;
   };
   for (const { name, series } of families) {
+    if (name === "holdfast_edge_version_requests_total")
+      for (const [labels, value] of series) addVersion(rowOf(labels), labels, Number(value));
     const count = countOf[name];
     if (!count && !latencies.includes(name)) continue;
     const sign = subtracted.includes(name) ? -1 : 1;
@@ -56,6 +64,12 @@ export function outcomesIn(families: readonly FamilySnapshot[]): readonly EdgeCo
     }
   }
   return [...rows.values()].map((row) => ({ ...row, sumMs: Math.round(row.sumMs) }));
+}
+
+function addVersion(row: Row, labels: string, count: number): void {
+  const version = /\bversion="((?:[^"\\]|\\.)*)"/.exec(labels)?.[1]?.replace(/\\(.)/g, "$1") ?? "";
+  const counts = { served: 0, failed: 0, ...row.versions?.[version], [byOutcome(labels)]: count };
+  row.versions = { ...row.versions, [version]: counts };
 }
 
 function addLatencies(row: Row, { counts, sum }: HistogramSnapshot, sign: number): void {

@@ -7,6 +7,7 @@ import { newTraceparent } from "./trace-ids.ts";
 
 interface SpanResult {
   readonly service: string;
+  readonly version: string | null;
   readonly epoch: number;
   readonly generation: number;
   readonly tries: number;
@@ -72,7 +73,7 @@ export class RequestSpan {
     this.#status = status;
   }
 
-  finish({ service, epoch, generation, tries, heldMs }: SpanResult): void {
+  finish({ service, version, epoch, generation, tries, heldMs }: SpanResult): void {
     const { method, requestId, ...ids } = this.#start;
     this.#exporter.push({
       ...ids,
@@ -85,6 +86,7 @@ export class RequestSpan {
         "http.response.status_code": this.#status,
         "holdfast.request_id": requestId,
         "holdfast.service": service,
+        ...(version !== null && { "holdfast.service_version": version }),
         "holdfast.answered_by": this.#region,
         "holdfast.epoch": epoch,
         "holdfast.generation": generation,

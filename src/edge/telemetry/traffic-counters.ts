@@ -61,6 +61,8 @@ export class TrafficCounters {
   readonly #lastGroups = new Map<string, SeriesGroup>();
   readonly #pending = new Map<string, PendingRequests>();
   readonly #clientErrors = new Map<string, ClientErrors>();
+  /** Service -> version -> its counters. */
+  readonly #versions = new Map<string, Map<string, Readonly<Record<"served" | "failed", Counter>>>>();
 
   constructor(metrics: Metrics) {
     this.#metrics = metrics;
@@ -152,6 +154,18 @@ export class TrafficCounters {
     const created = this.#metrics.counter(errors, { ...labels, generation: counters.generation, code });
     counters.errors.set(code, created);
     return created;
+  }
+
+  /** Counts a response that a user got from a declared version. */
+  versionResponded(service: string, version: string, status: number): void {
+    let counters = this.#versions.get(service)?.get(version);
+    if (counters === undefined) {
+      const counter = (outcome: string) =>
+        this.#metrics.counter("holdfast_edge_version_requests_total", { service, version, outcome });
+      counters = { served: counter("served"), failed: counter("failed") };
+      this.#versions.set(service, new Map(this.#versions.get(service)).set(version, counters));
+    }
+    counters[outcomeOf(status)].add();
   }
 
   checkResponded(service: string, status: number): void {

@@ -68,6 +68,8 @@ export class ServiceBackend {
   readonly writes = new WriteLimiter();
   /** Address -> version, while a region runs two versions; otherwise null. */
   versions: ReadonlyMap<string, string> | null;
+  /** The targets of a canary release. */
+  #versionedTargets: readonly Target[];
   /** Whether a region keeps only a part of its requests, as during a gradual return. */
   isPartlyDrained: boolean;
   fault: TimedFault | null = null;
@@ -92,9 +94,17 @@ export class ServiceBackend {
     this.route = route;
     this.declaredRoute = route;
     this.versions = versionsOf(route);
+    this.#versionedTargets = route.targets.filter(({ version }) => version);
     this.rules = backendRules(route.traffic);
     this.#context = context;
     this.picker = new TargetPicker(context, route, this.rules, null);
+  }
+
+  /** The version of the service at `upstream`; null if the topology declares none. */
+  versionAt({ url, region }: Upstream): string | null {
+    for (const target of this.#versionedTargets)
+      if (target.url === url && target.region === region) return target.version ?? null;
+    return this.route.versions?.[region] ?? null;
   }
 
   get table(): RoutingTable {
@@ -219,6 +229,7 @@ export class ServiceBackend {
     this.isPartlyDrained = isPartlyDrained(route);
     this.route = route;
     this.versions = versionsOf(route);
+    this.#versionedTargets = route.targets.filter(({ version }) => version);
     this.rules = backendRules(route.traffic);
     const mayStayLocal = route.prefer?.overflowIn?.includes(this.#context.ownRegion);
     this.overflow = mayStayLocal ? (this.overflow ?? new Overflow()) : null;

@@ -17,6 +17,11 @@ const checks = z.array(
   z.looseObject({ service: text, name: text, region: text, failingMs: millis, problem: text }),
 );
 
+const versions = z
+  .record(text, z.looseObject({ served: count, failed: count }))
+  .optional()
+  .describe("responses by the declared version of the service");
+
 export const edgeReading = z.looseObject({
   edge: text,
   boot: text,
@@ -28,6 +33,7 @@ export const edgeReading = z.looseObject({
       waiting: count,
       oneClientErrors: count.optional(),
       slowerThan: z.array(count),
+      versions,
     }),
   ),
 });
@@ -51,7 +57,7 @@ export const outcomesResponse = z.looseObject({
       kind,
       name: text,
       regions: z
-        .array(outcomeCounts.extend({ region: text, waiting: count, failing: failing.optional() }))
+        .array(outcomeCounts.extend({ region: text, waiting: count, failing: failing.optional(), versions }))
         .describe("the last 15 s, by entry region"),
       budgetLeft: z.number().nullable().describe("share of the 30-day error budget; negative if overspent"),
       burns: z.array(

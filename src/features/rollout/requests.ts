@@ -99,6 +99,10 @@ export function beginRollout(
     );
   if (isTooNew(({ services }) => services.some(({ resolvers }) => resolvers), "resolvers"))
     return conflict('resolvers needs version 0.7.0 of every agent: "holdfast status" shows which to upgrade');
+  if (isTooNew(({ logs }) => logs !== undefined, "logs"))
+    return conflict(
+      'logs need version 0.7.0 of every agent and edge: "holdfast status" shows which to upgrade',
+    );
   const loser = serviceLosingRequests(topology.services, next.services);
   if (loser !== null)
     return conflict(

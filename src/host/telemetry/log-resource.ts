@@ -6,10 +6,12 @@ export function logResource(
   process: "agent" | "edge" | "fencer" | "run",
   version: string,
   region: string,
+  instance?: string,
 ): LogResource {
   return {
     "service.name": `holdfast-${process}`,
     "service.version": version,
+    ...(instance !== undefined && { "service.instance.id": instance }),
     ...(region !== "" && { "holdfast.region": region }),
   };
 }

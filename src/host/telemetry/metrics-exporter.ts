@@ -49,7 +49,7 @@ export class MetricsExporter {
       const body = {
         resourceMetrics: [{ resource, scopeMetrics: [{ scope: { name: "holdfast" }, metrics }] }],
       };
-      await postTo(this.#options, "/v1/metrics", JSON.stringify(body));
+      await postTo(this.#options.url, "/v1/metrics", JSON.stringify(body));
     } catch {
       // The process that supplies the metrics may be shutting down.
     }

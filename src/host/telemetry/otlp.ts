@@ -1,70 +1,108 @@
-/** OTLP over HTTP, in the JSON of protocol buffers: what spans and metrics have in common. */
+/** OTLP over HTTP, in the JSON of protocol buffers: what spans, metrics and logs have in common. */
+import type { IncomingMessage } from "node:http";
 import { request as requestTls, Agent as TlsAgent } from "node:https";
+import { messageOf } from "../../core/model/error-code.ts";
 import { systemTrustStore } from "../network/certificate-authorities.ts";
 import { Agent as PlainAgent, request as requestPlain } from "../network/http.ts";
 import { proxyFor } from "../network/proxy.ts";
 
 export interface Collector {
-  /** The base URL, such as `http://collector:4318`. A trailing `/v1/traces` or `/v1/metrics` is ignored. */
+  /** The base URL, such as `http://collector:4318`. A trailing `/v1/traces`, `/v1/metrics` or `/v1/logs` is ignored. */
   readonly url: string;
   /** Resource attributes, such as `service.name` and `service.version`. */
   readonly resource: Readonly<Record<string, string>>;
 }
 
-const timeoutMs = 5_000;
+export type SignalPath = "/v1/traces" | "/v1/metrics" | "/v1/logs";
+
+export type Delivery =
+  /** `rejected`: the items that the collector has discarded nevertheless. */
+  | { readonly kind: "accepted"; readonly rejected: number }
+  /** The same request may succeed later only if the collector was `unavailable`. */
+  | { readonly kind: "unavailable" | "refused"; readonly because: string };
+
+/** Source: OTLP specification, "Retryable Response Codes". */
+const retryableStatuses = [429, 502, 503, 504];
+/** Enough for a `partialSuccess`. */
+const responseCharsMax = 4096;
 /** Keep connections open, so that an export every second needs no new handshake. */
 const plain = new PlainAgent({ keepAlive: true });
 let tls: TlsAgent | undefined;
 
-/** Resolves with false if the collector did not take it in time. */
+/** Never rejects. */
 export async function postTo(
-  collector: Collector,
-  path: "/v1/traces" | "/v1/metrics",
+  base: string,
+  path: SignalPath,
   body: string,
-): Promise<boolean> {
-  const url = `${collector.url.replace(/\/*(\/v1\/(traces|metrics))?\/*$/, "")}${path}`;
+  timeoutMs = 5_000,
+): Promise<Delivery> {
+  const url = `${base.replace(/\/*(\/v1\/(traces|metrics|logs))?\/*$/, "")}${path}`;
   const signal = AbortSignal.timeout(timeoutMs);
-  const headers = { "content-type": "application/json" };
-  if (proxyFor(url) !== null) {
-    const sent = import("../network/external-fetch.ts").then(({ externalFetch }) =>
-      externalFetch(url, { method: "POST", headers, body, signal }),
-    );
-    return await sent.then(
-      (response) => response.arrayBuffer().then(() => response.ok),
-      () => false,
-    );
+  try {
+    const { status, text } = await (proxyFor(url) === null ? postDirectly : postByProxy)(url, body, signal);
+    const rejected = Number(/"rejected\w+"\s*:\s*"?(\d+)/.exec(text)?.[1] ?? 0);
+    if (status < 300) return { kind: "accepted", rejected };
+    return {
+      kind: retryableStatuses.includes(status) ? "unavailable" : "refused",
+      because: `status ${status}`,
+    };
+  } catch (error) {
+    return {
+      kind: "unavailable",
+      because: signal.aborted ? `no response in ${timeoutMs} ms` : messageOf(error),
+    };
   }
+}
+
+interface Response {
+  readonly status: number;
+  readonly text: string;
+}
+
+const headers = { "content-type": "application/json" };
+
+async function postByProxy(url: string, body: string, signal: AbortSignal): Promise<Response> {
+  const { externalFetch } = await import("../network/external-fetch.ts");
+  const response = await externalFetch(url, { method: "POST", headers, body, signal });
+  return { status: response.status, text: await response.text() };
+}
+
+/** `fetch` would cost a busy edge several times as much. */
+function postDirectly(url: string, body: string, signal: AbortSignal): Promise<Response> {
   if (url.startsWith("https:")) tls ??= new TlsAgent({ keepAlive: true, secureContext: systemTrustStore() });
-  // `fetch` would cost a busy edge several times as much.
   const bytes = Buffer.from(body);
   const options = { method: "POST", headers: { ...headers, "content-length": bytes.length }, signal };
-  return new Promise((resolve) => {
+  return new Promise((resolve, reject) => {
     const request = url.startsWith("https:")
       ? requestTls(url, { ...options, agent: tls })
       : requestPlain(url, { ...options, agent: plain });
-    request.once("response", (response) => {
-      const { statusCode = 500 } = response;
-      response.once("error", () => resolve(false)).once("end", () => resolve(statusCode < 300));
-      response.resume();
+    request.once("response", (response: IncomingMessage) => {
+      let text = "";
+      response.on("data", (chunk: Buffer) => {
+        if (text.length < responseCharsMax) text += chunk.toString("latin1", 0, responseCharsMax);
+      });
+      response.on("error", reject).once("end", () => resolve({ status: response.statusCode ?? 500, text }));
     });
-    request.once("error", () => resolve(false));
+    request.on("error", reject);
     request.end(bytes);
   });
 }
 
-export function attributesOf(values: Readonly<Record<string, string | number>>): readonly object[] {
-  return Object.entries(values).map(([key, value]) => ({
-    key,
-    value:
-      typeof value === "string"
-        ? { stringValue: value }
-        : Number.isInteger(value)
-          ? { intValue: String(value) }
-          : { doubleValue: value },
-  }));
+export type AttributeValue = string | number | boolean;
+
+export function attributesOf(values: Readonly<Record<string, AttributeValue>>): readonly object[] {
+  return Object.entries(values).map(([key, value]) => ({ key, value: anyValueOf(value) }));
+}
+
+function anyValueOf(value: AttributeValue): object {
+  if (typeof value === "boolean") return { boolValue: value };
+  if (typeof value === "string") return { stringValue: value };
+  if (Number.isSafeInteger(value)) return { intValue: String(value) };
+  // JSON has no infinity.
+  return Number.isFinite(value) ? { doubleValue: value } : { stringValue: String(value) };
 }
 
 /** Nanoseconds since 1970 as text: a number would lose the last digits. */
 export function nanosOf(ms: number): string {
-  return String(BigInt(Math.round(ms * 1_000)) * 1_000n);
+  return `${Math.round(ms * 1_000)}000`;
 }

@@ -1,8 +1,6 @@
-/**
- * Sends spans to an OpenTelemetry collector (OTLP over HTTP, as JSON). It never waits for the collector: what does not fit into a
- * bounded buffer is dropped and counted.
- */
-import { attributesOf, type Collector, nanosOf, postTo } from "./otlp.ts";
+/** Sends spans to an OpenTelemetry collector, without ever waiting for it (EXPORT-1). */
+import { ExportQueue } from "./export-queue.ts";
+import { attributesOf, type Collector, nanosOf } from "./otlp.ts";
 
 export interface Span {
   /** 32 hexadecimal digits. */
@@ -22,66 +20,34 @@ export interface Span {
 }
 
 const kinds = { internal: 1, server: 2, client: 3 } as const;
-const sendEveryMs = 1_000;
-const batchMax = 1_000;
-const waitingMax = 5_000;
 
 export class SpanExporter {
-  readonly #options: Collector;
-  readonly #timer: NodeJS.Timeout;
-  #waiting: Span[] = [];
-  #sending: Promise<void> | null = null;
+  readonly #queue: ExportQueue;
   dropped = 0;
 
-  constructor(options: Collector) {
-    this.#options = options;
-    this.#timer = setInterval(() => this.#flush(), sendEveryMs);
-    this.#timer.unref();
+  constructor({ url, resource }: Collector) {
+    const resourceText = JSON.stringify({ attributes: attributesOf(resource) });
+    this.#queue = new ExportQueue({
+      path: "/v1/traces",
+      envelope: (spans) =>
+        `{"resourceSpans":[{"resource":${resourceText},"scopeSpans":[{"scope":{"name":"holdfast"},"spans":[${spans}]}]}]}`,
+      pauseMs: 1_000,
+      retries: false,
+      onDropped: (count) => {
+        this.dropped += count;
+      },
+    });
+    this.#queue.sendTo([url]);
   }
 
   push(span: Span): void {
-    if (this.#waiting.length < waitingMax) this.#waiting.push(span);
-    else this.dropped++;
+    this.#queue.push(JSON.stringify(encoded(span)));
   }
 
   /** Sends the rest, within `withinMs`. */
-  async close(withinMs: number): Promise<void> {
-    clearInterval(this.#timer);
-    const deadline = new Promise<void>((resolve) => setTimeout(resolve, withinMs).unref());
-    const rest = (async () => {
-      await this.#sending;
-      while (this.#waiting.length > 0) {
-        this.#flush();
-        await this.#sending;
-      }
-    })();
-    await Promise.race([rest, deadline]);
+  close(withinMs: number): Promise<void> {
+    return this.#queue.flush(withinMs);
   }
-
-  #flush(): void {
-    if (this.#sending !== null || this.#waiting.length === 0) return;
-    const spans = this.#waiting.splice(0, batchMax);
-    this.#sending = this.#send(spans).finally(() => {
-      this.#sending = null;
-    });
-  }
-
-  async #send(spans: readonly Span[]): Promise<void> {
-    const body = JSON.stringify(requestOf(spans, this.#options.resource));
-    if (!(await postTo(this.#options, "/v1/traces", body))) this.dropped += spans.length;
-  }
-}
-
-/** `ExportTraceServiceRequest` in the JSON of protocol buffers. */
-function requestOf(spans: readonly Span[], resource: Collector["resource"]): object {
-  return {
-    resourceSpans: [
-      {
-        resource: { attributes: attributesOf(resource) },
-        scopeSpans: [{ scope: { name: "holdfast" }, spans: spans.map(encoded) }],
-      },
-    ],
-  };
 }
 
 function encoded(span: Span): object {

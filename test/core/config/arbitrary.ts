@@ -435,6 +435,12 @@ export const topologyArb: fc.Arbitrary<Omit<Topology, "digest">> = fc.noShrink(
       ...(isTraced && {
         tracing: { collector: "http://10.1.0.9:4318", share: 0.25 },
         metrics: { collector: "http://10.1.0.9:4318", everyMs: 30_000 },
+        logs: {
+          collector: "http://10.1.0.9:4318",
+          fallback: "https://u:p@logs.example.com/otlp",
+          share: 0.25,
+          include: ["query"],
+        },
       }),
     };
   }),

@@ -32,6 +32,7 @@ export function writeTopology(topology: Omit<Topology, "digest">, comment = ""):
           ? { etcd: { endpoints: topology.store.endpoints } }
           : { embedded: { path: topology.store.path } },
       ...(topology.tracing && { tracing: topology.tracing }),
+      ...(topology.logs && { logs: topology.logs }),
       ...(topology.metrics && {
         metrics: {
           collector: topology.metrics.collector,

@@ -98,6 +98,17 @@ test("an unproven version gets no requests while another region is lost or drain
   }
 });
 
+test("a table names each region's declared version, also without a canary", () => {
+  const services = topology.services.map((one) => ({
+    ...one,
+    endpoints: one.endpoints.map((endpoint) =>
+      endpoint.region === "west" ? { ...endpoint, version: "1" } : endpoint,
+    ),
+  }));
+  assert.deepEqual(compile({ topology: { ...topology, services } }).services.orders?.versions, { west: "1" });
+  assert.equal(compile({ topology }).services.orders?.versions, undefined);
+});
+
 test("if the old version is down, its requests go to other regions, not to the canary", () => {
   const table = tableWith([trial(10)]);
   const old =

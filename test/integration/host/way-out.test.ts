@@ -159,8 +159,8 @@ test("notifications, DNS updates, logins and spans use the proxy, and trust the 
   const provider = { issuer: service.at, clientId: "holdfast", claim: "email", groups: {} };
   await assert.rejects(claimsOf(systemClock, provider, { idToken: "no token" }), /is not accepted/);
   const hosted = `${service.at.replace("//", "//123:key@")}/otlp/`;
-  assert.equal(await postTo({ url: hosted, resource: {} }, "/v1/traces", "{}"), true);
-  assert.equal(await postTo({ url: `${service.at}/v1/traces`, resource: {} }, "/v1/metrics", "{}"), true);
+  assert.equal((await postTo(hosted, "/v1/traces", "{}")).kind, "accepted");
+  assert.equal((await postTo(`${service.at}/v1/traces`, "/v1/metrics", "{}")).kind, "accepted");
   assert.deepEqual(service.logins, [
     `/hook Basic ${Buffer.from("me:p@ss").toString("base64")}`,
     "/zones Bearer a-token",

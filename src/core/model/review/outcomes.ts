@@ -20,6 +20,9 @@ export interface OutcomeCounts {
   readonly sumMs: SpanMs;
 }
 
+/** The responses of one version of a service. The edge's own and cached responses have no version. */
+export type VersionCounts = Pick<OutcomeCounts, "served" | "failed">;
+
 /** An edge's counters for one subject, since the edge started. `slow` refers to the latency targets of traffic classes. */
 export interface EdgeCounters extends OutcomeSubject, OutcomeCounts {
   /** Requests that are overdue now. */
@@ -28,6 +31,8 @@ export interface EdgeCounters extends OutcomeSubject, OutcomeCounts {
   readonly oneClientErrors?: number;
   /** For each of `latencyBoundsMs`, the number of responses that took longer. */
   readonly slowerThan: readonly number[];
+  /** Absent if the topology declares no version, and before 0.7.0. */
+  readonly versions?: Readonly<Record<string, VersionCounts>>;
 }
 
 export interface EdgeReading {
@@ -63,6 +68,8 @@ export interface RegionOutcomes extends OutcomeCounts {
   readonly waiting: number;
   /** Present while too many requests fail or wait. Its counts cover that whole period. */
   readonly failing?: Failing;
+  /** The declared versions of the service that have responded. */
+  readonly versions?: Readonly<Record<string, VersionCounts>>;
 }
 
 export interface Failing {

@@ -16,12 +16,23 @@ export function describeRegions(
   ];
 }
 
-/** `196 served, 4 failed, mean 12 ms` */
+/** `196 served, 4 failed, mean 12 ms (version 2.0: 180 served; version 2.1: 16 served, 4 failed)` */
 export function describeOutcomes(outcomes: RegionOutcomes): string {
   const { served, failed, sumMs } = outcomes;
   const others = (["slow", "failed", "abandoned", "waiting"] as const).filter((count) => 0 < outcomes[count]);
   const mean = served + failed === 0 ? [] : [`mean ${describeSpan(sumMs / (served + failed))}`];
-  return [`${served} served`, ...others.map((count) => `${outcomes[count]} ${count}`), ...mean].join(", ");
+  const counts = [`${served} served`, ...others.map((count) => `${outcomes[count]} ${count}`), ...mean];
+  return `${counts.join(", ")}${describeVersions(outcomes)}`;
+}
+
+function describeVersions({ versions = {} }: RegionOutcomes): string {
+  const all = Object.entries(versions).sort(([a], [b]) => (a < b ? -1 : 1));
+  const texts = all.map(([version, { served, failed }]) =>
+    all.length === 1
+      ? `version ${version}`
+      : `version ${version}: ${served} served${0 < failed ? `, ${failed} failed` : ""}`,
+  );
+  return texts.length === 0 ? "" : ` (${texts.join("; ")})`;
 }
 
 export function describeSubject({ kind, name }: SubjectOutcomes): string {

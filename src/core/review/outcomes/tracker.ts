@@ -21,6 +21,7 @@ import { minuteMs } from "./buckets.ts";
 import { burnsOf } from "./burn.ts";
 import { advance, budgetLeft, type Ledger, noteFailover, prune } from "./ledger.ts";
 import { failingShare, RecentOutcomes } from "./recent.ts";
+import { RecentVersions } from "./versions.ts";
 
 export interface TrackedSubject extends OutcomeSubject {
   readonly dataStores: readonly StoreName[];
@@ -59,6 +60,7 @@ export class OutcomeTracker {
   readonly #recent = new Map<RegionName, RecentOutcomes>();
   /** The last value of each edge's counter. */
   readonly #oneClientErrors = new Map<EdgeName, number>();
+  readonly #versions = new RecentVersions();
   readonly #epochs = new Map<StoreName, number>();
   #failover: { readonly from: WallMs; readonly seenAt: InstantMs } | null = null;
   #budget: Pick<SubjectOutcomes, "budgetLeft" | "burns"> = { budgetLeft: null, burns: [] };
@@ -80,6 +82,7 @@ export class OutcomeTracker {
     const slow = (bound === null ? counters?.slow : counters?.slowerThan.at(bound)) ?? 0;
     const counts = { ...sumOutcomes([counters ?? noOutcomes]), slow };
     const added = advance(this.ledger, { name: edge, region }, { boot, uptimeMs, counts }, now.wall);
+    this.#versions.add({ edge, region, boot, uptimeMs, at: now.at, totals: counters?.versions ?? {} });
     if (!counters) return;
     const recent = this.#recent.get(region) ?? new RecentOutcomes();
     this.#recent.set(region, recent);
@@ -123,7 +126,11 @@ export class OutcomeTracker {
     const { kind, name, objectives } = this.subject;
     const isExcused = this.ledger.failovers.some(({ from, to }) => from <= now.wall && now.wall <= to);
     const regions = [...this.#recent]
-      .map(([region, recent]) => ({ region, ...recent.view(1 - objectives.availability, isExcused, now.at) }))
+      .map(([region, recent]) => ({
+        region,
+        ...recent.view(1 - objectives.availability, isExcused, now.at),
+        ...this.#versions.view(region, now.at),
+      }))
       .filter((one) => one.failing || 0 < totalIn(one) + one.waiting)
       .sort((a, b) => (a.region < b.region ? -1 : 1));
     return { kind, name, regions: weighed(regions, 1 - objectives.availability), ...this.#budget };
