@@ -44,6 +44,7 @@ export const formats = {
   "backup-requests": "0.6.0",
   "region-votes": "0.7.0",
   "declared-routes": "0.7.0",
+  "read-your-writes": "0.7.0",
   silences: "0.7.0",
   branches: "0.7.0",
   retention: "0.7.0",
@@ -66,6 +67,7 @@ const edgeFormats: ReadonlySet<string> = new Set<FormatName>([
   "member-targets",
   "session-risks",
   "declared-routes",
+  "read-your-writes",
   "logs",
   "singletons",
 ]);

@@ -11,6 +11,7 @@ import { hasServiceChecks } from "../../core/model/synthetic-check.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { hasRoutes } from "../../core/model/traffic/routes.ts";
 import { hasNonVotingRegion, votersOf } from "../../core/model/voters.ts";
+import { storesWithLocalReads } from "../../core/traffic/distance/own-writes.ts";
 import { followsPrimary } from "../../core/traffic/distance/placement.ts";
 import { serviceLosingRequests } from "../../core/traffic/service.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -92,6 +93,10 @@ export function beginRollout(
   if (isTooNew(hasDeclaredRoutes, "declared-routes"))
     return conflict(
       'longRunning and readOnly classes need version 0.7.0 of every agent and edge: "holdfast status" shows which to upgrade',
+    );
+  if (isTooNew((each) => 0 < storesWithLocalReads(each).size, "read-your-writes"))
+    return conflict(
+      'readYourWrites needs version 0.7.0 of every agent and edge: "holdfast status" shows which to upgrade',
     );
   if (isTooNew(continuesWithoutStandby, "asynchronous-strict"))
     return conflict(

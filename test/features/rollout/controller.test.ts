@@ -154,24 +154,31 @@ test("a released cluster can be removed from the topology", async () => {
   assert.equal(await apply("released"), "answered");
 });
 
-test("a topology with a singleton is refused while an agent cannot read it", async () => {
-  const text = newText.replace(/^ {2}members:/m, "  singletons: [{ run: cron }]\n$&");
-  const apply = async (unread: string) => {
-    const { agent, rollout } = agentOf(1, ["west", "central"]);
-    agent.reads = agent.reads.filter((name) => name !== unread);
-    const body = {
-      act: "apply",
-      text,
-      after: topology.digest,
-      confirmWithinMs: 0,
-      by: "ann",
-      why: "",
-    } as const;
-    return [(await rollout.change(body, AbortSignal.timeout(5000))).kind, agent.written.length];
-  };
-  assert.deepEqual(await apply("singletons"), ["refused", 0]);
-  assert.deepEqual(await apply(""), ["answered", 1]);
-});
+const withNewFields = {
+  singletons: newText.replace(/^ {2}members:/m, "  singletons: [{ run: cron }]\n$&"),
+  "read-your-writes": newText
+    .replace(/^ {2}dataStores:/m, "  balance: { regions: writes-follow-primary, readYourWrites: true }\n$&")
+    .replace(/^ {2}tcp:/m, `  tcpReads: { ${topology.dataStores[0]?.name}: "127.0.0.1:7999" }\n$&`),
+};
+
+for (const [format, text] of Object.entries(withNewFields))
+  test(`a topology with ${format} is refused while an agent cannot read it`, async () => {
+    const apply = async (unread: string) => {
+      const { agent, rollout } = agentOf(1, ["west", "central"]);
+      agent.reads = agent.reads.filter((name) => name !== unread);
+      const body = {
+        act: "apply",
+        text,
+        after: topology.digest,
+        confirmWithinMs: 0,
+        by: "ann",
+        why: "",
+      } as const;
+      return [(await rollout.change(body, AbortSignal.timeout(5000))).kind, agent.written.length];
+    };
+    assert.deepEqual(await apply(format), ["refused", 0]);
+    assert.deepEqual(await apply(""), ["answered", 1]);
+  });
 
 test("an agent keeps its topology during a control store outage, because it could not renew a lease afterwards", async () => {
   const { agent, rollout } = agentOf(1);
