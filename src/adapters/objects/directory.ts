@@ -4,6 +4,7 @@ import { link, mkdir, open, readdir, readFile, rm, rmdir, stat } from "node:fs/p
 import { dirname, join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { userName } from "../../host/accounts.ts";
+import { ifMissing } from "../../host/files/missing.ts";
 import { makeId } from "../../host/random.ts";
 import type { ObjectInfo, Objects } from "../../ports/objects.ts";
 
@@ -144,7 +145,9 @@ export class DirectoryObjects implements Objects {
         // "0" follows "/", so nothing below this name comes after `after` either.
         if (!name.startsWith(prefix) || entry.startsWith(".") || `${name}0` <= after) continue;
         signal?.throwIfAborted();
-        const stats = await stat(join(this.#root, name)).catch(() => null);
+        const stats = await stat(join(this.#root, name))
+          .catch(ifMissing(null))
+          .catch((error) => Promise.reject(this.#failure(error)));
         if (stats?.isDirectory()) await visit(`${name}/`);
         else if (stats && after < name) {
           isInOrder &&= (found.at(-1)?.name ?? "") < name;

@@ -148,7 +148,7 @@ function bootstrappedAt(
     // PostgreSQL writes the target of a recovery into the last line of the history.
     .findLast(
       ({ history, epoch, parent }) =>
-        /LSN \S+\s*$/.test(history) && epoch < Math.max(2, all.get(parent ?? "")?.epoch ?? 0),
+        epoch < Math.max(2, all.get(parent ?? "")?.epoch ?? 0) && /LSN \S+\s*$/.test(history),
     );
   const cluster = [...all.values()].filter(({ systemId }) => systemId === record.systemId);
   return restarted?.startedAt ?? Math.min(...cluster.map(({ startedAt }) => startedAt));

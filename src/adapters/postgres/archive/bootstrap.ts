@@ -3,12 +3,14 @@
  * empty directory, marked as a cluster that awaits adoption. Its agent makes it the first primary, and the
  * other members clone it.
  */
+
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { defaultDatabase, defaultRole } from "../../../core/model/database/postgres.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { secondLoginOf } from "../../../core/model/secrets.ts";
 import type { Member } from "../../../core/model/topology.ts";
+import { ifMissing } from "../../../host/files/missing.ts";
 import { stateDirectoryOf } from "../adopt/adopt.ts";
 import { findOsUser } from "../server/os-user.ts";
 import { majorOf } from "../server/process/binaries.ts";
@@ -25,7 +27,7 @@ import { makeMemberData, moveIntoDataDir } from "./restored.ts";
 export async function requireEmpty(member: Member): Promise<void> {
   const state = stateDirectoryOf(member);
   const { floor = 0, incarnation = null } = JSON.parse(
-    await readFile(join(state, "member.json"), "utf8").catch(() => "{}"),
+    await readFile(join(state, "member.json"), "utf8").catch(ifMissing("{}")),
   ) as Partial<MemberFileState>;
   const because = await requireNoForeignFiles(member.dataDir, member.name).then(
     () => (floor > 0 || incarnation !== null ? `it has already taken part in epoch ${floor}` : ""),

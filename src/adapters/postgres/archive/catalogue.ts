@@ -16,7 +16,11 @@ import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { manifestFile } from "../replication/base-backup.ts";
 import { parseHistory } from "../replication/local-timeline.ts";
+import { forEachConcurrently } from "./concurrently.ts";
 import { listStoredWal } from "./wal-listing.ts";
+
+/** An archive has a record for every promotion, and may be far away. */
+const readsAtATime = 16;
 
 export interface Catalogue {
   /** ID -> record, roughly in the order of their start. Only `readHistory` tells which is the latest. */
@@ -38,12 +42,13 @@ export async function readHistory(place: Objects, signal: AbortSignal, served?: 
   const contested = catalogue.backups
     .map((backup) => (backup.branch === undefined ? namesakesOf(backup, all) : []))
     .flatMap((namesakes) => (namesakes.length > 1 ? namesakes : []));
-  const facts: BranchFacts[] = [];
+  const extents = new Map<string, Extent | undefined>();
   // Most WAL leads to the latest branch, and need not be listed.
-  for (const one of all) {
+  await forEachConcurrently(all, readsAtATime, signal, async (one) => {
     const from = contested.includes(one) ? 0 : one === latest ? null : (firstForkOf(one.id, all) ?? 0);
-    facts.push({ ...one, extent: from === null ? undefined : await readExtent(place, one, from, signal) });
-  }
+    if (from !== null) extents.set(one.id, await readExtent(place, one, from, signal));
+  });
+  const facts = all.map((one) => ({ ...one, extent: extents.get(one.id) }));
   return buildHistory(facts, catalogue.backups, served);
 }
 
@@ -73,9 +78,14 @@ export async function readCatalogue(place: Objects, signal: AbortSignal): Promis
   return { timelines, backups: [...backups.values()].sort((a, b) => a.takenAt - b.takenAt) };
 }
 
-/** Leaves out the records of backups, which have 4 MB for each terabyte. */
-export async function readTimelines(place: Objects, signal: AbortSignal): Promise<Catalogue["timelines"]> {
-  const timelines = await readRecords<ArchivedTimeline>(place, "timelines", signal);
+/** Leaves out the records of backups, which have 4 MB for each terabyte. With `number`, reads only the timelines that have it. */
+export async function readTimelines(
+  place: Objects,
+  signal: AbortSignal,
+  number?: number,
+): Promise<Catalogue["timelines"]> {
+  const isWanted = (id: string) => number === undefined || timelineOf(id) === number;
+  const timelines = await readRecords<ArchivedTimeline>(place, "timelines", signal, isWanted);
   const parents = new Set([...timelines.values()].map(({ parent }) => parent));
   // Hosts with different clocks have written them: one that another has followed is never the last.
   const isOver = (id: string) => (parents.has(id) ? 0 : 1);
@@ -86,13 +96,34 @@ async function readRecords<T extends { readonly schema: 1 }>(
   place: Objects,
   folder: "timelines" | "backups",
   signal: AbortSignal,
+  isWanted = (_id: string) => true,
 ): Promise<ReadonlyMap<string, T>> {
-  const found = new Map<string, T>();
-  for (const { name } of await place.list(`${folder}/`, signal)) {
+  const ids = (await place.list(`${folder}/`, signal)).flatMap(({ name }) => {
     const id = name.slice(folder.length + 1, -".json".length);
-    if (name !== recordName(folder, id)) continue;
-    const record = await readRecord<T>(place, name, signal);
+    return name === recordName(folder, id) && isWanted(id) ? [id] : [];
+  });
+  const found = new Map<string, T>();
+  await forEachConcurrently(ids, readsAtATime, signal, async (id) => {
+    const record = await readRecord<T>(place, recordName(folder, id), signal);
     if (record !== null) found.set(id, record);
+  });
+  return new Map(ids.filter((id) => found.has(id)).map((id) => [id, found.get(id) as T]));
+}
+
+/** Reads the timeline `id`, and only those of its ancestors that have WAL from the segment of `from` on. */
+export async function readTimelinesSince(
+  place: Objects,
+  id: string,
+  from: Lsn,
+  signal: AbortSignal,
+): Promise<Catalogue["timelines"]> {
+  const found = new Map<string, ArchivedTimeline>();
+  for (let at: string | null = id; at !== null && !found.has(at); ) {
+    const record: ArchivedTimeline | null = await readRecord(place, recordName("timelines", at), signal);
+    if (record === null) break;
+    found.set(at, record);
+    const begin = parseHistory(record.timeline, record.history).at(-1)?.begin ?? 0;
+    at = from - (from % record.segmentBytes) < begin ? record.parent : null;
   }
   return found;
 }

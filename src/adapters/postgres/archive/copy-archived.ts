@@ -52,7 +52,7 @@ export async function findArchivedCopy(
   for (const { objects: place, isHere } of places) {
     if (!isHere && !isOnly) continue;
     // Another branch may have the same number, and after two recoveries even the same epoch (HISTORY-1).
-    const timelines = await readTimelines(place, signal).catch(() => []);
+    const timelines = await readTimelines(place, signal, timeline).catch(() => []);
     const [served, ...others] = [...timelines].flatMap(([id, one]) =>
       one.systemId === systemId && one.timeline === timeline && one.epoch === epoch ? [id] : [],
     );

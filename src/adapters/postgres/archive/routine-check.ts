@@ -9,7 +9,7 @@ import { formatLsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import { anySignal } from "../../../host/any-signal.ts";
 import type { Objects } from "../../../ports/objects.ts";
-import { lineageOf, readRecord, readTimelines } from "./catalogue.ts";
+import { lineageOf, readRecord, readTimelinesSince } from "./catalogue.ts";
 import { forEachConcurrently } from "./concurrently.ts";
 import { segmentsFrom, settlesWithinMs } from "./segments.ts";
 import type { StoredWal } from "./wal-listing.ts";
@@ -36,11 +36,11 @@ export async function checkArchive(
   signal: AbortSignal,
 ): Promise<string> {
   const look = async () => {
-    const timelines = await readTimelines(place, signal);
+    const backup = await readRecord<ArchivedBackup>(place, recordName("backups", name), signal);
+    const timelines = await readTimelinesSince(place, upTo.timeline, backup?.begin ?? upTo.position, signal);
     // Without the record of its timeline nothing more is shipped, and the status says so.
     const { segmentBytes } = timelines.get(upTo.timeline) ?? {};
     if (segmentBytes === undefined) return "";
-    const backup = await readRecord<ArchivedBackup>(place, recordName("backups", name), signal);
     if (backup === null) return `${place.title} lacks the base backup ${name}`;
     if ((await place.list(`base/${name}/`, signal)).length < backup.files.flatMap(({ sums }) => sums).length)
       return `${place.title} lacks pieces of the base backup ${name}`;

@@ -139,7 +139,7 @@ export async function findChild(
   start: BranchStart,
   signal: AbortSignal,
 ): Promise<string | null> {
-  const timelines = await readTimelines(place, signal);
+  const timelines = await readTimelines(place, signal, timeline);
   const same = [...timelines].filter(
     ([, one]) => one.parent === parent && one.timeline === timeline && isSameStart(startOfBranch(one), start),
   );

@@ -26,7 +26,7 @@ export function historyFilesWithoutWal(dataDir: string, end: Lsn): readonly stri
   const current = newestHistoryWithWal(directory, end).at(-1)?.timeline ?? 1;
   const newestUsed = Math.max(current, readControlFile(dataDir)?.timeline ?? Number.POSITIVE_INFINITY);
   return directory.histories
-    .map((history) => history.at(-1)?.timeline ?? 1)
+    .map(({ timeline }) => timeline)
     .filter((timeline) => newestUsed < timeline)
     .map((timeline) => join(dataDir, "pg_wal", historyFileName(timeline)));
 }
@@ -34,8 +34,19 @@ export function historyFilesWithoutWal(dataDir: string, end: Lsn): readonly stri
 interface WalDirectory {
   readonly files: ReadonlySet<string>;
   /** Newest first, as in the history files. The last one is that of the control file's timeline, if it has no file. */
-  readonly histories: readonly (readonly TimelineRange[])[];
+  readonly histories: readonly LazyHistory[];
   readonly segmentBytes: number;
+}
+
+/** Every promotion leaves a file with all earlier ones in it, and usually only the newest is needed. */
+interface LazyHistory {
+  readonly timeline: number;
+  read(): readonly TimelineRange[];
+}
+
+function lazyHistory(timeline: number, readText: () => string): LazyHistory {
+  let ranges: readonly TimelineRange[] | undefined;
+  return { timeline, read: () => (ranges ??= parseHistory(timeline, readText())) };
 }
 
 function readWalDirectory(dataDir: string): WalDirectory {
@@ -45,10 +56,10 @@ function readWalDirectory(dataDir: string): WalDirectory {
     .filter((name) => /^[0-9A-F]{8}\.history$/.test(name))
     .map((name) => Number.parseInt(name, 16))
     .toSorted((a, b) => b - a)
-    .map((timeline) => parseHistory(timeline, readHistoryFile(walDir, timeline)));
+    .map((timeline) => lazyHistory(timeline, () => readHistoryFile(walDir, timeline)));
   // Timeline 1 has no file, and a later one may have lost its file.
   const { timeline } = readControlFile(dataDir) ?? { timeline: 1 };
-  const first = files.has(historyFileName(timeline)) ? [] : [parseHistory(timeline, "")];
+  const first = files.has(historyFileName(timeline)) ? [] : [lazyHistory(timeline, () => "")];
   return { files, histories: [...fromFiles, ...first], segmentBytes: segmentSize(walDir) };
 }
 
@@ -56,10 +67,10 @@ function newestHistoryWithWal(
   { files, histories, segmentBytes }: WalDirectory,
   end: Lsn,
 ): readonly TimelineRange[] {
-  const truncated = histories.map((history) => truncateHistory(history, end));
   const hasWal = (history: readonly TimelineRange[]) =>
     files.has(segmentName(history.at(-1)?.timeline ?? 1, Math.max(0, end - 1), segmentBytes));
-  return truncated.find(hasWal) ?? truncated[0] ?? [];
+  const newest = histories.find(({ read }) => hasWal(truncateHistory(read(), end))) ?? histories[0];
+  return newest ? truncateHistory(newest.read(), end) : [];
 }
 
 /**

@@ -14,6 +14,7 @@ import { existsSync } from "node:fs";
 import { link, readdir, readFile, rename, rm, symlink } from "node:fs/promises";
 import { join } from "node:path";
 import type { SpanMs } from "../../../core/model/time.ts";
+import { ifMissing } from "../../../host/files/missing.ts";
 import { noFollow } from "../../../host/files/no-follow.ts";
 import { BackgroundTask } from "../background-task.ts";
 import { runTool } from "../server/process/postmaster.ts";
@@ -42,7 +43,7 @@ export async function saveUnarchivedWal(server: Server): Promise<void> {
   if (archiveCommandOf(server) === "") return;
   const walDir = join(server.dataDir, "pg_wal");
   // The directory may be missing: PostgreSQL recreates it.
-  const statusFiles = await readdir(join(walDir, "archive_status")).catch(() => []);
+  const statusFiles = await readdir(join(walDir, "archive_status")).catch(ifMissing([]));
   const ready = statusFiles.filter((name) => name.endsWith(".ready"));
   if (ready.length === 0) return;
   const { account, stateDir } = server.context;

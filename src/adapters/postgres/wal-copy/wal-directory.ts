@@ -2,10 +2,12 @@
  * Stores WAL without a database, in one file per segment, named after its start position. It is append-only,
  * except for truncating WAL that the next primary does not have.
  */
+
 import { closeSync, openSync, readSync } from "node:fs";
 import { type FileHandle, mkdir, open, readdir, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
+import { ifMissing } from "../../../host/files/missing.ts";
 import { findFirstRecord, readRecords, type WalSource } from "../replication/wal-reader.ts";
 import { syncDirectory } from "../server/storage/durable-file.ts";
 
@@ -66,7 +68,7 @@ export class WalDirectory {
     if (this.#open?.begin === begin) return this.#open.file;
     await this.close();
     const path = join(this.path, fileName(begin));
-    const isNew = (await stat(path).catch(() => null)) === null;
+    const isNew = (await stat(path).catch(ifMissing(null))) === null;
     const file = await open(path, isNew ? "w" : "r+", 0o600);
     this.#open = { begin, file };
     if (isNew) await syncDirectory(this.path);

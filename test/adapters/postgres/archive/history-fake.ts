@@ -24,8 +24,8 @@ interface Data {
 }
 
 /** `isLegacy`: backups do not name their branch, as before 0.7.0. */
-export function fakeEngine(root: string, isLegacy: boolean): Engine {
-  let now = Date.UTC(2026, 11, 1, 12);
+export function fakeEngine(root: string, isLegacy: boolean, startsAt = Date.UTC(2026, 11, 1, 12)): Engine {
+  let now = startsAt;
   const signal = new AbortController().signal;
   const place = new PackedObjects(memoryObjects(() => now));
   const rowsByTime = new Map<number, number>();
@@ -148,6 +148,8 @@ export function fakeEngine(root: string, isLegacy: boolean): Engine {
 }
 
 const segmentsMax = 24;
+/** Each data directory gets its own files, which would be a gigabyte for a history of 500 promotions. */
+const historyFilesMax = 32;
 
 function serverIn(dataDir: string, { timeline, history }: Data): Server {
   for (const name of ["global", "pg_wal"]) mkdirSync(join(dataDir, name));
@@ -157,7 +159,7 @@ function serverIn(dataDir: string, { timeline, history }: Data): Server {
   writeFileSync(join(dataDir, "global", "pg_control"), control);
   const lines = history.split(/(?<=\n)/);
   for (const [index, range] of parseHistory(timeline, history).entries())
-    if (index > 0)
+    if (index > Math.max(0, lines.length - historyFilesMax))
       writeFileSync(join(dataDir, "pg_wal", historyFileName(range.timeline)), lines.slice(0, index).join(""));
   const conf = { member: { name: "pg" }, store: { name: "orders-db", members: [] } };
   return { dataDir, context: { conf, binaries: { major: 15 } }, files: {} } as unknown as Server;

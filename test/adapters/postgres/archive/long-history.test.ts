@@ -1,78 +1,11 @@
 /** Histories that reach beyond the retention period, or that stop in the middle of a promotion. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { findArchiveReach } from "../../../../src/adapters/postgres/archive/newest-wal.ts";
-import { planRestore } from "../../../../src/adapters/postgres/archive/plan-restore.ts";
-import { pruneArchive } from "../../../../src/adapters/postgres/archive/prune.ts";
-import { WalShipper } from "../../../../src/adapters/postgres/archive/ship.ts";
-import { verifyArchive } from "../../../../src/adapters/postgres/archive/verify.ts";
-import type { ArchivedUpTo } from "../../../../src/core/model/archive.ts";
-import { fakeEngine } from "./history-fake.ts";
-import type { Standby } from "./history-model.ts";
+import { checkArchive } from "../../../../src/adapters/postgres/archive/routine-check.ts";
+import { day, deploy, hour, promoteOften } from "./fake-deployment.ts";
 
-const [hour, day] = [3_600_000, 86_400_000];
 const signal = new AbortController().signal;
-
-/** A data store with `keep: 14d`, which has its first base backup. Each write adds the next row. */
-async function deploy(t: TestContext, keepMonths = 12) {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-long-history-"));
-  t.after(() => rmSync(root, { recursive: true, force: true }));
-  const engine = fakeEngine(root, false);
-  const { place, now } = engine;
-  let database = await engine.create();
-  let writer = { member: "pg", incarnation: "0", epoch: 1 };
-  let upTo: ArchivedUpTo | null = null;
-  let [rows, promotions] = [0, 0];
-  const served = () => upTo?.timeline ?? "";
-  const ship = async (isDone = () => false) => {
-    const { server, end, timeline } = await database.inspect();
-    // PostgreSQL has recycled all but the last three segments.
-    const walDir = join(server.dataDir, "pg_wal");
-    const files = readdirSync(walDir).filter((name) => name.length === 24);
-    for (const name of files.sort().slice(0, -3)) rmSync(join(walDir, name));
-    const shipper = new WalShipper(server, now);
-    for (let isComplete = false; !isComplete && !isDone(); )
-      ({ upTo, isComplete } = await shipper.ship({ place, upTo, end, timeline, writer }, signal));
-  };
-  const store = {
-    place,
-    copy: () => database.copy(),
-    end: async () => (await database.inspect()).end,
-    prune: () => pruneArchive(place, 14 * day, now(), signal, keepMonths, served()),
-    /** Resolves with a time just after the write. */
-    async write(afterMs: number, paddingShare = 1) {
-      await engine.pass(afterMs);
-      await database.write(++rows, paddingShare);
-      await ship();
-      return now() + 1;
-    },
-    /** Resolves with the end of the backup. */
-    async backUp() {
-      await database.backUp({ branch: served(), epoch: writer.epoch }, "pg");
-      await ship();
-      await store.prune();
-      return now();
-    },
-    /** `isCutOff`: the destination gets the record of the new branch, and none of its WAL. */
-    async promote(standby: Standby, { epoch = writer.epoch + 1, isCutOff = false } = {}) {
-      await engine.pass(60_000);
-      database = await standby.promote(epoch);
-      writer = { member: "pg", incarnation: String(++promotions), epoch };
-      await ship(() => isCutOff && served().endsWith(`-${promotions}`));
-    },
-    restore: async (to: number | null) =>
-      engine.restore(await planRestore(place, to, signal, { served: served() })),
-    rowsAt: async (to: number | null) =>
-      engine.rowsOf(await planRestore(place, to, signal, { served: served() })),
-    damages: async () =>
-      (await verifyArchive(place, () => undefined, signal, 0, undefined, served())).damages,
-  };
-  await store.write(0, 0.2);
-  return { ...store, firstBackupAt: await store.backUp() };
-}
 
 /** The first backup is a monthly one with row 1, and the WAL of row 5 has expired. */
 async function deployWithMonthly(t: TestContext) {
@@ -177,4 +110,30 @@ test("the reach of an archive is that of the current installation, whose epochs 
   const survivor = await store.end();
   await store.write(hour);
   assert.equal((await findArchiveReach(store.place, survivor - 1, signal))?.end, await store.end());
+});
+
+test("after many promotions, the shipper and the routine check read few records, and a restore reads them concurrently", async (t) => {
+  const store = await deploy(t);
+  await promoteOften(store, 60, 60);
+  const { place } = store;
+  const get = place.get.bind(place);
+  const reads = { count: 0, inFlight: 0, inFlightMax: 0 };
+  t.mock.method(place, "get", (name: string) => {
+    if (!name.startsWith("timelines/")) return get(name, signal);
+    reads.count++;
+    reads.inFlightMax = Math.max(reads.inFlightMax, ++reads.inFlight);
+    return get(name, signal).finally(() => reads.inFlight--);
+  });
+  await store.write(hour);
+  await store.backUp();
+  reads.count = 0;
+  await store.promote(await store.copy());
+  await store.write(hour);
+  const backup = (await place.list("backups/", signal)).at(-1)?.name.replace(/^backups\/|\.json$/g, "") ?? "";
+  const upTo = { timeline: store.served(), position: await store.end() };
+  assert.equal(await checkArchive(place, backup, upTo, 0, signal), "");
+  assert.ok(reads.count < 10, `${reads.count} reads`);
+
+  assert.equal((await store.rowsAt(null)).length, 63);
+  assert.equal(reads.inFlightMax, 16);
 });

@@ -1,6 +1,6 @@
 /** Tests where the timeline histories of two members diverge. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -8,6 +8,7 @@ import {
   compareHistories,
   historyOf,
   parseHistory,
+  readLocalHistory,
   readWalRange,
   truncateHistory,
 } from "../../../../src/adapters/postgres/replication/local-timeline.ts";
@@ -97,4 +98,18 @@ void test("the WAL tail is read from the last timeline's segment, including its 
   const own = history(2, [[1, "300"]], 0x400);
   assert.equal(readWalRange(folder, own, 0x2fe, 0x302).toString(), "aabb");
   assert.equal(readWalRange(folder, own, 0x2fe, 0x300).toString(), "aa");
+});
+
+void test("only the newest history with WAL is read, however many promotions there were", (t) => {
+  const dataDir = mkdtempSync(join(tmpdir(), "holdfast-history-"));
+  t.after(() => rmSync(dataDir, { recursive: true }));
+  const walDir = join(dataDir, "pg_wal");
+  // Reading this earlier history would fail.
+  mkdirSync(join(walDir, "00000002.history"), { recursive: true });
+  writeFileSync(join(walDir, "00000003.history"), "1\t0/300\treason\n2\t0/500\treason\n");
+  writeFileSync(join(walDir, "000000030000000000000000"), Buffer.alloc(16 * 2 ** 20));
+  assert.deepEqual(
+    readLocalHistory(dataDir, 0x900).map(({ timeline }) => timeline),
+    [1, 2, 3],
+  );
 });

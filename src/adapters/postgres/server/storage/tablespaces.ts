@@ -2,12 +2,14 @@
  * Manages the tablespaces of seeded members. The primary's tablespace paths may be in use on this host, so each incarnation
  * has its own directories next to the data directory, which are removed with it.
  */
+
 import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { readdir, readlink, realpath, rename, rm, stat, symlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 import type { Incarnation } from "../../../../core/model/id.ts";
+import { ifMissing } from "../../../../host/files/missing.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
 import { retainedDirectoryIn, retainedDirectoryName } from "./directory-checks.ts";
@@ -147,7 +149,7 @@ export async function moveTablespacesOut(dataDir: string, stateDir: string, acco
 
 /** Resolves with the new path. Data that an operator has linked to another disk stays there. */
 async function moveOut(from: string, to: string): Promise<string> {
-  if ((await stat(from).catch(() => null)) === null) return to;
+  if ((await stat(from).catch(ifMissing(null))) === null) return to;
   try {
     await rename(from, to);
     return to;
