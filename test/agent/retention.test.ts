@@ -124,7 +124,7 @@ async function aged(t: TestContext, reads = ["retention"]) {
   };
 }
 
-test("RETAIN-2: old records leave the store only after the audit log has them, and reviews do not change", async (t) => {
+test("PAST-2: old records leave the store only after the audit log has them, and reviews do not change", async (t) => {
   const { audit, reviews, counts, prune } = await aged(t);
   const [oldest] = [incidentOn(0)];
   const read = async () => ({
@@ -159,7 +159,7 @@ test("RETAIN-2: old records leave the store only after the audit log has them, a
   assert.deepEqual(notes, ["first", "second"]);
 });
 
-test("RETAIN-3: nothing leaves the store while an agent of 0.6.0 runs", async (t) => {
+test("PAST-3: nothing leaves the store while an agent of 0.6.0 runs", async (t) => {
   const { counts, prune } = await aged(t, []);
   await prune();
   await prune();
@@ -176,7 +176,7 @@ const nothing: RetentionFacts = {
   now: start + 400 * dayMs,
 };
 
-test("RETAIN-1: the incidents that readiness reads stay, however old", () => {
+test("PAST-1: the incidents that readiness reads stay, however old", () => {
   const records = [
     incidentOn(0),
     incidentOn(1, { from: "pg-central", to: "pg-west" }),
@@ -187,7 +187,7 @@ test("RETAIN-1: the incidents that readiness reads stay, however old", () => {
   assert.deepEqual(expiredKeys({ ...nothing, incidents }), ["0"]);
 });
 
-test("RETAIN-1: a request stays while it is open, recent, named by a lease, or in an unknown state", () => {
+test("PAST-1: a request stays while it is open, recent, named by a lease, or in an unknown state", () => {
   const { now } = nothing;
   const old = { done: "succeeded", open: "pending", named: "succeeded", newer: "paused" };
   const requests = [
@@ -197,7 +197,7 @@ test("RETAIN-1: a request stays while it is open, recent, named by a lease, or i
   assert.deepEqual(expiredKeys({ ...nothing, requests, leaseRequests: ["named"] }), ["request/done"]);
 });
 
-test("RETAIN-1: a review stays while it has an open action", () => {
+test("PAST-1: a review stays while it has an open action", () => {
   const action = { number: 1, text: "", owner: "", due: "", by: "", at: 0, done: null };
   const reviews = days(retained.reviews + 2).map((at) => ({
     key: `review/${at}`,

@@ -1,4 +1,4 @@
-/** Reads records of past events from the control store and, once they have left it, from the audit log (RETAIN-2). */
+/** Reads records of past events from the control store and, once they have left it, from the audit log (PAST-2). */
 import type { KeptRecords } from "../../ports/audit.ts";
 import { type StoredRecord, whyNotStorable } from "../../ports/store.ts";
 import { type StorePorts, storeTimeoutMs } from "../../runtime/writes.ts";

@@ -27,12 +27,12 @@ export function startRetention(runtime: Runtime, state: () => AgentState, kept: 
   let pauseMs = everyMs;
   const round = async () => {
     pauseMs = everyMs;
-    // RETAIN-3
+    // PAST-3
     if (!allAgentsSupport(state(), "retention")) return;
     const expired = await findExpired(runtime, state());
     if (batchMax < expired.length) pauseMs = backlogEveryMs;
     for (const record of expired.slice(0, batchMax)) {
-      // RETAIN-2. A record that is copied now is deleted in the next round.
+      // PAST-2. A record that is copied now is deleted in the next round.
       if (runtime.signal.aborted || !(await kept.keep(record))) continue;
       const { kind } = await writeUntilKnown(runtime, record.key, record.revision, null);
       if (kind === "unknown") return;

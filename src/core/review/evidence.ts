@@ -80,7 +80,7 @@ export function evidenceIn(key: string, value: string): Pick<AuditDraft, "why" |
 /** Marks the copy of a record that is no evidence. Versions before 0.7.0 take every copied request for a restore. */
 const retiredPrefix = "retired/";
 
-/** Converts a record that is about to leave the control store (RETAIN-2). */
+/** Converts a record that is about to leave the control store (PAST-2). */
 export function copyOf(key: string, value: string): Pick<AuditDraft, "why" | "evidence"> {
   const why = splitKey(key)[0] === "request" ? `${retiredPrefix}${key}` : key;
   return evidenceIn(key, value) ?? { why, evidence: { record: value } };

@@ -1,9 +1,9 @@
 /**
  * Decides which records of past events leave the control store, which every agent loads and every recovery copies.
  *
- * - RETAIN-1. The store keeps the newest records of each kind, and those that a decision or a forecast still reads.
- * - RETAIN-2. A record is deleted only once the audit log has its exact text. Lists, reviews and trends read both.
- * - RETAIN-3. Nothing is deleted while an agent runs a version that reads only the store.
+ * - PAST-1. The store keeps the newest records of each kind, and those that a decision or a forecast still reads.
+ * - PAST-2. A record is deleted only once the audit log has its exact text. Lists, reviews and trends read both.
+ * - PAST-3. Nothing is deleted while an agent runs a version that reads only the store.
  */
 import { groupBy } from "../model/primitives/group-by.ts";
 import { splitKey } from "../model/record.ts";
@@ -13,7 +13,7 @@ import type { Topology } from "../model/topology.ts";
 import { crashesIn, type IncidentRecord, silencesIn } from "./incident.ts";
 import { recentMax } from "./proofs.ts";
 
-/** RETAIN-1 */
+/** PAST-1 */
 export const retained = { incidents: 20, alerts: 10, reviews: 20, requests: 50 } as const;
 
 /** A request's ID prevents a second execution for at least this long, and FAILBACK-3 counts a day's requests. */

@@ -1,6 +1,6 @@
 /**
  * Copies finished control store records into the audit log, which outlives the store and is tamper-evident
- * (PROOF-OF-1), and reads them back after they have left the store (RETAIN-2).
+ * (PROOF-OF-1), and reads them back after they have left the store (PAST-2).
  */
 import { parseAuditEntry } from "../../core/auth/chain.ts";
 import type { AuditDraft } from "../../core/model/access/audit.ts";
