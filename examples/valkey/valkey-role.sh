@@ -4,15 +4,17 @@
 #   valkey-role.sh PORT [REGION=HOST:PORT ...]
 #
 # PORT is that of the local Valkey. A region without an argument has its Valkey at the same port, on the host of its PostgreSQL.
-# In a region with several hosts, write a member's host, as in its address, instead of REGION.
+# In a region with several hosts, write a member's host, as in its address, instead of REGION. A host overrides its region.
 # If Valkey has a password, it is read from /etc/valkey/password.
 set -eu
 
 port=$1
 shift
 primary=$HOLDFAST_PRIMARY_HOST:$port
-for pair in "$@"; do
-  case ${pair%%=*} in "$HOLDFAST_PRIMARY_REGION" | "$HOLDFAST_PRIMARY_HOST") primary=${pair#*=} ;; esac
+for name in "$HOLDFAST_PRIMARY_REGION" "$HOLDFAST_PRIMARY_HOST"; do
+  for pair in "$@"; do
+    if [ "${pair%%=*}" = "$name" ]; then primary=${pair#*=}; fi
+  done
 done
 
 if [ -r /etc/valkey/password ]; then

@@ -30,6 +30,7 @@ const deployment = [
   "full/console/practice.",
   "full/examples/cart.",
   "full/examples/valkey.",
+  "full/examples/valkey-zones.",
   "full/lab/",
 ];
 

@@ -9,7 +9,7 @@ import type { StoreRoute } from "../../../src/core/model/routing.ts";
 import { tcpRoutesAt } from "../../../src/core/model/topology.ts";
 import { unprotectedIn } from "../../../src/core/review/unprotected.ts";
 import { tcpRouteTarget } from "../../../src/core/traffic/tcp-route.ts";
-import { topologyOf } from "./text.ts";
+import { compile, exampleText, topologyOf } from "./text.ts";
 
 const example = readFileSync(
   new URL("../../../examples/topologies/three-regions.yaml", import.meta.url),
@@ -36,6 +36,30 @@ test("a route follows a switchover inside a region if the new primary has its ow
     )?.port;
   assert.deepEqual([portFor("pg-west"), portFor("pg-neighbour")], [7004, 7001]);
   assert.ok(topologyOf(textWith(withMemberTarget("pg-west: 127.0.0.1:7001"))));
+});
+
+test("a route with a hook is warned about until each further member of a region has its own target", () => {
+  const warned = (hook: string, memberTargets: string) => {
+    const route = `{ name: cache, listen: { edge-west-a: "10.1.1.5:6380" }, targets: { west: "10.1.1.5:6379", east: "10.2.1.5:6379" }, memberTargets: { ${memberTargets} } }`;
+    const text = exampleText("hosts-and-zones.yaml").replace(
+      "  members:\n",
+      `  onRoleChange: [${hook}]\n  tcpRoutes: [${route}]\n$&`,
+    );
+    const compiled = compile(text);
+    return (
+      compiled.kind === "valid" && compiled.warnings.filter(({ path }) => path.includes("tcpRoutes")).length
+    );
+  };
+  const west = 'pg-west-b: "10.1.2.5:6379", pg-west-c: "10.1.3.5:6379"';
+  assert.deepEqual(
+    [
+      warned("role", ""),
+      warned("role", west),
+      warned("role", `${west}, pg-east-b: "10.2.2.5:6379"`),
+      warned("", ""),
+    ],
+    [2, 1, 0, 0],
+  );
 });
 
 test("a singleton has a default timeout, and only the named edge listens for a route", () => {

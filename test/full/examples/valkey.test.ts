@@ -1,20 +1,10 @@
-/** A singleton and the Valkey recipe in three regions of real processes. Uses Valkey if it is on the PATH, and Redis otherwise. */
+/** A singleton and the Valkey recipe in three regions of real processes. */
 import assert from "node:assert/strict";
-import { type ChildProcess, execFile, spawn } from "node:child_process";
-import {
-  chmodSync,
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import type { ChildProcess } from "node:child_process";
+import { chmodSync, copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { promisify } from "node:util";
 import { findFreePorts, openStore } from "../../../src/adapters/adapters.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
@@ -25,21 +15,14 @@ import { Observer } from "../../../src/lab/observer.ts";
 import type { World } from "../../../src/lab/world.ts";
 import { eventually } from "../../eventually.ts";
 import { compile, newWorld } from "../../lab/world.ts";
-
-const server = ["valkey-server", "redis-server"]
-  .flatMap((name) => (process.env.PATH ?? "").split(":").map((directory) => join(directory, name)))
-  .find((file) => existsSync(file));
-const recipe = (name: string) => new URL(`../../../examples/valkey/${name}`, import.meta.url);
-const run = promisify(execFile);
+import { ask, recipe, server, serverVersion, skip, startValkey } from "./valkey-server.ts";
 
 /** Writes its epoch every 50 ms, and needs a second to finish after SIGTERM. */
 const ticker = (file: string) => `trap 'left=20' TERM
 while [ "$left" != 0 ]; do echo $HOLDFAST_EPOCH >>${file}; sleep 0.05; left=\${left:+$((left - 1))}; done
 echo $HOLDFAST_EPOCH finished >>${file}`;
 
-describe("a singleton and Valkey follow the primary", {
-  skip: !server && "there is no redis-server here",
-}, () => {
+describe("a singleton and Valkey follow the primary", { skip }, () => {
   const root = mkdtempSync(join(tmpdir(), "hf-"));
   const ticksFile = join(root, "ticks");
   const valkeys = new Map<string, { port: number; routePort: number; child?: ChildProcess }>();
@@ -47,13 +30,10 @@ describe("a singleton and Valkey follow the primary", {
   let observer: Observer;
   let topology: Topology;
 
-  const ask = async (port: number | undefined, ...command: string[]) => {
-    const cli = (server ?? "").replace(/server$/, "cli");
-    const reply = await run(cli, ["-p", String(port), ...command], { timeout: 20_000 }).catch(() => null);
-    return reply?.stdout.trim();
-  };
-  const direct = (region: string, ...command: string[]) => ask(valkeys.get(region)?.port, ...command);
-  const routed = (region: string, ...command: string[]) => ask(valkeys.get(region)?.routePort, ...command);
+  const direct = (region: string, ...command: string[]) =>
+    ask("127.0.0.1", valkeys.get(region)?.port, ...command);
+  const routed = (region: string, ...command: string[]) =>
+    ask("127.0.0.1", valkeys.get(region)?.routePort, ...command);
   const lease = () => observer.seen.leases.get("orders-db");
   const primary = () =>
     world.layout.regions.find(({ member }) => member?.name === lease()?.holder)?.name ?? "";
@@ -109,15 +89,7 @@ describe("a singleton and Valkey follow the primary", {
       const ports = (await findFreePorts(40)).filter((port) => !taken.includes(port));
       for (const { name } of plain.regions) {
         const [port = 0, routePort = 0] = ports.splice(0, 2);
-        const directory = join(root, `valkey-${name}`);
-        mkdirSync(directory);
-        copyFileSync(recipe("valkey.conf"), join(directory, "valkey.conf"));
-        const args = ["valkey.conf", "--bind", "127.0.0.1", "--port", String(port)];
-        valkeys.set(name, {
-          port,
-          routePort,
-          child: spawn(server ?? "", args, { cwd: directory, stdio: "ignore" }),
-        });
+        valkeys.set(name, { port, routePort, child: startValkey(join(root, `valkey-${name}`), port) });
       }
       const all = [...valkeys];
       const route = {
@@ -144,7 +116,7 @@ describe("a singleton and Valkey follow the primary", {
           run: [
             "/bin/sh",
             "-c",
-            `${localPort}; PATH=${dirname(server ?? "")}:$PATH exec ${hook} $port ${addresses.join(" ")}`,
+            `${localPort}; PATH=${dirname(server)}:$PATH exec ${hook} $port ${addresses.join(" ")}`,
           ],
           as,
         },
@@ -172,7 +144,7 @@ describe("a singleton and Valkey follow the primary", {
   );
 
   test("the singleton runs only beside the primary, and every region's status says so", async (t) => {
-    t.diagnostic((await run(server ?? "", ["--version"])).stdout.trim());
+    t.diagnostic(await serverVersion());
     await untilTicking(0);
     await replicate("first");
     const { secretsDir } = world.layout;

@@ -16,6 +16,7 @@ import { hostNameProblem } from "./hosts.ts";
 import { pathWarnings } from "./paths.ts";
 import { postgresWarnings } from "./postgres.ts";
 import { reachabilityWarnings } from "./reachability.ts";
+import { tcpRouteWarnings } from "./tcp-routes.ts";
 
 export function findWarnings(drafts: Drafts): readonly DraftWarning[] {
   return once([
@@ -34,6 +35,7 @@ export function findWarnings(drafts: Drafts): readonly DraftWarning[] {
       ...journeys(drafts, draft),
     ]),
     ...drafts.DataStore.flatMap(members),
+    ...drafts.DataStore.flatMap(tcpRouteWarnings),
     ...drafts.DnsZone.flatMap(wholeNames),
     ...gatesThatNobodyOpens(drafts),
     ...idleRegions(drafts),
