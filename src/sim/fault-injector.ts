@@ -7,7 +7,6 @@ import { restartAfter } from "./agent.ts";
 import type { Disk } from "./disk.ts";
 import { type Fault, forever } from "./fault.ts";
 import { type Micros, millis } from "./kernel.ts";
-import { storeName } from "./shapes.ts";
 import type { Cause } from "./storage.ts";
 import type { Site, World } from "./world.ts";
 
@@ -319,7 +318,7 @@ export class FaultInjector {
         postgres.restore(postgres.disk.position - kernel.chance("rollback").below(20_000));
         return;
       case "rollback": {
-        const lease = store.records.get(recordKeys.lease(storeName))?.record as
+        const lease = store.records.get(recordKeys.lease(this.#world.storeName))?.record as
           | LeaseRecord
           | null
           | undefined;
@@ -355,8 +354,8 @@ export class FaultInjector {
         if (postgres) postgres.disk.damage = { failures: 1, since: 0 };
         return;
       case "lose-lease":
-        if (store.records.get(recordKeys.lease(storeName))?.record)
-          store.put(recordKeys.lease(storeName), null);
+        if (store.records.get(recordKeys.lease(this.#world.storeName))?.record)
+          store.put(recordKeys.lease(this.#world.storeName), null);
         return;
       case "clock-jump":
         site.host.wallShiftMs += fault.size;
@@ -407,7 +406,8 @@ export class FaultInjector {
    * lost before its agent inspects it. `standby` names the snapshot's member, and is omitted for the primary.
    */
   #isKnownToBeOld({ incarnation, position }: Disk, standby?: string): boolean {
-    const lease = this.#world.store.records.get(recordKeys.lease(storeName))?.record as LeaseRecord | null;
+    const lease = this.#world.store.records.get(recordKeys.lease(this.#world.storeName))
+      ?.record as LeaseRecord | null;
     return (lease?.durable.standbys ?? []).some(({ flushed = 0, ...copy }) =>
       standby === undefined
         ? position + unconfirmedWalBytesMax < flushed
@@ -416,7 +416,7 @@ export class FaultInjector {
   }
 
   #holder(): Site | null {
-    const lease = this.#world.store.records.get(recordKeys.lease(storeName))?.record as
+    const lease = this.#world.store.records.get(recordKeys.lease(this.#world.storeName))?.record as
       | LeaseRecord
       | null
       | undefined;
@@ -432,7 +432,7 @@ export class FaultInjector {
       schema: 1,
       id: `${kind}-${++this.#requests}`,
       kind,
-      dataStore: storeName,
+      dataStore: world.storeName,
       toRegion: host && regionOfHost(world.topology, host),
       ...(member && { toMember: member.name }),
       ifEpoch: 0,

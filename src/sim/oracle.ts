@@ -49,7 +49,7 @@ import type { InjectedFault } from "./fault.ts";
 import { type Kernel, type Micros, millis, seconds } from "./kernel.ts";
 import type { Postgres } from "./postgres.ts";
 import type { RegionParts } from "./region-parts.ts";
-import { longestLease, type Shape, storeName } from "./shapes.ts";
+import { longestLease, type Shape } from "./shapes.ts";
 import type { SharedStore, Stored } from "./shared-store.ts";
 import { StorageOracle } from "./storage-oracle.ts";
 import { checkSurvival } from "./survival-oracle.ts";
@@ -67,6 +67,7 @@ const probeFailureValidity = seconds(30);
 interface ObservedWorld {
   readonly kernel: Kernel;
   readonly topology: Topology;
+  readonly storeName: string;
   readonly options: { readonly ablation: Ablation; readonly shape: Shape };
   readonly store: SharedStore;
   readonly members: ReadonlyMap<string, Postgres>;
@@ -84,6 +85,8 @@ export class Oracle {
   /** Longest time between two acknowledgements. */
   longestGap: Micros = 0;
   committedEpochs = 0;
+  /** The oracle knows one control store, so it judges nothing once a recovery has replaced that. */
+  isRetired = false;
   /**
    * The last epoch for which an operator accepted loss. SAFE-1 no longer covers the writes acknowledged
    * before it.
@@ -115,18 +118,18 @@ export class Oracle {
   }
 
   #violate(invariant: string, text: string): void {
-    this.#world.kernel.violate(invariant, text);
+    if (!this.isRetired) this.#world.kernel.violate(invariant, text);
   }
 
   // ---------------------------------------------------------------- the store
 
   onStored(key: string, before: Stored | undefined, after: Stored): void {
-    if (key === recordKeys.lease(storeName))
+    if (key === recordKeys.lease(this.#world.storeName))
       this.#onLease((before?.record ?? null) as LeaseRecord | null, after.record as LeaseRecord | null);
     else if (splitKey(key)[0] === "request") this.#onRequest(after.record as RequestRecord | null);
     else if (key === recordKeys.routing) {
       const table = (after.record as SignedTable | null)?.table;
-      if (!table || Object.keys(table.services).length === 0)
+      if (!table || (Object.keys(table.services).length === 0 && this.#world.topology.services.length > 0))
         this.#violate("SAFE-13", "an empty routing table was published");
       else if (table.generation <= this.#tableGeneration)
         this.#violate(
@@ -428,7 +431,8 @@ export class Oracle {
       if (!store.survive) return;
     }
     if (this.#world.options.ablation.synchronousSet) return;
-    const lease = this.#world.store.records.get(recordKeys.lease(storeName))?.record as LeaseRecord | null;
+    const lease = this.#world.store.records.get(recordKeys.lease(this.#world.storeName))
+      ?.record as LeaseRecord | null;
     if (lease?.epoch === epoch && lease.phase === "committed" && position > lease.durable.position)
       this.#checkStandbysHave(lease, timeline, position);
   }
@@ -512,8 +516,8 @@ export class Oracle {
    */
   onTransition(agent: Agent, before: AgentState, after: AgentState): void {
     const { kernel } = this.#world;
-    const previousRevision = before.dataStores[storeName]?.leaseRevision ?? 0;
-    const revision = after.dataStores[storeName]?.leaseRevision ?? 0;
+    const previousRevision = before.dataStores[this.#world.storeName]?.leaseRevision ?? 0;
+    const revision = after.dataStores[this.#world.storeName]?.leaseRevision ?? 0;
     if (revision < previousRevision)
       return this.#violate(
         "MACHINE-3",

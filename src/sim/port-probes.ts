@@ -14,11 +14,11 @@ import { type Kernel, millis } from "./kernel.ts";
 import type { Network } from "./network.ts";
 import type { Process } from "./process.ts";
 import type { RegionParts } from "./region-parts.ts";
-import { storeName } from "./shapes.ts";
 
 export interface ProbedWorld {
   readonly kernel: Kernel;
   readonly network: Network;
+  readonly storeName: string;
   readonly siteList: readonly RegionParts[];
 }
 
@@ -30,7 +30,7 @@ interface ProbingAgent {
 
 /** Probes until the agent's current process ends. */
 export function startPortProbes(
-  { kernel, network, siteList }: ProbedWorld,
+  { kernel, network, siteList, storeName }: ProbedWorld,
   { region, host, postgres: localMember }: RegionParts,
   agent: ProbingAgent,
 ): void {

@@ -3,8 +3,9 @@
 import type { Command } from "../core/machine/command.ts";
 import type { AgentEvent, AgentEventBody, SharedRecord } from "../core/machine/event.ts";
 import type { AgentState } from "../core/machine/state.ts";
-import { hostOf, hostsOf } from "../core/model/hosts.ts";
+import { hostOf, hostsIn, hostsOf } from "../core/model/hosts.ts";
 import { recordKeys } from "../core/model/record.ts";
+import type { Topology } from "../core/model/topology.ts";
 import { votersOf, votingHosts, votingRegions } from "../core/model/voters.ts";
 import type { Ablation } from "./ablation.ts";
 import { Agent, type AgentOptions } from "./agent.ts";
@@ -21,13 +22,17 @@ import { Operations } from "./operations.ts";
 import { Oracle } from "./oracle.ts";
 import { type Cluster, Postgres } from "./postgres.ts";
 import type { RegionParts } from "./region-parts.ts";
-import { fileOf, type Shape, storeName, topologyOf } from "./shapes.ts";
+import { fileOf, type Shape, topologyOf } from "./shapes.ts";
 import { SharedStore, type Stored } from "./shared-store.ts";
 import type { Timeline } from "./timeline.ts";
 
 export interface WorldOptions {
   readonly seed: number;
   readonly shape: Shape;
+  /** Replaces the topology of the shape. It has one data store. */
+  readonly topology?: Topology;
+  /** The hosts with a member of etcd. Defaults to those of the shape. */
+  readonly storeHosts?: readonly string[];
   readonly store: "embedded" | "etcd";
   readonly clients: number;
   readonly thinkMs: number;
@@ -55,14 +60,17 @@ export class World {
   readonly options: WorldOptions;
   readonly kernel: Kernel;
   readonly network: Network;
-  readonly store: SharedStore;
+  /** A recovery replaces it. */
+  store: SharedStore;
   readonly sites = new Map<string, Site>();
   readonly siteList: Site[] = [];
   readonly members = new Map<string, Postgres>();
   readonly clients: Client[] = [];
   readonly oracle: Oracle;
   readonly coverage: Coverage | null;
-  readonly topology: ReturnType<typeof topologyOf>;
+  readonly topology: Topology;
+  /** The name of the data store. */
+  readonly storeName: string;
   readonly #cluster: Cluster;
   /** The faults that have begun, for the oracle. */
   readonly injected: InjectedFault[] = [];
@@ -74,11 +82,14 @@ export class World {
   constructor(options: WorldOptions) {
     this.options = options;
     this.kernel = new Kernel(options.seed, options.tellStory);
-    this.topology = topologyOf(options.shape);
+    this.topology = options.topology ?? topologyOf(options.shape);
+    this.storeName = this.topology.dataStores[0]?.name ?? "";
     this.coverage = options.coverage ?? null;
     const { kernel } = this;
     const regions = votersOf(this.topology);
-    const regionIndexByHost = hostsOf(this.topology).map(({ region }) => regions.indexOf(region));
+    const regionIndexByHost = hostsOf(this.topology).map(({ region }, _, all) =>
+      all.findIndex((one) => one.region === region),
+    );
     const random = kernel.chance("world");
     const distance = regions.map(() => options.oneWayMs ?? random.between(2, 30));
     this.network = new Network(kernel, regions, (a, b) => {
@@ -90,9 +101,9 @@ export class World {
       kernel,
       network: this.network,
       kind: options.store,
-      regions: (options.shape.votesAtHome ? votingHosts : votingRegions)(this.topology).map(
-        ({ name }) => name,
-      ),
+      regions:
+        options.storeHosts ??
+        (options.shape.votesAtHome ? votingHosts : votingRegions)(this.topology).map(({ name }) => name),
       isUp: (region) => this.sites.get(region)?.host.up ?? true,
       asText: options.asText ?? false,
       onApplied: (key, before, after) => this.#onStored(key, before, after),
@@ -134,7 +145,7 @@ export class World {
     const host = new Host(kernel, region, rate, random.between(1000, 1_000_000));
     const { members = [], walCopy } = this.topology.dataStores[0] ?? {};
     const member = members.find((candidate) => hostOf(candidate) === region);
-    const isWalCopy = walCopy?.region === region;
+    const isWalCopy = walCopy !== undefined && hostOf(walCopy) === region;
     const copy = isWalCopy ? walCopy : member;
     const postgres = copy ? new Postgres(this.#cluster, copy, isWalCopy) : null;
     const site: Site = {
@@ -163,8 +174,8 @@ export class World {
   }
 
   #agentOf(site: RegionParts, index: number): Agent {
-    const { firstVersionIn, shape, createAgent = (options) => new Agent(options) } = this.options;
-    const files = [fileOf(shape, index, 1), fileOf(shape, index, 2)] as const;
+    const { firstVersionIn, shape, topology, createAgent = (options) => new Agent(options) } = this.options;
+    const files = [topology ?? fileOf(shape, index, 1), topology ?? fileOf(shape, index, 2)] as const;
     return createAgent({
       world: this,
       site,
@@ -236,18 +247,23 @@ export class World {
     const edge =
       own.edge ?? this.siteList.find((site) => site.edge && this.network.both(region, site.region))?.edge;
     if (!edge?.process.running) return null;
-    const route = edge.table?.stores[storeName];
+    const route = edge.table?.stores[this.storeName];
     if (!route?.writer || route.changing) return null;
     this.oracle.onForwarded(edge, route.epoch);
-    return this.site(route.writer.gate.host);
+    return this.#siteOf(route.writer.member);
+  }
+
+  #siteOf(member: string): Site {
+    return this.site(this.members.get(member)?.region ?? "");
   }
 
   /** Whether a probe from `from` reaches the service in `region`. */
   serves(from: string, region: string): boolean {
-    const site = this.sites.get(region);
+    // The service runs on the host with the region's name, or else on all its hosts.
+    const hosts = this.sites.has(region) ? [region] : hostsIn(this.topology, region).map(({ name }) => name);
     // A region without an agent always serves.
-    if (!site) return true;
-    const serves = site.host.up && this.network.both(from, region);
+    if (hosts.length === 0) return true;
+    const serves = hosts.some((host) => this.site(host).host.up && this.network.both(from, host));
     if (!serves) this.oracle.onProbeFailed(from, region);
     return serves;
   }
@@ -256,8 +272,8 @@ export class World {
     const edge = this.site(region).edge;
     const route = edge?.table?.stores[dataStore];
     if (!edge || !route?.writer) return edge ? "the edge's table names no writer" : "";
-    const { gate, postgres } = this.site(route.writer.gate.host);
-    if (!this.network.both(region, route.writer.gate.host)) return "the writer cannot be reached";
+    const { gate, postgres, region: writer } = this.#siteOf(route.writer.member);
+    if (!this.network.both(region, writer)) return "the writer cannot be reached";
     if (!gate?.admits()) return "the writer's gate is closed";
     return postgres?.isPrimary && postgres.process.running && !postgres.disk.frozen
       ? ""
@@ -313,7 +329,7 @@ export class World {
 
   #onStored(key: string, before: Stored | undefined, after: Stored): void {
     this.oracle.onStored(key, before, after);
-    if (key !== recordKeys.lease(storeName)) return;
+    if (key !== recordKeys.lease(this.storeName)) return;
     const previous = before?.record as
       | { readonly phase?: string; readonly epoch?: number }
       | null

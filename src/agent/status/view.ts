@@ -48,7 +48,10 @@ export function shownStatus(
     inForce,
     silence,
     store,
-  }: Pick<AgentParts, "clock" | "links" | "inForce" | "silence" | "store">,
+  }: Pick<AgentParts, "links" | "inForce" | "silence"> & {
+    readonly clock: Pick<AgentParts["clock"], "now">;
+    readonly store: Pick<AgentParts["store"], "silentMembers">;
+  },
   isSettled?: (loss: string) => boolean,
 ): StatusView {
   const seen = links?.() ?? [];

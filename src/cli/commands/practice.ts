@@ -1,9 +1,9 @@
-/** `holdfast practice`: an outage in a demo, for an operator to diagnose and resolve. */
+/** `holdfast practice`: an outage in a demo or in the simulator, for an operator to diagnose and resolve. */
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { createInterface } from "node:readline";
-import { Argument, type Command } from "commander";
+import type { Command } from "commander";
 import { AgentClient } from "../../adapters/client.ts";
 import { parseAuditEntry } from "../../core/auth/chain.ts";
 import { version } from "../../core/model/version.ts";
@@ -16,23 +16,35 @@ import { type PracticeEvent, practiceReport, practiceReview, practise } from "..
 import { demoStateFile } from "../connect.ts";
 import { exit, exitWith, reportError } from "../exit.ts";
 import { beginSession } from "../lab/session.ts";
+import type { TabletopOptions } from "../tabletop/command.ts";
 
 export function register(program: Command): void {
   program
     .command("practice")
-    .description("simulate an outage in a demo: you see what customers notice, find out why, and resolve it")
-    .addArgument(
-      new Argument("[number]", "outage to practise; default: a random one").choices(
-        outages.map((_, index) => String(index + 1)),
-      ),
-    )
+    .description("practise an outage in a demo, or as a tabletop exercise on your own topology")
+    .argument("[outage]", "1, 2 or 3 in the demo, or a name with --topology; default: a random one")
+    .option("--topology <file>", "play a tabletop exercise on this topology, in the simulator")
+    .option("--data-store <name>", "with --topology: the data store to simulate; default: the first")
+    .option("--seed <number>", "with --topology: repeat an earlier exercise")
     .option("--json <file>", 'write the result as JSON, for "holdfast test drill record"')
-    .action(run);
+    .action(async (outage: string | undefined, options: Partial<TabletopOptions>) => {
+      const { topology, dataStore, seed } = options;
+      if (topology !== undefined)
+        return (await import("../tabletop/command.ts")).runTabletop(outage, { ...options, topology });
+      if (dataStore !== undefined || seed !== undefined)
+        return reportError("--data-store and --seed need --topology", exit.usage);
+      return run(outage, options);
+    });
 }
 
 async function run(number: string | undefined, options: { readonly json?: string }): Promise<void> {
-  const outage = outages[number ? Number(number) - 1 : Math.floor(Math.random() * outages.length)];
-  if (!outage) return;
+  const outage =
+    outages[number === undefined ? Math.floor(Math.random() * outages.length) : Number(number) - 1];
+  if (!outage)
+    return reportError(
+      `the demo has the outages 1 to ${outages.length}, and "${number}" is none of them: named outages need --topology`,
+      exit.usage,
+    );
   if (runningDemoOf(demoStateFile) !== null)
     return reportError(
       "a demo runs in this directory already: stop it, or practise in another one",

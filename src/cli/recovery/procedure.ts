@@ -181,7 +181,7 @@ function decodedIn<R>(records: Records, key: string): R | null {
 
 const leaseIn = (records: Records, name: string) => decodedIn<LeaseRecord>(records, recordKeys.lease(name));
 
-function recoveredRecords(topology: Topology, before: Records, recovery: Recovery): Records {
+export function recoveredRecords(topology: Topology, before: Records, recovery: Recovery): Records {
   const records: Record<string, string> = { ...before, [recordKeys.recovery]: JSON.stringify(recovery) };
   for (const key of Object.keys(before)) {
     const [kind] = splitKey(key);

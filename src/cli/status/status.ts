@@ -23,18 +23,33 @@ import { isAlreadyReported } from "./stated.ts";
 export function statusText(view: StatusView, paint: Paint): string {
   const titled = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : [paint("bold", title), ...lines];
-  return [
-    [verdictLine(view, paint)],
-    memberTable(view, paint),
-    [view.servedBy].filter((line) => line !== ""),
-    [...actionLines(view, paint), ...accessLines(view, paint)],
+  return blocksText([
+    ...summaryBlocks(view, paint),
     titled(`Users, by entry region (last ${describeSpan(recentMs)})`, outcomeLines(view)),
     titled("Data stores", dataStoreLines(view, paint)),
     titled("Regions", regionLines(view, paint)),
     titled("Services", serviceLines(view, paint)),
     titled("Control plane", controlLines(view, paint)),
     titled("Requests", requestLines(view, paint)),
-  ]
+  ]);
+}
+
+/** The status without its details. */
+export function statusSummary(view: StatusView, paint: Paint): string {
+  return blocksText(summaryBlocks(view, paint));
+}
+
+function summaryBlocks(view: StatusView, paint: Paint): readonly (readonly string[])[] {
+  return [
+    [verdictLine(view, paint)],
+    memberTable(view, paint),
+    [view.servedBy].filter((line) => line !== ""),
+    [...actionLines(view, paint), ...accessLines(view, paint)],
+  ];
+}
+
+function blocksText(blocks: readonly (readonly string[])[]): string {
+  return blocks
     .filter((lines) => lines.length > 0)
     .map((lines) => lines.map(withoutColonChain).join("\n"))
     .join("\n\n");

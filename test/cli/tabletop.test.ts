@@ -1,0 +1,86 @@
+/** Tabletop exercises: decisions, pages and the debrief. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { exampleText, topologyOf } from "../core/config/text.ts";
+import { cautiously, examples, played } from "./tabletop-player.ts";
+
+const threeRegions = exampleText("three-regions.yaml");
+const document = (kind: string, name: string, spec: string) =>
+  `---\napiVersion: holdfast/v1\nkind: ${kind}\nmetadata: { name: ${name} }\nspec: ${spec}\n`;
+const pager = document("Notification", "on-call", '{ to: { webhook: { url: "https://pager.example" } } }');
+
+for (const [file, topology] of examples)
+  test(`${file}: the loss of a region pages, and writes resume elsewhere`, async () => {
+    const { isServed, exercise, text, missing } = await played(topology, "region", cautiously);
+    assert.ok(isServed && exercise.world.lease()?.epoch === 2, text);
+    assert.equal(exercise.pager.pages[0]?.message.urgency, "page");
+    assert.ok(missing.includes("notification"));
+  });
+
+test("in mode approve, the time that the players take counts against the RTO", async () => {
+  const topology = topologyOf(threeRegions.replace("mode: auto", "mode: approve") + pager);
+  const [quick, slow, absent] = [
+    await played(topology, "region", () => ["approve"], { thinkMs: 2000 }),
+    await played(topology, "region", () => ["nonsense", "approve"], { thinkMs: 10_000 }),
+    await played(topology, "region", () => []),
+  ];
+  assert.deepEqual(
+    [quick.drill.outcome, slow.drill.outcome, absent.drill.outcome],
+    ["met", "missed", "missed"],
+  );
+  assert.ok(20_000 < slow.writeGapMs && slow.isServed && !absent.isServed);
+  assert.ok(0 < (quick.drill.detectedMs ?? 0));
+  assert.deepEqual(quick.missing, ["leave eu-west/requests", "checks"]);
+});
+
+test("the writes that an asynchronous standby lacked are counted, and no plan reviews them", async () => {
+  const text = exampleText("two-regions-and-witness.yaml")
+    .replace(/ {4}synchronous:\n.*\n.*\n/, "    asynchronous: { rpo: 5s, strict: false }\n")
+    .replace("rpo: 0s", "rpo: 5s");
+  const result = await played(topologyOf(text + pager), "partition", cautiously);
+  assert.ok(0 < result.lostWrites && result.lostMs <= 5000 && result.objectivesMet, result.text);
+  assert.ok(result.missing.includes("lost-writes"));
+});
+
+test("of two regions, the one without a vote serves only after a recovery of the control store", async () => {
+  const layout = exampleText("hosts-and-zones.yaml")
+    .replace(/---\n[^-]*name: north[^-]*/, "")
+    .replace("10.2.1.5:2379", "10.1.2.5:2379")
+    .replace("10.3.1.5:2379", "10.1.3.5:2379")
+    .replace("{ name: east }\nspec:\n", "$&  votes: false\n");
+  const result = await played(topologyOf(layout), "region", function* (exercise) {
+    yield "force";
+    assert.ok(!exercise.isServed());
+    yield "recover";
+  });
+  assert.ok(result.isServed && result.missing.includes("recover"), result.text);
+});
+
+test("players who end before the second fault do not avoid it", async () => {
+  const { isServed, drill } = await played(topologyOf(threeRegions), "two-regions", () => ["end"]);
+  assert.deepEqual([isServed, drill.outcome], [false, "missed"]);
+});
+
+test("a recovery is refused while the control store has a quorum", async () => {
+  const topology = topologyOf(exampleText("two-regions-and-witness.yaml"));
+  const { exercise, missing } = await played(topology, "crash", () => ["recover"]);
+  assert.ok(!exercise.isStoreRecovered && exercise.isServed() && !missing.includes("recover"));
+});
+
+test("the team's own plan starts after a failover, and the steps after a refused one are missing", async () => {
+  const steps = `[
+    { name: move, do: { leave: {} } },
+    { name: scale, do: { command: { run: scale-out } } },
+    { name: call, do: { person: { text: call the payment provider } } },
+    { name: tell, do: { request: { url: "https://status.example/moved" } } }]`;
+  const topology = topologyOf(
+    threeRegions + pager + document("Plan", "lose", `{ afterFailover: true, steps: ${steps} }`),
+  );
+  const [refused, confirmed] = [
+    await played(topology, "region", () => ["n"]),
+    await played(topology, "region", () => ["y"]),
+  ];
+  assert.deepEqual(refused.missing, ["lose eu-west/call", "lose eu-west/tell", "checks"], refused.text);
+  assert.deepEqual(confirmed.missing, ["checks"]);
+  assert.equal(confirmed.exercise.status()?.regions[0]?.state, "drained");
+});
