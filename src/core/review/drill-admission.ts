@@ -1,7 +1,7 @@
 /**
  * Whether a live drill may start, and how long its fault may affect users.
  *
- * - DRILL-1. A fault is injected only while another region can take over without an operator and without data loss.
+ * - DRILL-1. A fault is injected only while a standby can take over without an operator and without data loss.
  * - DRILL-2. A drill does not start during another drill, a planned change or a drain.
  * - DRILL-3. Requests fail or wait for less than the service's RTO, and for at most a tenth of its monthly error budget.
  */
@@ -121,7 +121,9 @@ export function missingReplica(name: StoreName, { dataStores }: StatusView): str
     if (stalled) return stalled;
     const behind = memberAndWalCopyViews(store).find((one) => one.name !== primary.member && !one.streaming);
     if (behind) return `${behind.name} does not stream from the primary`;
-    if (takeover?.needs !== "nothing") return `no region can take ${name} over by itself`;
+    // No drill takes a region away, so the only voting region (VOTER-6) needs a successor among its own hosts.
+    const successor = takeover?.needs === "recovery" ? store.survival?.[0] : takeover;
+    if (successor?.needs !== "nothing") return `no region can take ${name} over by itself`;
   }
   return null;
 }

@@ -51,6 +51,11 @@ const held = (brake: string) =>
   traffic({ held: [{ service, region: "west", cause: "errors", brake, evidence: "", because: "" }] });
 const notStreaming = { members: store.members.map((one) => ({ ...one, streaming: false })) };
 const silent = withRegion("east", { agentAlive: false });
+const twoRegions = (needs: "nothing" | "repair") =>
+  withStore({
+    takeover: { region: "east", needs: "recovery", text: "" },
+    survival: [{ scope: "host", name: "west", region: "west", needs, text: "", downtimeMs: null }],
+  });
 
 export const admissions: Readonly<
   Record<string, readonly [Partial<DrillProgressFacts>, DrillRefusal["code"] | null]>
@@ -74,6 +79,8 @@ export const admissions: Readonly<
     { view: withStore({ takeover: { region: null, needs: "repair", text: "" } }) },
     "redundancy",
   ],
+  "two regions, and a neighbour takes over": [{ view: twoRegions("nothing") }, null],
+  "two regions, and no neighbour takes over": [{ view: twoRegions("repair") }, "redundancy"],
   "an agent is silent": [{ view: silent }, "redundancy"],
   "the control store is lost": [{ view: { ...view, isStoreLost: true } }, "redundancy"],
   "an etcd member is silent": [{ view: { ...view, silentStoreMembers: ["east"] } }, "redundancy"],
