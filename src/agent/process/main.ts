@@ -279,7 +279,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     for (const file of await renewEtcdCertificates(options.secretsDir, Date.now()))
       log("info", `renewed ${file}`);
   });
-  keepSnapshots(background, region, stateDir, () => inForce.topology);
+  keepSnapshots(background, stateDir, () => life.agent.state());
   startKeyUpkeep(background, {
     host: region,
     secrets,
