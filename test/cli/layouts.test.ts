@@ -12,7 +12,6 @@ import { costsOf, describeCosts, measureRoundTrip } from "../../src/cli/setup/la
 import { parseArchive, parsePager } from "../../src/cli/setup/offers.ts";
 import { parseRegion, parseZones } from "../../src/cli/setup/questions.ts";
 import { lint } from "../../src/core/config/analysis/lint.ts";
-import { whyNotApplicable } from "../../src/core/config/plan.ts";
 import { layouts } from "../../src/core/config/starter.ts";
 import { votersByRegionOf } from "../../src/core/model/voters.ts";
 import { topologyOf } from "../core/config/text.ts";
@@ -56,14 +55,6 @@ test("two regions: the three hosts at home vote and run etcd, and stale reads ar
   assert.ok(topology.dataStores[0]?.readOnlyFallback);
   const declined = await topologyFor({ ...choices["two-regions"], readOnlyFallback: "none" });
   assert.equal(declined.dataStores[0]?.readOnlyFallback, undefined);
-});
-
-test("the layout zones can be applied to a running installation of the layout synchronous", async () => {
-  const running = { leading: new Set(["pg-west"]), alive: new Set(["west", "east", "north"]) };
-  assert.deepEqual(
-    whyNotApplicable(await topologyFor(choices.synchronous), await topologyFor(choices.zones), running),
-    [],
-  );
 });
 
 test("hosts that do not make up their layout are refused, with the option to use", () => {

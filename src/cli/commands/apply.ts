@@ -1,7 +1,7 @@
 /** `holdfast apply`: roll out a topology to all regions, one after the other, while they run. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import type { AgentClient } from "../../adapters/client.ts";
 import { compileFor } from "../../agent/process/stored-topology.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
@@ -23,10 +23,12 @@ import { parseSpan } from "../input/span.ts";
 import { paintFor } from "../output/paint.ts";
 import { printJson } from "../output/print.ts";
 import { describePlan, planOf } from "../plan.ts";
-import { canAsk } from "../setup/questions.ts";
-import { defaultFile, printWarnings, requireTopology } from "../topology/topology-file.ts";
+import { canAsk, parseRpo, parseZones } from "../setup/questions.ts";
+import { type LayoutOptions, nextLayoutStep } from "../topology/layout-change.ts";
+import { defaultFile, fileFor, printWarnings, requireTopology } from "../topology/topology-file.ts";
 
-interface Options extends ConnectOptions {
+interface Options extends ConnectOptions, LayoutOptions {
+  readonly layout?: "zones";
   readonly confirm?: boolean;
   readonly takeBack?: boolean;
   readonly confirmWithin?: number;
@@ -45,6 +47,21 @@ export function register(program: Command): void {
     .description("roll a topology out to all regions, one after the other, while they run")
     .argument("[file]", `topology file, or "-" for standard input (default: ${defaultFile})`)
     .option("--print", "print the running topology, so that you can edit and apply it")
+    .addOption(
+      new Option("--layout <layout>", "instead of a file: move the running topology to this layout")
+        .choices(["zones"])
+        .conflicts(["print", "confirm", "takeBack"]),
+    )
+    .option(
+      "--region <name=addresses>",
+      "with --layout: the primary's region, the address of its host, and one new host per zone, with commas between them",
+      parseZones,
+    )
+    .option(
+      "--rpo <duration>",
+      "with --layout: the most that the loss of the primary's region may lose; default: 5s",
+      parseRpo,
+    )
     .option("--dry-run", "show the plan, and change nothing")
     .option(
       "--yes",
@@ -66,6 +83,9 @@ export function register(program: Command): void {
     .action(async (file: string | undefined, options: Options) => {
       if (options.confirm && options.takeBack)
         return reportError("give either --confirm or --take-back", exit.usage);
+      if (options.layout ? file !== undefined : (options.region ?? options.rpo) !== undefined)
+        return reportError("give either a file, or --layout with its --region and --rpo", exit.usage);
+      if (options.layout) return await applyLayout(options);
       if (options.print) return await print(options);
       const isDecision = options.confirm || options.takeBack;
       if (isDecision && file !== undefined)
@@ -97,10 +117,26 @@ async function confirmOrRollBack(options: Options): Promise<void> {
   await follow(connection, rollout.number, options, options.takeBack === true);
 }
 
-async function apply(file: string, options: Options): Promise<void> {
-  const loaded = requireTopology(file, { ...options, isStrict: true });
+async function applyLayout(options: Options): Promise<void> {
+  const file = fileFor(options.topology ?? defaultFile);
+  const connection = connect(options);
+  const { text, digest } = await connection.ask((client) => client.topology());
+  const { dataStores } = await connection.ask((client) => client.status());
+  const { topology } = requireTopology(file, { text });
+  const step = nextLayoutStep(text, topology, dataStores, options);
+  if (step.notice) process.stderr.write(`${step.notice}\n\n`);
+  await apply(file, options, { text: step.text, after: digest });
+}
+
+/** `edited` replaces the file's content, and was derived from the topology with the digest `after`. */
+async function apply(
+  file: string,
+  options: Options,
+  edited?: { readonly text: string; readonly after: string },
+): Promise<void> {
+  const loaded = requireTopology(file, { ...options, isStrict: true, text: edited?.text });
   if (!options.json) printWarnings(loaded);
-  const connection = connectBy(file, options);
+  const connection = edited ? connect(options) : connectBy(file, options);
   const responses = await connection.askEach((client) => client.topology());
   const views = responses.flatMap(({ answer }) => answer ?? []);
   const running = await connection.ask((client) => client.topology());
@@ -159,7 +195,7 @@ async function apply(file: string, options: Options): Promise<void> {
     client.changeTopology({
       act: "apply",
       text: loaded.text,
-      after: running.digest,
+      after: edited?.after ?? running.digest,
       confirmWithinMs: options.confirmWithin ?? (shouldPrompt ? confirmWithinMs : 0),
       by: userName(),
       why: options.reason ?? "",

@@ -49,13 +49,15 @@ export interface LoadOptions {
   readonly isStrict?: boolean;
   /** The base of relative paths. Defaults to the file's directory, or the current one for standard input. */
   readonly baseDir?: string;
+  /** Compiled in place of the file's content. */
+  readonly text?: string | undefined;
 }
 
 /** `-` reads standard input. */
 export function loadTopology(named: string, options: LoadOptions = {}): LoadedTopology {
   const file = fileFor(named);
   const displayName = file === "-" ? "<stdin>" : file;
-  const read = readTextOf(file);
+  const read: ReadText = options.text === undefined ? readTextOf(file) : { kind: "read", text: options.text };
   if (read.kind === "unreadable") return { ...read, file: displayName };
   const { text } = read;
   const baseDir = options.baseDir ?? baseDirOf(file);

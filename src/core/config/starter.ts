@@ -31,6 +31,8 @@ export type Layout = (typeof layouts)[number];
 
 export const defaultRpo = "5s";
 export const defaultReadOnlyMaxAge = "1h";
+export const survivesZoneComment =
+  "a commit waits for another zone; the loss of the whole region costs at most the last rpo of writes";
 
 export interface StarterRegion {
   readonly name: string;
@@ -206,7 +208,7 @@ function replicationLines(starter: Starter): readonly string[] {
   const rpo = rpoOf(starter);
   if (rpo !== null)
     return [
-      "  replication: # a commit waits for another zone; the loss of the whole region costs at most the last rpo of writes",
+      `  replication: # ${survivesZoneComment}`,
       `    synchronous: { acknowledgements: 1, survive: zone, rpo: ${rpo} }`,
     ];
   // Of three members, two are left when one is lost.

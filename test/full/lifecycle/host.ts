@@ -106,22 +106,17 @@ export class Host {
     return stdout.trim();
   }
 
-  async #execute(command: string): Promise<Result> {
+  /** Put before a command, this runs it on the host as root. */
+  get prefix(): readonly string[] {
     assert.ok(this.#systemd, `${this.name} is off`);
+    const env = ["PATH=/usr/sbin:/usr/bin", "HOME=/root", "LANG=C.UTF-8", "DEBIAN_FRONTEND=noninteractive"];
+    return ["env", "-i", ...env, "nsenter", "--target", this.#systemd.pid, ...namespaces, "--root", "--wd"];
+  }
+
+  async #execute(command: string): Promise<Result> {
     const shell = ["timeout", `${commandSecondsMax}`, "bash", "-ec", `cd; ${command}`];
-    const child = spawn(
-      "nsenter",
-      ["--target", this.#systemd.pid, ...namespaces, "--root", "--wd", ...shell],
-      {
-        stdio: ["ignore", "pipe", "pipe"],
-        env: {
-          PATH: "/usr/sbin:/usr/bin",
-          HOME: "/root",
-          LANG: "C.UTF-8",
-          DEBIAN_FRONTEND: "noninteractive",
-        },
-      },
-    );
+    const [program = "", ...args] = [...this.prefix, ...shell];
+    const child = spawn(program, args, { stdio: ["ignore", "pipe", "pipe"] });
     const [stdout, stderr] = await Promise.all([text(child.stdout), text(child.stderr), once(child, "exit")]);
     return { code: child.exitCode, stdout, stderr };
   }

@@ -4,8 +4,10 @@ import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
-import { Document, parseAllDocuments } from "yaml";
+import { type Document, parseAllDocuments } from "yaml";
+import { exit } from "../../../src/cli/exit.ts";
 import type { Layout } from "../../../src/core/config/starter.ts";
+import { Terminal } from "../../cli/terminal.ts";
 import { addresses, type LayoutSite } from "./layout-site.ts";
 import { joinCommands, secrets } from "./site.ts";
 import { within } from "./within.ts";
@@ -40,7 +42,7 @@ const setups = {
     hosts: ["west", "east", "north"],
     options: `--region west=${addresses.west} ${east} ${witness} ${offered}`,
   },
-  zones: { hosts: [...zones, "east", "north"], options: `--layout zones ${home} ${east} ${witness}` },
+  zones: { hosts: [...zones, "east", "north"], options: "" },
   "two-regions": { hosts: [...zones, "east"], options: `--layout two-regions ${home} ${east}` },
 } as const;
 
@@ -52,7 +54,10 @@ export async function install(site: LayoutSite): Promise<void> {
   writeFileSync("share/slack-url", "http://10.0.0.1:9001/hook\n");
   await site.provision(hosts);
   const startedAt = performance.now();
-  const output = await site.host("west").run(`holdfast init --name shop --mode approve --install ${options}`);
+  using terminal = options === "" ? new Terminal("holdfast init", site.host("west").prefix) : null;
+  const output = terminal
+    ? await answerQuestions(terminal)
+    : await site.host("west").run(`holdfast init --name shop --mode approve --install ${options}`);
   const loss = /^ {2}west lost +(?:no write is lost|at most the last (\d+) s)/m.exec(output);
   const [, seconds = 0] = loss ?? assert.fail("init did not print the possible loss");
   site.regionLossMs = 1000 * Number(seconds);
@@ -60,10 +65,32 @@ export async function install(site: LayoutSite): Promise<void> {
   await Promise.all(hosts.slice(1).map((name, index) => site.host(name).run(`${commands[index]} --install`)));
   if (options.includes(offered)) await site.host("east").run("install -d -o postgres /srv/archive");
   await site.untilProtected();
+  if (terminal) assert.equal(await terminal.exitCode(), 0);
   console.log(output.slice(output.indexOf("The layout")).split("\n\n")[0]);
   console.log(
     `${site.layout}: ${Math.round((performance.now() - startedAt) / 1000)} s from init to protection`,
   );
+}
+
+/** Installs the layout zones without options. Resolves with the output so far, while `init` waits for the other hosts. */
+async function answerQuestions(terminal: Terminal): Promise<string> {
+  await terminal.answer([
+    [/Name of your service/, "shop"],
+    [/Layout \[/, "zones"],
+    [/Region of this host \[west\]/, ""],
+    [/address at which/, ""],
+    [/two other zones/, `${addresses["west-b"]}, ${addresses["west-c"]}`],
+    [/second region/, "east"],
+    [/address of its host/, addresses.east],
+    [/third region/, "north"],
+    [/address of its host/, addresses.north],
+    ...[/database\?/, /RPO/, /approval/, /Port/, /stale reads/, /Replay/, /Archive/, /Pager/].map(
+      (question) => [question, ""] as const,
+    ),
+    [/Install this layout\?/, ""],
+    [/Programs are missing/, ""],
+  ]);
+  return terminal.until(/Ctrl-C ends only this view/, 300);
 }
 
 async function offers(site: LayoutSite): Promise<void> {
@@ -160,7 +187,9 @@ async function disaster(site: LayoutSite): Promise<void> {
         .finally(() => void client.end());
       assert.deepEqual(rows, [{ standby: true }]);
     });
-    await remote.run("holdfast server store recover --dry-run");
+    const risks = await remote.run("holdfast server store recover --dry-run");
+    assert.match(risks, /the RPO is 5 s/);
+    assert.doesNotMatch(risks, /no complete copy/);
     await remote.run(
       `holdfast server store recover --confirm-off ${zones.join(",")} --reason 'west is destroyed'`,
     );
@@ -181,39 +210,16 @@ async function disaster(site: LayoutSite): Promise<void> {
 async function moveToZones(site: LayoutSite): Promise<void> {
   const added = ["west-b", "west-c"] as const;
   const west = site.host("west");
+  const command = `holdfast config apply --layout zones ${home}`;
   const { primaries, errors } = await site.underWrites("move to zones", "west", 0, async () => {
     const provisioned = site.provision(added);
-    await apply(site, (named, all) => {
-      const hosts = zones.map((name, index) => ({
-        name,
-        zone: "abc"[index],
-        agent: `${addresses[name]}:7400`,
-      }));
-      named("west").deleteIn(["spec", "agent"]);
-      named("west").setIn(["spec", "hosts"], hosts);
-      for (const host of added) {
-        const [place, at] = [{ region: "west", host }, (port: number) => `${addresses[host]}:${port}`];
-        const member = { ...place, name: `pg-${host}`, address: at(7434), gate: at(7433) };
-        named("shop-db").addIn(["spec", "members"], { ...member, dataDir: `/var/lib/holdfast/pg-${host}` });
-        const spec = {
-          ...place,
-          tcp: { "shop-db": at(7432) },
-          admin: at(7401),
-          stateDir: "/var/lib/holdfast/edge",
-        };
-        all.push(
-          new Document({ apiVersion: "holdfast/v1", kind: "Edge", metadata: { name: `edge-${host}` }, spec }),
-        );
-      }
-    });
+    await west.run(command);
+    assert.equal((await west.attempt(command)).code, exit.refused, "the new hosts have no copy yet");
     await provisioned;
     const join = async (name: string) =>
       site.host(name).run(`${joinCommands(await west.run(`holdfast invite ${name}`))[0]} --install`);
     await Promise.all(added.map(join));
-    await apply(site, (named) => {
-      named("shop-db").setIn(["spec", "replication"], { synchronous: { survive: "zone", rpo: "5s" } });
-      named("shop-db").deleteIn(["spec", "walCopy"]);
-    });
+    await west.run(command);
     await within(60, async () => {
       const { dataStores } = await site.status("west");
       assert.deepEqual(dataStores[0]?.durable.standbys.toSorted(), ["pg-west-b", "pg-west-c"]);
@@ -248,13 +254,10 @@ async function moveVotes(site: LayoutSite): Promise<void> {
 }
 
 /** Edits the documents of the running topology, and applies them. */
-async function apply(
-  site: LayoutSite,
-  edit: (named: (name: string) => Document, all: Document[]) => void,
-): Promise<void> {
+async function apply(site: LayoutSite, edit: (named: (name: string) => Document) => void): Promise<void> {
   const host = site.host("east");
   const all: Document[] = parseAllDocuments(await host.read("holdfast config apply --print"));
-  edit((name) => all.find((one) => one.getIn(["metadata", "name"]) === name) ?? assert.fail(name), all);
+  edit((name) => all.find((one) => one.getIn(["metadata", "name"]) === name) ?? assert.fail(name));
   writeFileSync("share/next.yaml", all.map((one) => one.toString({ directives: true })).join(""));
   await host.run("holdfast config apply /share/next.yaml");
 }
