@@ -16,7 +16,7 @@ import {
   useSandboxOf,
 } from "../../adapters/adapters.ts";
 import { withAdvice } from "../../core/model/diagnostic.ts";
-import { HoldfastError } from "../../core/model/error-code.ts";
+import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
@@ -39,6 +39,7 @@ import { renewEtcdCertificates } from "./etcd-renewal.ts";
 import { findUnmetRequirements, withLocalData } from "./host-checks/requirements.ts";
 import { startJoinServer } from "./join/join-server.ts";
 import { startKeyUpkeep } from "./keys/upkeep.ts";
+import { LogExport } from "./logs/log-export.ts";
 import { MemberCache } from "./member-cache.ts";
 import { guardAgainstOldStore } from "./recovery/guard.ts";
 import { keepSnapshots } from "./recovery/snapshots.ts";
@@ -66,10 +67,18 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   // The young generation has 2 MB: waking four threads costs more than collecting it.
   setFlagsFromString("--no-parallel-scavenge");
   mkdirSync(stateDir, { recursive: true });
+  const logExport: LogExport = new LogExport(region, stateDir, (level, text) => logger.log(level, text));
+  logExport.follow(options.inForce.topology);
+  logExport.resumeUnsent();
+  process.once("exit", () => logExport.saveUnsent());
+  // Node and the command line print these errors themselves.
+  const exportFatal = (error: unknown) => logExport.push({ level: "fatal", text: messageOf(error) });
+  process.on("uncaughtExceptionMonitor", exportFatal);
   const logger = createLogger({
     level: "info",
     pretty: Boolean(process.stderr.isTTY),
     resource: logResource("agent", version, region),
+    copyTo: (line) => logExport.push(line),
   }).with({ agent: region });
   const log: Log = (level, text, fields = {}) =>
     logger.log(level === "alarm" ? "error" : level === "warning" ? "warn" : "info", text, fields);
@@ -110,6 +119,8 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     },
   };
   const runtime = createRuntime(ports, stopping.signal);
+  // On a runtime of its own, because the process does not wait for a hung disk when it stops.
+  logExport.start(createRuntime(ports, stopping.signal));
   const rollout = startRollout(runtime, {
     region,
     state: () => life.agent.state(),
@@ -158,6 +169,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       rollout,
       seenOrders,
       recovery,
+      droppedLogs: () => logExport.dropped,
       state: () => (life as RunningAgent | undefined)?.agent.state() ?? null,
       former,
     });
@@ -193,6 +205,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     const former = life;
     life = await start(next, former);
     inForce = next;
+    logExport.follow(next.topology);
     listening.delegateTo(life.api);
     await former
       .close()
@@ -246,7 +259,10 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       'the agent ignores SIGHUP: change the topology with "holdfast config apply"; secrets are reloaded automatically',
     ),
   );
-  life = await start(inForce, null);
+  life = await start(inForce, null).catch((error: unknown) => {
+    exportFatal(error);
+    throw error;
+  });
   // An unreadable file may be deployed to all hosts at once. Each host then starts with the topology that it
   // last ran.
   remember();
@@ -301,7 +317,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   await life.close();
   await journal.close();
   await kept.closeExcept([]);
-  await logger.flush(500);
+  await Promise.all([logger.flush(500), logExport.flush(500)]);
   process.exit(0);
 }
 

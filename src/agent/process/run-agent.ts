@@ -67,6 +67,7 @@ export interface RunAgentOptions extends AgentSetup {
   readonly seenOrders: OrderTimes;
   /** The ID of the control store's last recovery, or an empty string. */
   readonly recovery: string;
+  readonly droppedLogs: () => number;
   /** Returns the current agent's state. */
   readonly state: () => AgentState | null;
   /**
@@ -162,6 +163,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
   );
   const parts: AgentParts = {
     ...(spans && { spans: (span) => spans.push(span) }),
+    droppedLogs: options.droppedLogs,
     clock: systemClock,
     store,
     members,
@@ -283,7 +285,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     ? new MetricsExporter({
         url: topology.metrics.collector,
         everyMs: topology.metrics.everyMs,
-        resource: { ...logResource("agent", version, region), "service.instance.id": region },
+        resource: logResource("agent", version, region, region),
         read: () => handlers.metrics(),
       })
     : null;
