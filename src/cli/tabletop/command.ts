@@ -30,6 +30,13 @@ export async function runTabletop(chosen: string | undefined, options: TabletopO
   if (!/^\d{1,9}$/.test(options.seed ?? "1"))
     fail("--seed must be a whole number of at most nine digits", exit.usage);
   const { topology } = requireTopology(options.topology);
+  if (topology.mode === "observe")
+    fail(
+      'in mode observe, agents start no primary: practise on a copy of the file with "mode: approve"',
+      exit.invalid,
+    );
+  if (topology.edges.length === 0)
+    fail("the simulated clients write through edges, and the topology has no Edge", exit.invalid);
   const dataStore = dataStoreOf(topology, options.dataStore);
   const outages = outagesOf(topology, dataStore);
   const outage =

@@ -21,8 +21,8 @@ const kinds: Readonly<Record<string, (of: string) => readonly [title: string, ef
 function isShareable({ kind, name, device }: Supplier): boolean {
   // An IPv6 router that derives its link-local address from its hardware address is unique, unlike `fe80::1`.
   if (kind === "gateway" && /^fe80:.*ff:fe/.test(name)) return true;
-  // Without the hardware address, nothing tells the IPv4 gateways of separate networks apart.
-  if (kind === "gateway" && !name.includes(":") && device === undefined) return false;
+  // Separate networks often give their gateways the same IPv4 or unique local address.
+  if (kind === "gateway" && device === undefined && /^(f[cd]|[\d.]+$)/.test(name)) return false;
   // A pool has many independent servers, and each region of a cloud has its own behind these names.
   const isMany = /(^|\.)pool\.ntp\.org$|^metadata\.google\.internal$|^168\.63\.129\.16$|^fd00:ec2::/.test(
     name,

@@ -129,6 +129,7 @@ test("names that mean another server in each place are not shared", () => {
     { kind: "time-server", name: "169.254.169.123" },
     { kind: "time-server", name: "2.debian.pool.ntp.org" },
     { kind: "gateway", name: "fe80::1" },
+    { kind: "gateway", name: "fd00::1" },
     { kind: "archive", name: "localhost", of: "db" },
     { kind: "of-a-later-version", name: "x" },
     gateway(),

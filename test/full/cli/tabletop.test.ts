@@ -1,6 +1,6 @@
 /** Every outage of the tabletop, on every data store of every example topology, and the command itself. */
 import assert from "node:assert/strict";
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -45,4 +45,11 @@ test("the command refuses an outage, a data store, a seed or a result file that 
     ]),
     [2, 2, 2, 3, 2],
   );
+});
+
+test("the command refuses a topology in mode observe before it simulates anything", async () => {
+  using directory = folder();
+  const file = join(directory.path, "holdfast.yaml");
+  writeFileSync(file, readFileSync(example, "utf8").replace("mode: approve", "mode: observe"));
+  assert.equal((await holdfast(["test", "practice", "--topology", file], { cwd: directory.path })).code, 3);
 });
