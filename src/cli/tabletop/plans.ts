@@ -114,7 +114,7 @@ function placeOrder(
   const before = store.records.get(key)?.record as OrderRecord<TimedOrder> | null | undefined;
   const at = Math.floor(siteList[0]?.host.wallMs() ?? 0);
   const number = (before?.order.number ?? 0) + 1;
-  const order = { number, by: "operator", why: "tabletop", at, forMs: 0, ended: null, ...fields };
+  const order: TimedOrder = { number, by: "operator", why: "tabletop", at, forMs: 0, ended: null, ...fields };
   const record = before ? withOrder(before, order, "replaced") : { schema: 1, ...subject, order, before: [] };
   store.put(key, record as SharedRecord);
 }

@@ -68,7 +68,7 @@ describe("Valkey follows the primary between zones and regions", { skip }, () =>
     for (const host of running.keys()) {
       const role = host === primary() ? "master" : `slave\n${addressOf(primary())}\n${port}\nconnected`;
       await eventually(`the role of ${host}`, 30_000, async () =>
-        (await direct(host, "ROLE"))?.startsWith(role),
+        ((await direct(host, "ROLE")) ?? "").startsWith(role),
       );
       await eventually(
         `all keys on ${host}`,
