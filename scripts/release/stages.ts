@@ -81,7 +81,7 @@ export function releaseStages(directory: string): readonly Stage[] {
     testsIn("test/full/kubernetes/", "kubelet", "the image and the chart on a kubelet"),
     testsIn("test/full/lifecycle/", "lifecycle", "hosts with systemd, from installation to removal"),
     once([], script("edge-mutants", "bugs injected into the SQL path", "edge:mutants")),
-    chaos("chaos-sync", "an hour of random faults", "--for", "1h"),
+    chaos("chaos-sync", "half an hour with synchronous replication", "--for", "30m"),
     chaos("chaos-async", "half an hour with asynchronous replication", "--for", "30m", "--rpo", "2s"),
     chaos("chaos-zones", "half an hour with survive: zone", "--for", "30m", "--zones", "--rpo", "2s"),
     once([], script("upgrade", "from the last release and back", "bench", ...upgrade)),

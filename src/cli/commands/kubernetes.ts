@@ -7,7 +7,9 @@ import { collectRegion, parseName } from "../setup/questions.ts";
 export function register(program: Command): void {
   program
     .command("kubernetes")
-    .description("generate each region's values and secrets for the Helm chart; it contacts no cluster")
+    .description(
+      "generate each region's values and secrets for the Helm chart; it contacts no cluster (preview)",
+    )
     .argument(
       "<directory>",
       "directory with holdfast.yaml and secrets/, which the first run creates",

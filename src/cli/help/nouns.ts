@@ -24,6 +24,9 @@ export const nouns: Readonly<Record<string, readonly string[]>> = {
   server: ["run", "agent", "edge", "fencer", "units", "store", "uninstall"],
 };
 
+/** Commands that no release tests against the real outside parts. The README lists all previews. */
+const previews = ["kubernetes"];
+
 const renamed: Readonly<Record<string, string>> = {
   conflicts: "lost",
   list: "incidents",
@@ -57,15 +60,16 @@ export function withoutNoun(args: readonly string[]): readonly string[] {
 }
 
 export function overview(description: string): string {
+  const marked = (word: string) => (previews.includes(word) ? `${word}*` : word);
   const rows = (table: typeof nouns) =>
-    Object.entries(table).map(([name, words]) => `  ${name.padEnd(11)}${words.join("  ")}`);
+    Object.entries(table).map(([name, words]) => `  ${name.padEnd(11)}${words.map(marked).join("  ")}`);
   return [
     "Usage: holdfast COMMAND [options]     (each has --help)",
     description,
     "",
     ...rows(tasks),
     "",
-    'Under a noun, as in "holdfast traffic drain":',
+    'Under a noun, as in "holdfast traffic drain" (* preview, all others core):',
     ...rows(nouns),
     "",
   ].join("\n");
