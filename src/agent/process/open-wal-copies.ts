@@ -43,6 +43,7 @@ export async function openWalCopies(options: Options, members: Map<MemberName, M
         secrets,
         trust: live,
         neededFrom,
+        members: () => membersOf(store.name, state()),
         note,
       });
       return { database, fencer: noFencer, gate: null };
@@ -63,8 +64,13 @@ export function lowestWalEnd(
   dataStore: string,
   state: Pick<AgentState, "topology" | "agents"> | null,
 ): number | null {
-  // The copy stays open while members come and go.
-  const members = state?.topology.dataStores.find(({ name }) => name === dataStore)?.members ?? [];
-  const ends = members.map((one) => state?.agents[hostOf(one)]?.record.members[one.name]?.position ?? 0);
+  const ends = membersOf(dataStore, state).map(
+    (one) => state?.agents[hostOf(one)]?.record.members[one.name]?.position ?? 0,
+  );
   return ends.length === 0 ? null : Math.min(...ends) || null;
+}
+
+/** The copy stays open while members come and go. */
+function membersOf(dataStore: string, state: Pick<AgentState, "topology"> | null) {
+  return state?.topology.dataStores.find(({ name }) => name === dataStore)?.members ?? [];
 }

@@ -84,7 +84,9 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
       if (inspection.epoch !== record.epoch || sealRevisionOf(inspection) !== 0) {
         disarm(context, draft, record.epoch);
         const promotedAt = local.failures === 0 ? knownPrefix(draft, lease, inspection) : null;
-        const fork = promotedAt === null ? undefined : record.primary?.fork;
+        // A WAL copy verifies the fork itself (WALCOPY-5).
+        const usesFork = promotedAt !== null || member === draft.dataStore.walCopy?.name;
+        const fork = usesFork ? record.primary?.fork : undefined;
         const op = { kind: "follow", upstream, promotedAt, ...(fork && { fork }) } as const;
         return runOp(context, draft, op, timing.stopWithinMs);
       }

@@ -84,8 +84,12 @@ export function readFork(dataDir: string, timeline: number): TimelineFork | null
 }
 
 /** The content of a history file for the fork's timeline, or null if this member does not know the parent's history. */
-export function historyFileForFork(dataDir: string, { timeline, parent, at }: TimelineFork): string | null {
-  const before = historyText(join(dataDir, "pg_wal"), parent);
+export function historyFileForFork(dataDir: string, fork: TimelineFork): string | null {
+  return historyWithFork(historyText(join(dataDir, "pg_wal"), fork.parent), fork);
+}
+
+/** Like `historyFileForFork`, from the content of the parent's history file. */
+export function historyWithFork(before: string, { timeline, parent, at }: TimelineFork): string | null {
   if (before === "" && parent !== 1) return null;
   return `${before}${before === "" || before.endsWith("\n") ? "" : "\n"}${parent}\t${formatLsn(at)}\ttimeline ${timeline}, by the lease\n`;
 }

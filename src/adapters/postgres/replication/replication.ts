@@ -69,6 +69,8 @@ export function replicationClient(
 
 export class ReplicationConnection {
   readonly database: string;
+  /** Resolves when the connection has ended, for any reason. */
+  readonly closed: Promise<void>;
   readonly #client: Client;
   readonly #timeoutMs: SpanMs;
   readonly #abort: () => void;
@@ -77,6 +79,7 @@ export class ReplicationConnection {
   private constructor(client: Client, { database, timeoutMs }: ReplicationTarget, signal: AbortSignal) {
     this.#client = client;
     this.database = database;
+    this.closed = new Promise((resolve) => client.once("end", resolve));
     this.#timeoutMs = timeoutMs;
     this.#signal = signal;
     this.#abort = () => destroy(client);

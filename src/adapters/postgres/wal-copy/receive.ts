@@ -5,6 +5,8 @@
  * - WALCOPY-1. Nothing is acknowledged before it is on disk, or after `stop` has resolved.
  * - WALCOPY-3. While its disk hangs it sends no status updates, like a standby. Otherwise commits would wait
  *   for it indefinitely.
+ * - WALCOPY-5. Without a comparison of histories, the stream begins before the copy's end. Nothing is written or
+ *   acknowledged until those bytes have matched.
  */
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
@@ -18,6 +20,9 @@ const silentMs: SpanMs = 5000;
 /** Limits the WAL that is buffered for the disk. */
 const bufferMaxBytes = 8 * 1024 * 1024;
 
+/** One page fits into TCP's first round trip, and has commit records that differ by their microsecond timestamps. */
+const overlapBytes = 8192;
+
 export class WalReceiver {
   readonly #connection: ReplicationConnection;
   readonly #directory: WalDirectory;
@@ -29,11 +34,18 @@ export class WalReceiver {
   hasHeard = false;
   /** The start of the pending disk write, or null if there is none. */
   #writingSince: number | null = null;
+  /** Null once the overlap has matched, or if there is none. */
+  #onMatch: (() => Promise<void>) | null;
 
-  constructor(connection: ReplicationConnection, directory: WalDirectory) {
+  /** With `onMatch`, the stream overlaps the copy (WALCOPY-5), and continues when that has resolved. */
+  constructor(connection: ReplicationConnection, directory: WalDirectory, onMatch?: () => Promise<void>) {
+    const { begins, end, segmentBytes } = directory;
     this.#connection = connection;
     this.#directory = directory;
-    this.#received = directory.end;
+    this.#onMatch = onMatch ?? null;
+    this.#received = onMatch
+      ? Math.max(begins, end - (end % segmentBytes || segmentBytes), end - overlapBytes)
+      : end;
   }
 
   /** Receives along `history`, whose last timeline is that of the primary. Rejects when the connection ends. */
@@ -68,12 +80,28 @@ export class WalReceiver {
     if (message[0] !== 0x77) return;
     if (Number(message.readBigUInt64BE(1)) !== this.#received)
       throw new Error("WAL is missing in the stream");
-    const wal = message.subarray(25);
+    const wal = this.#onMatch
+      ? await this.#afterOverlap(message.subarray(25), this.#onMatch)
+      : message.subarray(25);
+    if (wal.length === 0 || this.#isStopped) return;
     this.#received += wal.length;
     this.#buffered.push(wal);
     this.#writing ??= this.#write();
     if (bufferMaxBytes < this.#received - this.#directory.end) await this.#writing;
     else this.#writing.catch(() => this.#connection.close());
+  }
+
+  /** WALCOPY-5. Compares the part of `wal` that the copy has, and returns the rest. */
+  async #afterOverlap(wal: Buffer, onMatch: () => Promise<void>): Promise<Buffer> {
+    const known = this.#directory.read(this.#received, wal.length);
+    if (!known.equals(wal.subarray(0, known.length)))
+      throw new Error("the primary has other WAL than the copy");
+    this.#received += known.length;
+    if (this.#received === this.#directory.end) {
+      await onMatch();
+      this.#onMatch = null;
+    }
+    return wal.subarray(known.length);
   }
 
   /** Writes everything that arrived during the last sync with a single sync. */
@@ -93,7 +121,7 @@ export class WalReceiver {
 
   /** Standby status update: written, flushed and applied up to here. */
   #sendStatus(requestsReply = false): void {
-    if (this.#isStopped) return;
+    if (this.#isStopped || this.#onMatch) return;
     const status = Buffer.alloc(34);
     status.write("r", "latin1");
     for (const at of [1, 9, 17]) status.writeBigUInt64BE(BigInt(this.#directory.end), at);
@@ -104,7 +132,12 @@ export class WalReceiver {
 
   /** Whether it receives and confirms. */
   get isLive(): boolean {
-    return !this.#isStopped;
+    return !this.#isStopped && this.hasMatched;
+  }
+
+  /** WALCOPY-5 */
+  get hasMatched(): boolean {
+    return this.#onMatch === null;
   }
 
   /** WALCOPY-1 */

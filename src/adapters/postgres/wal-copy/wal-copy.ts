@@ -14,11 +14,11 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { defaultDatabase } from "../../../core/model/database/postgres.ts";
-import type { Epoch, Incarnation } from "../../../core/model/id.ts";
+import type { Epoch } from "../../../core/model/id.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
-import { lowFreePercent } from "../../../core/model/record.ts";
+import { lowFreePercent, type TimelineFork } from "../../../core/model/record.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
-import type { WalCopy } from "../../../core/model/topology.ts";
+import type { Address, Member, WalCopy } from "../../../core/model/topology.ts";
 import { replaceFileAsync } from "../../../host/files/atomic-file.ts";
 import { readTextIfAny } from "../../../host/files/text-file.ts";
 import type { LiveTrust } from "../../../host/trust/live-trust.ts";
@@ -27,21 +27,24 @@ import type { WalChunk } from "../../../ports/wal-tail.ts";
 import { RetainedData } from "../changes/retained-data.ts";
 import { DatabaseError } from "../database-error.ts";
 import { Operations } from "../operations.ts";
-import { parseHistory } from "../replication/local-timeline.ts";
+import { historyWithFork, parseHistory, type TimelineRange } from "../replication/local-timeline.ts";
 import { type Follower, openUpstream } from "../replication/open-upstream.ts";
-import { ReplicationConnection } from "../replication/replication.ts";
+import type { ReplicationConnection, ReplicationTarget } from "../replication/replication.ts";
+import { WarmConnections } from "../replication/warm-connections.ts";
 import { StallDetector } from "../server/process/starting.ts";
 import { standbyName } from "../server/settings/settings.ts";
 import { DiskSpace } from "../server/storage/disk-health.ts";
 import { until } from "../until.ts";
+import { following, initialState, type PersistentState } from "./copy-state.ts";
+import { CopyStream, type WarmStart } from "./copy-stream.ts";
 import { divergedDirectoryIn, findCommonWal, saveDivergedCommits } from "./diverged-wal.ts";
-import { WalReceiver } from "./receive.ts";
 import { WalDirectory } from "./wal-directory.ts";
+import { WarmUpstream } from "./warm-upstream.ts";
 
 const connectWithinMs: SpanMs = 3000;
-/** As a standby does. */
-const reconnectAfterMs: SpanMs = 300;
 const stallTimeoutMs: SpanMs = 10_000;
+/** A firewall may have dropped a warm connection silently. */
+const warmWithinMs: SpanMs = 1000;
 const pruneEveryMs: SpanMs = 10_000;
 
 interface Attachment {
@@ -50,35 +53,6 @@ interface Attachment {
   readonly divergence: Divergence | null;
 }
 
-interface PersistentState {
-  readonly schema: 1;
-  readonly incarnation: Incarnation | null;
-  readonly floor: Epoch;
-  readonly publication: number;
-  readonly epoch: Epoch;
-  readonly sealedBasis: number;
-  readonly sealedPosition: Lsn;
-  readonly systemId: string;
-  readonly segmentBytes: number;
-  readonly timeline: number;
-  /** Content of its history file. */
-  readonly history: string;
-}
-
-const initialState: PersistentState = {
-  schema: 1,
-  incarnation: null,
-  floor: 0,
-  publication: 0,
-  epoch: 0,
-  sealedBasis: 0,
-  sealedPosition: 0,
-  systemId: "",
-  segmentBytes: 2 ** 24,
-  timeline: 0,
-  history: "",
-};
-
 export interface WalCopyRequest {
   readonly walCopy: WalCopy;
   readonly dataStore: string;
@@ -86,6 +60,8 @@ export interface WalCopyRequest {
   readonly trust: LiveTrust;
   /** Returns the first position that a member still lacks, or null if unknown. */
   readonly neededFrom: () => Lsn | null;
+  /** Returns the members of the data store, one of which is the next primary. */
+  readonly members?: () => readonly Member[];
   readonly note: (text: string) => void;
 }
 
@@ -104,18 +80,14 @@ class WalCopyDatabase implements Database {
   readonly #operations = new Operations(async () => undefined);
   readonly #space: DiskSpace;
   readonly #retained: RetainedData;
+  readonly #warm = new WarmConnections(({ address }, epoch, signal) =>
+    WarmUpstream.open(this.#targetOf(address, epoch), signal),
+  );
   #state: PersistentState;
   #directory: WalDirectory;
-  #running: { readonly control: AbortController; readonly ended: Promise<void> } | null = null;
-  #receiver: WalReceiver | null = null;
+  #stream: CopyStream | null = null;
   #isUp = false;
-  /**
-   * True if the last connection received nothing, as when the primary has removed the WAL. The next one then
-   * counts as streaming only after its first message.
-   */
-  #receivedNothing = false;
   #saving: Promise<void> = Promise.resolve();
-  #problem = "";
   #prunedAt = 0;
 
   constructor(request: WalCopyRequest, path: string, state: PersistentState, directory: WalDirectory) {
@@ -145,9 +117,10 @@ class WalCopyDatabase implements Database {
   inspect(): Promise<MemberInspection> {
     const { incarnation, epoch, floor, publication, sealedBasis, sealedPosition, timeline } = this.#state;
     this.#prune();
+    this.#prepareNextUpstream();
     this.#retained.refresh();
     const { divergedWrites: aside } = this.#retained;
-    const streaming = this.#receiver?.isLive === true && (this.#receiver.hasHeard || !this.#receivedNothing);
+    const streaming = this.#stream?.isStreaming === true;
     const { digest: passwords } = this.#request.secrets;
     return Promise.resolve({
       incarnation,
@@ -166,8 +139,18 @@ class WalCopyDatabase implements Database {
       replicas: [],
       waitsFor: null,
       ...this.#space.latest,
-      problem: streaming ? "" : this.#problem,
+      problem: streaming ? "" : (this.#stream?.problem ?? ""),
     });
+  }
+
+  #prepareNextUpstream(): void {
+    const upstream = this.#stream?.upstream;
+    const members = this.#request.members?.() ?? [];
+    if (upstream)
+      this.#warm.maintain(
+        upstream.epoch,
+        members.filter(({ name }) => name !== upstream.member),
+      );
   }
 
   /** Removes WAL that every member has, or all but the newest where the disk would be full. */
@@ -175,7 +158,7 @@ class WalCopyDatabase implements Database {
     if (performance.now() < this.#prunedAt + pruneEveryMs) return;
     this.#prunedAt = performance.now();
     this.#space.refresh();
-    if (this.#receiver === null) return;
+    if (!this.#stream?.isConnected) return;
     const isLow = (this.#space.latest.freePercent ?? 100) < lowFreePercent;
     const position = isLow ? this.#directory.end : this.#request.neededFrom();
     if (position !== null)
@@ -189,11 +172,43 @@ class WalCopyDatabase implements Database {
     });
   }
 
-  follow({ upstream }: Parameters<Database["follow"]>[0], signal: AbortSignal) {
+  follow({ upstream, fork }: Parameters<Database["follow"]>[0], signal: AbortSignal) {
     return this.#operations.run("follow", signal, async (operationSignal) => {
-      await this.#attach(upstream, operationSignal);
+      if (fork && (await this.#followWarm(upstream, fork, operationSignal)))
+        await this.#reach(fork.at, operationSignal);
+      else await this.#attach(upstream, operationSignal);
       return {};
     });
+  }
+
+  /** Streams on the warm connection if the new timeline continues the copy's WAL (WALCOPY-5). Returns false otherwise. */
+  async #followWarm(upstream: Upstream, fork: TimelineFork, signal: AbortSignal): Promise<boolean> {
+    const warm = this.#warm.take(upstream);
+    if (!warm) return false;
+    await this.#stopReceiving();
+    const state = this.#state;
+    const { begins, end } = this.#directory;
+    const history = historyWithFork(state.history, fork);
+    const isParent =
+      state.systemId === warm.systemId && state.timeline === fork.parent && state.floor <= upstream.epoch;
+    if (!isParent || history === null || end <= begins || fork.at < end) {
+      warm.close();
+      return false;
+    }
+    const hasMatched = await new Promise<boolean>((resolve) => {
+      const onMatch = async () => {
+        await this.#save({ ...following(state, upstream.epoch), timeline: fork.timeline, history });
+        resolve(true);
+      };
+      const { ended } = this.#start(upstream, parseHistory(fork.timeline, history), {
+        connection: warm.connection,
+        onMatch,
+      });
+      const giveUp = () => resolve(false);
+      void Promise.race([ended, pause(warmWithinMs, undefined, { signal, ref: false })]).then(giveUp, giveUp);
+    });
+    if (!hasMatched) await this.#stopReceiving();
+    return hasMatched;
   }
 
   async #attach(upstream: Upstream, signal: AbortSignal): Promise<Attachment> {
@@ -218,18 +233,9 @@ class WalCopyDatabase implements Database {
         .sql("select setting from pg_settings where name = 'wal_segment_size'")
         .catch(() => []);
       const segmentBytes = Number(row?.setting ?? this.#state.segmentBytes);
-      const following = {
-        epoch,
-        sealedBasis: 0,
-        sealedPosition: 0,
-        systemId,
-        timeline,
-        history,
-        segmentBytes,
-      };
-      const floor = { floor: epoch, ...(this.#state.floor < epoch && { publication: 0 }) };
+      const change = { ...following(this.#state, epoch), systemId, timeline, history, segmentBytes };
       if (!resumes) {
-        await this.#save({ ...following, ...floor, incarnation: null });
+        await this.#save({ ...change, incarnation: null });
         await this.#directory.close();
         this.#directory = await WalDirectory.empty(
           this.#path,
@@ -238,24 +244,33 @@ class WalCopyDatabase implements Database {
         );
       }
       const incarnation = resumes ? this.#state.incarnation : randomUUID();
-      await this.#save({ ...following, ...floor, incarnation });
+      await this.#save({ ...change, incarnation });
     } finally {
       connection.close();
     }
+    this.#start(upstream, parseHistory(this.#state.timeline, this.#state.history));
+    await this.#reach(goal, signal);
+    return attachment;
+  }
+
+  #start(upstream: Upstream, history: readonly TimelineRange[], warm?: WarmStart): CopyStream {
+    const target = () => this.#targetOf(upstream.address, upstream.epoch);
     this.#isUp = true;
-    const control = new AbortController();
-    this.#running = { control, ended: this.#receive(upstream, control.signal) };
+    this.#stream = new CopyStream({ upstream, target, history }, this.#directory, warm);
+    return this.#stream;
+  }
+
+  async #reach(goal: Lsn, signal: AbortSignal): Promise<void> {
     const progress = new StallDetector(stallTimeoutMs, () => String(this.#directory.end));
     await until(
       () => {
         if (progress.isStalled())
-          throw new DatabaseError("HOLDFAST_PG_UPSTREAM", this.#problem || "no WAL is arriving");
+          throw new DatabaseError("HOLDFAST_PG_UPSTREAM", this.#stream?.problem || "no WAL is arriving");
         return goal <= this.#directory.end ? true : undefined;
       },
       5,
       signal,
     );
-    return attachment;
   }
 
   /** Checks whether the local WAL belongs to another cluster than `upstream` (WALCOPY-4). */
@@ -311,46 +326,22 @@ class WalCopyDatabase implements Database {
     return { resumes: canResume, divergence };
   }
 
-  /** Receives until the signal aborts, and reconnects like a standby. */
-  async #receive(upstream: Upstream, signal: AbortSignal): Promise<void> {
+  #targetOf(address: Address, epoch: Epoch): ReplicationTarget {
     const { context, files } = this.#follower;
-    const { timeline, history } = this.#state;
-    const name = standbyName(this.#request.walCopy.name, upstream.epoch);
-    this.#receivedNothing = false;
-    while (!signal.aborted) {
-      let connection: ReplicationConnection | null = null;
-      try {
-        const target = {
-          address: upstream.address,
-          password: files.replicatorPassword,
-          name,
-          database: context.conf.database,
-          timeoutMs: connectWithinMs,
-          tls: files.replicationTls,
-        };
-        connection = await ReplicationConnection.open(target, "physical", signal);
-        const now = await connection.identify();
-        if (now.timeline !== timeline || now.position < this.#directory.end)
-          throw new Error(`the timeline history of ${upstream.member} has changed`);
-        this.#receiver = new WalReceiver(connection, this.#directory);
-        await this.#receiver.run(parseHistory(timeline, history));
-      } catch (error) {
-        this.#problem = signal.aborted ? "" : error instanceof Error ? error.message : String(error);
-      }
-      await this.#receiver?.stop();
-      this.#receivedNothing = this.#receiver?.hasHeard !== true;
-      this.#receiver = null;
-      connection?.close();
-      await pause(reconnectAfterMs, undefined, { signal }).catch(() => undefined);
-    }
+    return {
+      address,
+      password: files.replicatorPassword,
+      name: standbyName(this.#request.walCopy.name, epoch),
+      database: context.conf.database,
+      timeoutMs: connectWithinMs,
+      tls: files.replicationTls,
+    };
   }
 
   async #stopReceiving(): Promise<void> {
-    const running = this.#running;
-    this.#running = null;
-    running?.control.abort();
-    await this.#receiver?.stop();
-    await running?.ended;
+    const stream = this.#stream;
+    await stream?.stop();
+    if (this.#stream === stream) this.#stream = null;
   }
 
   seal({ basis }: { readonly basis: number }, signal: AbortSignal) {
@@ -405,6 +396,7 @@ class WalCopyDatabase implements Database {
   async end(): Promise<Outcome<object>> {
     this.#operations.abort("the WAL copy was stopped");
     await this.#stopReceiving();
+    this.#warm.close();
     this.#isUp = false;
     return { kind: "succeeded" };
   }
