@@ -10,7 +10,8 @@ export interface StoredRecord {
 }
 
 export type CasOutcome =
-  | { readonly kind: "succeeded"; readonly revision: Revision }
+  /** `term` changes with the leader. Not set if the store is not a cluster. */
+  | { readonly kind: "succeeded"; readonly revision: Revision; readonly term?: number }
   /** The value was certainly not written; `current` is the record in the store, if any. */
   | { readonly kind: "conflict"; readonly current: StoredRecord | null }
   /** No definite response in time: the value may be written now, later or never. */
@@ -75,7 +76,18 @@ export interface Store {
   replaceSlowLeader?(signal: AbortSignal): Promise<string | null>;
   /** Makes the nearest member of a cluster hand over its leadership. Resolves with false if that member does not lead. */
   resignNearestLeader?(signal: AbortSignal): Promise<boolean>;
+  /**
+   * Makes the cluster's member in this region its leader: the one on `here.host`, or else one that responds within `here.withinMs`.
+   * Resolves with its address, or with null if there is none or it already leads. Rejects if the transfer fails.
+   */
+  attractLeader?(here: Vicinity, signal: AbortSignal): Promise<string | null>;
   close(): Promise<void>;
+}
+
+export interface Vicinity {
+  /** A host name or an IP address. */
+  readonly host: string;
+  readonly withinMs: number;
 }
 
 /** Limits that every adapter enforces, so that a topology works with any control store. */

@@ -61,6 +61,8 @@ export function deferStore(
     },
     silentMembers: () => store?.silentMembers?.() ?? [],
     replaceSlowLeader: async (signal) => (await store?.replaceSlowLeader?.(signal)) ?? null,
+    resignNearestLeader: async (signal) => (await store?.resignNearestLeader?.(signal)) ?? false,
+    attractLeader: async (here, signal) => (await store?.attractLeader?.(here, signal)) ?? null,
     async close() {
       closed.abort();
       settled.abort();

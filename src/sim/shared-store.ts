@@ -53,6 +53,7 @@ export class SharedStore {
   /** The voters of etcd, one per region. */
   readonly voters = new Map<string, Process>();
   leader: string;
+  #term = 1;
   /** Earliest time of the next election (etcd), because votes are split or disks are slow. */
   electedFrom: Micros = 0;
   /** Regions to which the store does not respond. */
@@ -135,7 +136,8 @@ export class SharedStore {
           if (written) this.#kernel.hit("a reply of a successful write was lost");
           return;
         }
-        if (written) reply({ kind: "succeeded", revision: written.revision }, null);
+        const term = this.kind === "etcd" && { term: this.#term };
+        if (written) reply({ kind: "succeeded", revision: written.revision, ...term }, null);
         else reply({ kind: "conflict", revision: current?.record ? current.revision : 0 }, current);
         // The voter that replied has all earlier changes, so a flapping link cannot starve only the watch.
         for (const watch of this.#watches)
@@ -197,11 +199,17 @@ export class SharedStore {
       if (this.#canLead(this.leader)) return;
       const candidates = this.#regions.filter((region) => this.#canLead(region));
       if (candidates.length === 0) return;
-      this.leader = this.#random.pick(candidates);
+      const leader = this.#random.pick(candidates);
       this.#kernel.hit("the store's leader changed");
-      this.#kernel.dispatch("part", "store", `${this.leader} leads the store`);
-      this.reconsider();
+      this.#kernel.dispatch("part", "store", `${leader} leads the store`);
+      this.changeLeader(leader);
     });
+  }
+
+  changeLeader(leader: string): void {
+    this.leader = leader;
+    this.#term++;
+    this.reconsider();
   }
 
   #canLead(region: string): boolean {

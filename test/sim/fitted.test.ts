@@ -8,6 +8,7 @@ import { millis, seconds } from "../../src/sim/kernel.ts";
 import { noTimingGuarantees } from "../../src/sim/plan.ts";
 import { run } from "../../src/sim/run.ts";
 import { plainShape } from "../../src/sim/shapes.ts";
+import { election, runStalls } from "./stalls.ts";
 
 function withoutWritesMs(profile: ProfileName, faults: readonly Fault[]): number {
   const { violation, longestGap, changes } = run({
@@ -59,4 +60,24 @@ test("LEASE-10: a last renewal that arrives late does not restart the lease", ()
   const deaf = [1, 2].map((a) => fault("store-deaf", loss.at - millis(400), { a, lasts: millis(1700) }));
   const fitted = withoutWritesMs("fitted", [...deaf, loss]);
   assert.ok(fitted < 2300, `${fitted} ms`);
+});
+
+test("FIT-5: the usual latency between distant regions does not lengthen the lease", () => {
+  const leaseAt = (roundTripMs: number) => runStalls(1, () => [], undefined, roundTripMs / 2).leaseMs ?? 0;
+  assert.equal(leaseAt(70), 1900);
+  assert.equal(leaseAt(110), 1900);
+  assert.ok(2500 < leaseAt(200), "four renewals must still fit");
+});
+
+test("FIT-6: promises cover an election of etcd at the shortest lease, which stays short", () => {
+  for (const seed of [1, 2, 3]) {
+    const { hasFailedOver, leaseMs } = runStalls(seed, () => [election]);
+    assert.deepEqual({ hasFailedOver, leaseMs }, { hasFailedOver: false, leaseMs: 1900 });
+  }
+});
+
+test("FIT-5: a write that is late without an election lengthens the lease", () => {
+  const outage = fault("isolate", election.at, { a: -1, lasts: millis(600) });
+  const { hasFailedOver, leaseMs } = runStalls(1, () => [outage]);
+  assert.deepEqual({ hasFailedOver, leaseMs }, { hasFailedOver: false, leaseMs: 5000 });
 });

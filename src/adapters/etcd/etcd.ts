@@ -8,6 +8,7 @@ import {
   type Store,
   type StoredRecord,
   StoreError,
+  type Vicinity,
   type WatchEvent,
   whyNotStorable,
 } from "../../ports/store.ts";
@@ -24,7 +25,7 @@ import {
   TxnRequestSchema,
 } from "./generated/etcd_pb.js";
 import { decode, encode, type Keys, keysOf, toRecord } from "./keys.ts";
-import { replaceSlowLeader, resignNearestLeader } from "./leader.ts";
+import { attractLeader, replaceSlowLeader, resignNearestLeader } from "./leader.ts";
 import { onlyClusterOf } from "./recovery.ts";
 import { watchPrefix } from "./watch.ts";
 
@@ -108,6 +109,10 @@ class EtcdStore implements Store {
 
   resignNearestLeader(signal: AbortSignal): Promise<boolean> {
     return resignNearestLeader(this.#options, signal);
+  }
+
+  attractLeader(here: Vicinity, signal: AbortSignal): Promise<string | null> {
+    return attractLeader(this.#options, here, signal);
   }
 
   async get(key: string, signal: AbortSignal): Promise<StoredRecord | null> {
@@ -230,7 +235,11 @@ class EtcdStore implements Store {
     const [inner] = response.responses;
     const last = inner?.response.case === "responseTxn" ? inner.response.value : response;
     if (response.succeeded || last.succeeded)
-      return { kind: "succeeded", revision: revisionOf(response.header) };
+      return {
+        kind: "succeeded",
+        revision: revisionOf(response.header),
+        term: Number(response.header?.raftTerm),
+      };
     const found = last.responses[0]?.response;
     const kv = found?.case === "responseRange" ? found.value.kvs[0] : undefined;
     return { kind: "conflict", current: kv === undefined ? null : toRecord(this.#keys, kv) };

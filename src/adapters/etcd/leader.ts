@@ -1,8 +1,10 @@
-/** Asks etcd's leader to hand over if its links are slow or lose packets. */
+/** Asks etcd's leader to hand over if its links are slow or lose packets, or if it belongs in another region. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { successorOfSlowLeader } from "../../core/model/database/store-leader.ts";
 import type { SpanMs } from "../../core/model/time.ts";
+import { anySignal } from "../../host/any-signal.ts";
+import type { Vicinity } from "../../ports/store.ts";
 import { Endpoints, type EndpointsOptions } from "./endpoints.ts";
 import { EtcdCluster } from "./members.ts";
 
@@ -11,36 +13,56 @@ const callTimeoutMs: SpanMs = 10_000;
 /** etcd abandons a transfer after its election timeout, 1 s by default, and a slow link may need longer for the last entries. */
 const transferEveryMs: SpanMs = 1000;
 const transfersPerSuccessor = 3;
+/** A member that takes longer to connect and respond twice is down or far away. */
+const measureWithinMs: SpanMs = 3000;
 
-/** See `Store.replaceSlowLeader`. */
-export async function replaceSlowLeader(
-  options: Omit<EndpointsOptions, "callTimeoutMs">,
-  signal: AbortSignal,
-): Promise<string | null> {
-  const members = options.endpoints.map((url) => ({
+type Options = Omit<EndpointsOptions, "callTimeoutMs">;
+
+/** A client of one member. Its other fields are known after `measure`. */
+interface Member {
+  readonly url: string;
+  readonly client: Endpoints;
+  id: bigint;
+  isLeader: boolean;
+  roundTripMs: SpanMs;
+}
+
+function membersOf(options: Options): readonly Member[] {
+  return options.endpoints.map((url) => ({
     url,
     client: new Endpoints({ ...options, endpoints: [url], callTimeoutMs }),
     id: 0n,
     isLeader: false,
     roundTripMs: Number.POSITIVE_INFINITY,
   }));
-  const call = { signal, repeatable: false };
-  // The faster of two calls counts, because the first one also connects.
-  const measure = async (member: (typeof members)[number]) => {
-    for (let count = 0; count < 2; count++)
-      await member.client.call(async ({ maintenance }, options) => {
+}
+
+/** The faster of two calls counts, because the first one also connects. */
+async function measure(member: Member, signal: AbortSignal): Promise<void> {
+  for (let count = 0; count < 2; count++)
+    await member.client.call(
+      async ({ maintenance }, options) => {
         const sentAt = performance.now();
         const { header, leader } = await maintenance.status({}, options);
         member.roundTripMs = Math.min(member.roundTripMs, performance.now() - sentAt);
         member.id = header?.memberId ?? 0n;
         member.isLeader = member.id === leader;
-      }, call);
+      },
+      { signal, repeatable: false },
+    );
+}
+
+/** See `Store.replaceSlowLeader`. */
+export async function replaceSlowLeader(options: Options, signal: AbortSignal): Promise<string | null> {
+  const members = membersOf(options);
+  const ifLeader = async (member: Member) => {
+    await measure(member, signal);
     if (!member.isLeader) throw new Error(`${member.url} is not the leader`);
     return member;
   };
   try {
     // A member that responds after the leader is no candidate, so the decision does not wait for it.
-    const leader = await Promise.any(members.map(measure)).catch(() => null);
+    const leader = await Promise.any(members.map(ifLeader)).catch(() => null);
     const successor = successorOfSlowLeader(members);
     if (!leader || !successor) return null;
     await transfer(leader.client, [successor.id], signal);
@@ -50,16 +72,38 @@ export async function replaceSlowLeader(
   }
 }
 
-/** See `Store.resignNearestLeader`. Only the nearest member is awaited, because a call over a lossy link takes seconds. */
-export async function resignNearestLeader(
-  options: Omit<EndpointsOptions, "callTimeoutMs">,
+/** See `Store.attractLeader`. */
+export async function attractLeader(
+  options: Options,
+  here: Vicinity,
   signal: AbortSignal,
-): Promise<boolean> {
-  const members = options.endpoints.map((url) => ({
-    url,
-    client: new Endpoints({ ...options, endpoints: [url], callTimeoutMs }),
-  }));
-  const withStatus = async ({ url, client }: (typeof members)[number]) => ({
+): Promise<string | null> {
+  const members = membersOf(options);
+  try {
+    const measuring = anySignal([signal, AbortSignal.timeout(measureWithinMs)]);
+    const results = await Promise.allSettled(members.map((member) => measure(member, measuring)));
+    if (results.every((result) => result.status === "rejected")) throw results[0]?.reason;
+    const onHost = members.filter(({ url }) => new URL(url).hostname.replace(/^\[|\]$/g, "") === here.host);
+    // Where several members share an address, it does not show their regions.
+    const local = members
+      .filter(
+        (one) =>
+          one.roundTripMs < (onHost.length === 1 && onHost[0] === one ? measureWithinMs : here.withinMs),
+      )
+      .sort((a, b) => a.roundTripMs - b.roundTripMs);
+    const leader = members.find(({ isLeader }) => isLeader);
+    if (!leader || !local[0] || local.includes(leader)) return null;
+    await transfer(leader.client, [local[0].id], signal);
+    return local[0].url;
+  } finally {
+    for (const { client } of members) client.close();
+  }
+}
+
+/** See `Store.resignNearestLeader`. Only the nearest member is awaited, because a call over a lossy link takes seconds. */
+export async function resignNearestLeader(options: Options, signal: AbortSignal): Promise<boolean> {
+  const members = membersOf(options);
+  const withStatus = async ({ url, client }: Member) => ({
     url,
     client,
     status: await client.call(({ maintenance }, call) => maintenance.status({}, call), {

@@ -1,7 +1,6 @@
-/** Measures whether this host reaches the members, the other regions and etcd's leader. The machine gets the changes (USABLE-1). */
+/** Measures whether this host reaches the members and the other regions. The machine gets the changes (USABLE-1). */
 
 import type { AgentEventBody } from "../../core/machine/event.ts";
-import { hasSlowWrites } from "../../core/machine/heartbeat.ts";
 import { probeFacts } from "../../core/machine/reachability.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { SpanMs } from "../../core/model/time.ts";
@@ -17,6 +16,7 @@ import { watchCpuOverload } from "../../host/cpu-overload.ts";
 import type { OpenPortProbe } from "../../ports/port-probe.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { AgentParts } from "../parts.ts";
+import { leaderResignation, watchStoreLeader } from "./store-leader.ts";
 
 interface Machine {
   state(): AgentState;
@@ -36,7 +36,12 @@ export function startReachability(
   const { topology, self } = machine.state();
   if (openPortProbe)
     for (const dataStore of topology.dataStores) probeMembers(runtime, machine, dataStore, openPortProbe);
-  if (topology.store.kind === "etcd") watchStoreLeader(runtime, machine);
+  if (topology.store.kind === "etcd")
+    watchStoreLeader(
+      runtime,
+      () => machine.state(),
+      () => hasScatteredLoss?.() ?? false,
+    );
   if (!links) return;
   const resignLeader = leaderResignation(runtime);
   let loss = noLoss;
@@ -55,47 +60,6 @@ function longestWaitForStandbys({ dataStores }: AgentState): SpanMs {
     .filter(({ dataStore }) => dataStore.replication === "synchronous" && !dataStore.survive)
     .map(({ local }) => local.storage?.report.commitWait);
   return Math.max(0, ...waits.map((wait) => (wait?.on === "standbys" ? wait.ms : 0)));
-}
-
-/** One slow write is usually an election, in which the agent has more urgent work. */
-const slowSecondsMin = 3;
-const replaceWithinMs = 20_000;
-
-function watchStoreLeader(runtime: Runtime, machine: Machine): void {
-  const { clock, signal, log } = runtime;
-  let slowSeconds = 0;
-  runtime.every("replacing a slow leader of etcd", 1000, async () => {
-    slowSeconds = hasSlowWrites(machine.state(), clock.now()) ? slowSeconds + 1 : 0;
-    if (slowSeconds < slowSecondsMin) return;
-    slowSeconds = 0;
-    const successor = await runtime.store.replaceSlowLeader?.(clock.timeout(replaceWithinMs, signal));
-    if (successor) log("warning", `the leader of etcd had slow links, and has handed over to ${successor}`);
-  });
-}
-
-/** The pause also limits the transfers if all members of etcd are equally near. */
-const resignEveryMs = 10_000;
-
-/**
- * A leader of etcd that loses packets stalls the writes of all regions, which cannot reach it to replace it. A transfer is cheap,
- * and gets harder as the followers fall behind, so the leader's own region starts it at the first sign of loss.
- */
-function leaderResignation(runtime: Runtime): () => Promise<void> {
-  const { clock, signal, log } = runtime;
-  let dueAt = clock.now();
-  return async () => {
-    if (clock.now() < dueAt) return;
-    dueAt = clock.now() + resignEveryMs;
-    try {
-      if (await runtime.store.resignNearestLeader?.(clock.timeout(resignEveryMs, signal)))
-        log("warning", "the leader of etcd has handed over, because this region loses packets");
-    } catch (error) {
-      log(
-        "warning",
-        `this region loses packets, and etcd's leader could not be moved: ${(error as Error).message}`,
-      );
-    }
-  };
 }
 
 function probeMembers(

@@ -3,8 +3,10 @@
  * days, plus a margin.
  *
  * FIT-1. A late renewal interrupts writes if it arrives after the freeze. So the time from a due renewal to
- *     the freeze is four times the longest delay, of the agent or the control store, in the last three days
- *     in which this agent ran. For delays in the current and the previous hour, the factor is six.
+ *     the freeze is the usual latency of a write, plus four times the longest delay, of the agent or the control
+ *     store, in the last three days in which this agent ran. For delays in the current and the previous hour, the
+ *     factor is six. A stall hides behind a write in flight for up to the usual latency, so a delay counts as
+ *     that much longer, but by no more than half. The usual latency itself must fit four times.
  * FIT-2. A delay counts immediately, except in an agent's first ten seconds. It is forgotten when the hour in
  *     which it happened is three days old.
  * FIT-3. Without ten minutes of measurements the lease is as long as that of `balanced`, and it is never
@@ -62,7 +64,12 @@ export function withDelay(delays: Delays, at: InstantMs, delayMs: SpanMs): Delay
   return delays.longestMs < delayMs ? { ...delays, longestMs: delayMs } : delays;
 }
 
-export function fitLeaseDuration({ hours, longestMs, since }: Delays, at: InstantMs): FittedLeaseDuration {
+/** `usualMs` is the usual latency of a write to the control store. */
+export function fitLeaseDuration(
+  { hours, longestMs, since }: Delays,
+  at: InstantMs,
+  usualMs: SpanMs = 0,
+): FittedLeaseDuration {
   const { fast, balanced, fitted } = leaseProfiles;
   if (hours.length === 0 && at < since + warmUpMs)
     return { leaseMs: fitted.leaseMs, because: "the agent has not measured delays for ten minutes yet" };
@@ -72,18 +79,23 @@ export function fitLeaseDuration({ hours, longestMs, since }: Delays, at: Instan
   // The lease reaches its maximum where `balanced` would just suffice, although a fitted lease renews more
   // often.
   const longest = balanced.freezeMs - balanced.renewMs;
-  const neededMs = Math.max(margin * worstMs, marginLately * latelyMs);
+  const stallOf = (delayMs: SpanMs) => delayMs + Math.min(delayMs / 2, usualMs);
+  const forDelaysMs = usualMs + Math.max(margin * stallOf(worstMs), marginLately * stallOf(latelyMs));
+  const neededMs = Math.max(forDelaysMs, margin * usualMs);
   const share = Math.max(0, neededMs - shortest) / (longest - shortest);
   const { leaseMs } = profileForLease(fast.leaseMs + share * (fitted.leaseMs - fast.leaseMs));
-  if (hours.length === 0)
-    return {
-      leaseMs: Math.max(shortestEarlyMs, Math.ceil(leaseMs)),
-      because: `no renewal was late by more than ${describeSpan(Math.ceil(longestMs))} so far in the first hour`,
-    };
+  const minMs = hours.length === 0 ? shortestEarlyMs : fittedLeaseMinMs;
+  const fitMs = Math.max(minMs, Math.ceil(leaseMs));
+  if (minMs < fitMs && forDelaysMs < neededMs)
+    return { leaseMs: fitMs, because: "writes to the control store always take long" };
   const isLately = margin * worstMs < marginLately * latelyMs;
   const ran = isLately ? Math.min(hours.length, 2) : hours.length;
+  const period =
+    ran === 0
+      ? "so far in the first hour"
+      : `in the last ${ran < 24 ? `${ran} h` : `${Math.floor(ran / 24)} d`}`;
   return {
-    leaseMs: Math.max(fittedLeaseMinMs, Math.ceil(leaseMs)),
-    because: `no renewal was late by more than ${describeSpan(Math.ceil(isLately ? latelyMs : worstMs))} in the last ${ran < 24 ? `${ran} h` : `${Math.floor(ran / 24)} d`}`,
+    leaseMs: fitMs,
+    because: `no renewal was late by more than ${describeSpan(Math.ceil(isLately ? latelyMs : worstMs))} ${period}`,
   };
 }

@@ -1,54 +1,63 @@
-/** Supports adaptive leases (the profile `fitted`): measures this agent's delays, and adapts its timing to the shortest current lease. */
-import { withDelay } from "../lease/fit.ts";
+/**
+ * Supports adaptive leases (the profile `fitted`): measures this agent's delays, and adapts its timing to the shortest current lease.
+ *
+ * FIT-5. A write to the control store is late by what it takes beyond the usual latency, which shifts every renewal alike.
+ * FIT-6. Writes that are late because etcd changes its leader say nothing about this host, and promises cover them (LEASE-6).
+ *     They count only until a response shows the new leader.
+ */
+import { type FittedLeaseDuration, fitLeaseDuration, withDelay } from "../lease/fit.ts";
 import { effectiveProfile } from "../lease/lease.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import type { TransitionContext } from "./context.ts";
 import type { AgentState } from "./state.ts";
 import { fittedTiming } from "./timing.ts";
 
-/**
- * Records how late the current timer or heartbeat is (FIT-2). Runs before the event is handled, so that a renewal in the
- * same transition already states the longer lease.
- */
-export function measureLateness({ at, state }: TransitionContext): void {
-  if (state.delays === undefined || !isMeasuring(state, at)) return;
-  const lateMs = Math.max(0, at - state.wakeAt, at - (state.heartbeat.pending?.sentAt ?? at));
-  state.delays = withDelay(state.delays, at, lateMs);
+/** The lease that this agent would hold now, or undefined with a fixed profile. */
+export function fittedLeaseOf({ at, state }: TransitionContext): FittedLeaseDuration | undefined {
+  const { delays, heartbeat, storeDelayMs = 0 } = state;
+  return delays && fitLeaseDuration(withDelay(delays, at, storeDelayMs), at, heartbeat.usualMs);
 }
 
 /**
- * Records the renewal latency, and derives the timing from the shortest lease. `before` is the state at the start of the
- * transition.
+ * Records how late the current timer or write is (FIT-2). Runs before the event is handled, so that a renewal in the
+ * same transition already states the longer lease.
  */
-export function adaptTiming(context: TransitionContext, before: AgentState): void {
-  const { delays, dataStores, topology, timing } = context.state;
-  if (delays === undefined) return;
-  context.state.delays = withDelay(delays, context.at, delayOf(context, before));
-  let { leaseMs } = topology.profile;
-  for (const { lease } of Object.values(dataStores))
-    leaseMs = Math.min(leaseMs, lease?.record.leaseMs ?? leaseMs);
-  const { leaseMs: shortestMs, renewMs: heartbeatMs } = effectiveProfile({ leaseMs }, topology.profile);
-  if (timing.heartbeatMs !== heartbeatMs) context.state.timing = fittedTiming(topology.profile, shortestMs);
+export function measureLateness({ at, state }: TransitionContext): void {
+  if (state.delays === undefined || !state.storeLoaded || at < state.startedAt + startupMs) return;
+  state.delays = withDelay(state.delays, at, Math.max(0, at - state.wakeAt));
+  if (at < (state.storeTerm?.since ?? Number.NEGATIVE_INFINITY) + afterElectionMs) return;
+  const lateMs = at - oldestWriteAt(state, at) - (state.heartbeat.usualMs ?? 0);
+  if ((state.storeDelayMs ?? 0) < lateMs) state.storeDelayMs = lateMs;
 }
 
 /** FIT-2. Delays are ignored during startup, when this agent and often other processes load and compile their code. */
 const startupMs: SpanMs = 10_000;
+/** FIT-6. After an election, the agent returns to its nearest member of etcd within 10 s, and the usual latency changes. */
+const afterElectionMs: SpanMs = 15_000;
 
-function isMeasuring({ storeLoaded, startedAt }: AgentState, at: InstantMs): boolean {
-  return storeLoaded && startedAt + startupMs <= at;
+/** When the first attempt of the oldest unconfirmed heartbeat or renewal was sent. */
+function oldestWriteAt({ heartbeat, dataStores }: AgentState, at: InstantMs): InstantMs {
+  let oldestAt = heartbeat.pending?.sentAt ?? at;
+  for (const { holderState, write } of Object.values(dataStores))
+    if (holderState) oldestAt = Math.min(oldestAt, (holderState.unconfirmedWrites[0] ?? write)?.sentAt ?? at);
+  return oldestAt;
 }
 
-/** FIT-1: the latency of the slowest renewal that this transition confirmed. */
-function delayOf({ at, state }: TransitionContext, before: AgentState): SpanMs {
-  if (!isMeasuring(before, at)) return 0;
-  let delayMs = 0;
-  for (const [name, previous] of Object.entries(before.dataStores)) {
-    const { holderState } = previous;
-    const current = state.dataStores[name];
-    const renewedAt = current?.holderState?.renewedAt ?? Number.NEGATIVE_INFINITY;
-    // Measured from the first attempt.
-    if (holderState && holderState.renewedAt < renewedAt)
-      delayMs = Math.max(delayMs, at - (holderState.unconfirmedWrites[0]?.sentAt ?? renewedAt));
-  }
-  return delayMs;
+/** FIT-6. Keeps or discards the store's delay when a write has succeeded. `term` is undefined for a store without a leader. */
+export function settleStoreDelay({ at, state }: TransitionContext, term: number | undefined): void {
+  if (term !== undefined && term !== state.storeTerm?.term) state.storeTerm = { term, since: at };
+  else if (state.delays) state.delays = withDelay(state.delays, at, state.storeDelayMs ?? 0);
+  if (state.storeDelayMs) state.storeDelayMs = 0;
+}
+
+/** Derives the timing from the shortest lease and the store's usual latency. `before` is the state at the start of the transition. */
+export function adaptTiming({ state }: TransitionContext, before: AgentState): void {
+  const { delays, dataStores, topology, timing, heartbeat } = state;
+  if (delays === undefined) return;
+  let { leaseMs } = topology.profile;
+  for (const { lease } of Object.values(dataStores))
+    leaseMs = Math.min(leaseMs, lease?.record.leaseMs ?? leaseMs);
+  const { leaseMs: shortestMs, renewMs: heartbeatMs } = effectiveProfile({ leaseMs }, topology.profile);
+  if (timing.heartbeatMs !== heartbeatMs || heartbeat.usualMs !== before.heartbeat.usualMs)
+    state.timing = fittedTiming(topology.profile, shortestMs, heartbeat.usualMs);
 }

@@ -116,7 +116,8 @@ export type SharedRecord =
   | FeatureLevel;
 
 export type WriteOutcome =
-  | { readonly kind: "succeeded"; readonly revision: Revision }
+  /** `term` changes with the leader of a clustered store. */
+  | { readonly kind: "succeeded"; readonly revision: Revision; readonly term?: number }
   /** Certainly not written. The current record arrives as `record-changed` before this reply. */
   | {
       readonly kind: "conflict";

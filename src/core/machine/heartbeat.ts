@@ -1,6 +1,5 @@
 /** Writes the record of this agent: with each heartbeat, and at once after a change that other agents wait for. */
 
-import { fitLeaseDuration } from "../lease/fit.ts";
 import { effectiveProfile, expiresAt } from "../lease/lease.ts";
 import type { ReachabilityReport } from "../model/database/reachability.ts";
 import { reportedVersions } from "../model/formats.ts";
@@ -10,6 +9,7 @@ import type { AgentRecord, MemberReport } from "../model/record.ts";
 import { recordKeys } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
 import { edgesManagedBy } from "../model/voters.ts";
+import { fittedLeaseOf } from "./adaptive-timing.ts";
 import { nextId, type TransitionContext } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
 import { reportedObservations } from "./observations.ts";
@@ -114,7 +114,8 @@ export function handleHeartbeatOutcome(context: TransitionContext, outcome: Writ
       ...heartbeat.roundTripsMs,
       context.at - (heartbeat.pending?.sentAt ?? context.at),
     ].slice(-latencySamples);
-    context.state.heartbeat = { ...heartbeat, pending: null, revision, roundTripsMs: latencies };
+    const usualMs = latencies.toSorted((a, b) => a - b)[Math.floor((latencies.length - 1) / 2)] ?? 0;
+    context.state.heartbeat = { ...heartbeat, pending: null, revision, roundTripsMs: latencies, usualMs };
     const before = context.state.agents[self];
     invalidateOnLatencyChange(context, before?.record, written);
     if (!before || before.revision < outcome.revision)
@@ -179,6 +180,7 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
     const pendingDecision = pendingDecisionOf(current, why);
     if (pendingDecision) pendingDecisions[name] = pendingDecision;
   }
+  const fittedLease = fittedLeaseOf(context);
   return {
     schema: 1,
     region: context.state.self,
@@ -198,7 +200,7 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
     topology: context.state.topology.digest,
     holding: waitReasons,
     ...(Object.keys(pendingDecisions).length > 0 && { asks: pendingDecisions }),
-    ...(context.state.delays && { fit: fitLeaseDuration(context.state.delays, context.at).because }),
+    ...(fittedLease && { fit: fittedLease.because }),
   };
 }
 

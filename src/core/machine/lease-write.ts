@@ -3,7 +3,6 @@
  * outcome then does not matter: either it is applied first and overwritten, or it fails against an old revision.
  */
 
-import { fitLeaseDuration } from "../lease/fit.ts";
 import { fittedLeaseMsToWrite, leaseMsToWrite, writeStampOf } from "../lease/lease.ts";
 import { allAgentsSupport } from "../model/formats.ts";
 import { hostsOf, listsHosts } from "../model/hosts.ts";
@@ -13,6 +12,7 @@ import { recordKeys } from "../model/record.ts";
 import { standbysAndFollowers } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { soleVoterOf, votersNext } from "../model/voters.ts";
+import { fittedLeaseOf } from "./adaptive-timing.ts";
 import {
   type DataStoreDraft,
   isAlive,
@@ -62,17 +62,12 @@ function leaseDurationFor(
   phase: LeaseRecord["phase"],
 ): SpanMs {
   const { lease, holderState } = draft;
-  const { startedAt, topology, delays } = context.state;
+  const { startedAt, topology } = context.state;
+  const fitted = fittedLeaseOf(context);
   const before = lease?.record;
-  if (delays === undefined) return leaseMsToWrite(before, phase, topology.profile, context.at - startedAt);
+  if (!fitted) return leaseMsToWrite(before, phase, topology.profile, context.at - startedAt);
   const since = Math.max(startedAt, holderState ? confirmedAt(holderState) : startedAt);
-  return fittedLeaseMsToWrite(
-    before,
-    phase,
-    topology.profile,
-    fitLeaseDuration(delays, context.at).leaseMs,
-    context.at - since,
-  );
+  return fittedLeaseMsToWrite(before, phase, topology.profile, fitted.leaseMs, context.at - since);
 }
 
 /** The voters that the next write lists (VOTER-2, VOTER-3). */

@@ -20,7 +20,7 @@ import { NEVER } from "../model/time.ts";
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import { emptyWindow, observe } from "../observe/window.ts";
-import { adaptTiming, measureLateness } from "./adaptive-timing.ts";
+import { adaptTiming, measureLateness, settleStoreDelay } from "./adaptive-timing.ts";
 import type { Command } from "./command.ts";
 import {
   clearWakeUp,
@@ -109,6 +109,7 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
       return handleRecord(context, event.key, event.revision, event.record);
     case "write-replied":
       if (event.outcome.kind !== "unknown") markStoreAvailable(context);
+      if (event.outcome.kind === "succeeded") settleStoreDelay(context, event.outcome.term);
       context.state.storeRefusal = refusalIn(event.outcome);
       return handleWriteOutcome(context, event.id, event.outcome);
     case "member-inspected":

@@ -68,6 +68,10 @@ export interface AgentState {
   readonly timing: Timing;
   /** Measured delays of this agent, which size a fitted lease. Absent with a fixed profile. */
   readonly delays?: Delays;
+  /** How late a write to the store has been since the last one succeeded. An election may still explain it (FIT-6). */
+  readonly storeDelayMs?: SpanMs;
+  /** The Raft term of the last successful write, and when this agent first saw it. Absent if the store is not a cluster. */
+  readonly storeTerm?: { readonly term: number; readonly since: InstantMs };
   /** Absent in recordings of versions that renewed each lease on its own schedule. */
   readonly alignsRenewals?: boolean;
   /** Absent in recordings of versions that applied LEASE-10 only where regions list hosts. */
@@ -150,6 +154,8 @@ export interface HeartbeatState {
   readonly nextWriteAt: InstantMs;
   /** Round trips of the last writes, oldest first. */
   readonly roundTripsMs: readonly SpanMs[];
+  /** Their median. Absent before the first write. */
+  readonly usualMs?: SpanMs;
   /** When a write last had an unknown outcome, if ever. */
   readonly unknownOutcomeAt?: InstantMs;
 }

@@ -102,16 +102,23 @@ export function timing(profile: LeaseProfile, storeTimeoutMs?: SpanMs): Timing {
 
 /**
  * Timing for fitted leases. Failure detection follows the shortest current lease. Timeouts that would abandon a merely slow
- * primary or standby keep the values of the longest lease.
+ * primary or standby keep the values of the longest lease. `usualWriteMs` is this agent's latency to the store, if it is known.
  */
-export function fittedTiming(profile: LeaseProfile, shortestMs: SpanMs): Timing {
+export function fittedTiming(profile: LeaseProfile, shortestMs: SpanMs, usualWriteMs?: SpanMs): Timing {
+  const longest = timing(profile);
   const { storeTimeoutMs, storeLostMs, extensionAfterMs, extensionIntervalMs, heartbeatMs, candidateWaitMs } =
     timing(profileForLease(shortestMs));
+  const usualMs = usualWriteMs ?? Number.POSITIVE_INFINITY;
   return {
-    ...timing(profile),
-    storeTimeoutMs,
+    ...longest,
+    // A write takes up to twice as long after the loss of an etcd member, and one endpoint gets two thirds of this time.
+    storeTimeoutMs: Math.min(longest.storeTimeoutMs, Math.max(storeTimeoutMs, 3 * usualMs)),
     storeLostMs,
-    extensionAfterMs,
+    // Otherwise a distant holder would ask for promises during every renewal.
+    extensionAfterMs: Math.min(
+      longest.extensionAfterMs,
+      Math.max(extensionAfterMs, heartbeatMs + 1.5 * (usualWriteMs ?? 0)),
+    ),
     extensionIntervalMs,
     heartbeatMs,
     candidateWaitMs,

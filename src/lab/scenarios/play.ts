@@ -6,6 +6,7 @@ import { loadavg } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { AgentClient, operatorConnector } from "../../adapters/adapters.ts";
+import { placeLeaderAfterMs } from "../../core/machine/preparation/successor.ts";
 import { anySignal } from "../../host/any-signal.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { leaseOf, regionsByMember, runDrill } from "../drill.ts";
@@ -178,6 +179,8 @@ async function placeEtcdLeader(
   parts: Parts,
 ): Promise<void> {
   if (scenario.etcdLeader === null) return;
+  // An agent places the leader once when the system is healthy, and would undo an earlier move.
+  await sleep(placeLeaderAfterMs + 3000);
   const to = await regionOf(parts, scenario.etcdLeader);
   if ((await etcdLeader(lab.world.layout)) === to) return;
   await moveEtcdLeader(lab.world.layout, to);

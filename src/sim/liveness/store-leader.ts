@@ -34,8 +34,7 @@ export function replaceSlowLeaders(world: World, site: Site): void {
     if (successor && store.leader === leader && network.both(leader, successor.voter)) {
       kernel.hit("a slow leader of the store was replaced");
       kernel.dispatch("part", "store", `${successor.voter} leads the store, at the request of ${region}`);
-      store.leader = successor.voter;
-      store.reconsider();
+      store.changeLeader(successor.voter);
     }
     replaceSlowLeaders(world, site);
   });

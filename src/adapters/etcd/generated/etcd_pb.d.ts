@@ -38,6 +38,11 @@ export declare type ResponseHeader = Message<"etcdserverpb.ResponseHeader"> & {
    * @generated from field: int64 revision = 3;
    */
   revision: bigint;
+
+  /**
+   * @generated from field: uint64 raft_term = 4;
+   */
+  raftTerm: bigint;
 };
 
 /**

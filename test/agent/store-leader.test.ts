@@ -1,0 +1,86 @@
+/** Where agents put etcd's leader, and how often. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { systemClock } from "../../src/adapters/system/clock.ts";
+import { watchStoreLeader } from "../../src/agent/checks/store-leader.ts";
+import { placeStoreLeader } from "../../src/core/machine/preparation/successor.ts";
+import type { AgentState } from "../../src/core/machine/state.ts";
+import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
+import type { Store } from "../../src/ports/store.ts";
+import { plainShape, type Shape, storeName } from "../../src/sim/shapes.ts";
+import { startAgent } from "../core/parts/agent.ts";
+import { committedLease } from "../core/parts/lease.ts";
+import { agentRecord, reportOn } from "../core/parts/member.ts";
+import { manualRuntime } from "../runtime/runtimes.ts";
+
+interface Situation {
+  readonly shape?: Partial<Shape>;
+  readonly lease?: Partial<LeaseRecord>;
+  /** The round trips from the primary in west. A region that is missing here has no agent. */
+  readonly roundTripMs?: Readonly<Record<string, number>>;
+}
+
+function stateOf({ shape, lease, roundTripMs = { central: 70, east: 40 } }: Situation = {}): AgentState {
+  const agent = startAgent("central", { ...plainShape, ...shape });
+  const put = (key: string, record: LeaseRecord | ReturnType<typeof agentRecord>) =>
+    agent.tell({ kind: "record-changed", key, revision: 9, record });
+  put(recordKeys.lease(storeName), { ...committedLease, ...lease });
+  put(recordKeys.agent("west"), agentRecord("west", { roundTripMs }));
+  for (const region of Object.keys(roundTripMs))
+    put(
+      recordKeys.agent(region),
+      agentRecord(region, { members: { [`pg-${region}`]: reportOn(`${region[0]}#1`) } }),
+    );
+  return agent.state;
+}
+
+const pair = { members: 2, witnesses: 1 };
+const cases: readonly (readonly [title: string, Situation, host: string | undefined])[] = [
+  ["PLACE-1: at the likely successor", {}, "central"],
+  ["PLACE-1: at the synchronous standby, not at a nearer witness", { shape: pair }, "central"],
+  [
+    "PLACE-2: at the witness of an asynchronous pair",
+    { shape: { ...pair, replication: "asynchronous" } },
+    "east",
+  ],
+  [
+    "PLACE-3: at a witness if the successor is far",
+    { shape: pair, roundTripMs: { central: 200, east: 40 } },
+    "east",
+  ],
+  ["PLACE-3: nowhere if all regions are far", { roundTripMs: { central: 200, east: 200 } }, undefined],
+  ["nowhere while an agent is silent", { roundTripMs: { central: 70 } }, undefined],
+  ["nowhere during a failover", { lease: { phase: "claimed" } }, undefined],
+];
+
+for (const [title, situation, host] of cases)
+  test(`etcd's leader is placed ${title}`, () => {
+    assert.equal(placeStoreLeader(stateOf(situation), 1100)?.host, host);
+  });
+
+test("an agent takes a leader that keeps leaving ever more rarely, but soon after each change of primary", async () => {
+  let now = 0;
+  let state = stateOf();
+  const transfersAt: number[] = [];
+  const attractLeader = async () => {
+    transfersAt.push(now / 1000);
+    return "central:2379";
+  };
+  const runtime = manualRuntime({
+    clock: { ...systemClock, now: () => now },
+    store: { attractLeader } as unknown as Store,
+  });
+  const withLiveAgents = () => ({
+    ...state,
+    timing: { ...state.timing, silentMs: Number.POSITIVE_INFINITY },
+  });
+  watchStoreLeader(runtime, withLiveAgents, () => false);
+  const runUntil = async (seconds: number) => {
+    for (; now < seconds * 1000; now += 1000) await runtime.look();
+  };
+  await runUntil(2000);
+  assert.deepEqual(transfersAt, [3, 603, 1803]);
+  state = stateOf({ lease: { epoch: committedLease.epoch + 1 } });
+  await runUntil(2010);
+  assert.deepEqual(transfersAt.slice(3), [2003]);
+});

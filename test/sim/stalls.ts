@@ -1,0 +1,81 @@
+/** Worlds at real distances whose primary's host stalls, for `bench/stalling-hosts.ts` and the tests of the fitted lease. */
+import assert from "node:assert/strict";
+import { Random } from "../../src/core/model/primitives/random.ts";
+import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
+import { nothingAblated } from "../../src/sim/ablation.ts";
+import { Agent, type Release } from "../../src/sim/agent.ts";
+import { type Fault, type FaultKind, fault } from "../../src/sim/fault.ts";
+import { FaultInjector } from "../../src/sim/fault-injector.ts";
+import { millis, seconds } from "../../src/sim/kernel.ts";
+import { plainShape, storeName } from "../../src/sim/shapes.ts";
+import { World } from "../../src/sim/world.ts";
+
+export type FaultsOf = (random: Random) => readonly Fault[];
+
+/** By then, the agents have started and the lease has its shortest length. */
+const settledAt = seconds(30);
+
+/** Stalls of the primary's host, 3 to 8 s apart. */
+function series(kind: FaultKind, random: Random, lengthsMs: readonly number[], from = settledAt): Fault[] {
+  let at = from;
+  return lengthsMs.map((ms) => {
+    const stall = fault(kind, at + millis(random.between(3000, 8000)), { a: -1, lasts: millis(ms) });
+    at = stall.at + stall.lasts;
+    return stall;
+  });
+}
+
+/** Each stall is 1.5 to 6 times as long as the one before, up to 3 s. */
+function growing(random: Random): number[] {
+  const factor = 1.5 + 4.5 * random.fraction();
+  const lengths: number[] = [];
+  for (let ms = 1500 + 1500 * random.fraction(); 50 < ms; ms /= factor) lengths.unshift(ms);
+  return lengths;
+}
+
+/** Pareto's distribution: half of the stalls exceed 200 ms, and one in twenty 2 s. */
+const heavyTailed = (random: Random) =>
+  Array.from({ length: 8 }, () => Math.min(3000, 100 / (1 - random.fraction())));
+const sudden = (random: Random) => [random.between(500, 3000)];
+
+export const election = fault("store-leader", settledAt, { lasts: seconds(5) });
+
+export const stallScenarios: Readonly<Record<string, FaultsOf>> = {
+  "agent, growing stalls": (random) => series("pause-agent", random, growing(random)),
+  "agent, random stalls": (random) => series("pause-agent", random, heavyTailed(random)),
+  "host, growing stalls": (random) => series("pause-region", random, growing(random)),
+  "host, random stalls": (random) => series("pause-region", random, heavyTailed(random)),
+  "host, one sudden stall": (random) => series("pause-region", random, sudden(random)),
+  "network, growing stalls": (random) => series("isolate", random, growing(random)),
+  "network, random stalls": (random) => series("isolate", random, heavyTailed(random)),
+  "election, then one sudden stall": (random) => [
+    election,
+    ...series("pause-region", random, sudden(random), election.at + seconds(15)),
+  ],
+};
+
+/** Version 0.6.0 kept the longest lease for three days after an election, which covered unrelated stalls by chance. */
+export const knownWorse = ["election, then one sudden stall"];
+
+/** Without `release`, agents run this version, and etcd's leader is at a standby. Otherwise it is anywhere. */
+export function runStalls(seed: number, faultsOf: FaultsOf, release?: Release, oneWayMs = 35) {
+  const world = new World({
+    seed,
+    shape: { ...plainShape, profile: "fitted" },
+    store: "etcd",
+    oneWayMs,
+    clients: 1,
+    thinkMs: 500,
+    ablation: nothingAblated,
+    tellStory: false,
+    drift: 0,
+    createAgent: (options) => new Agent({ ...options, releaseIn: () => release }),
+  });
+  if (!release) world.store.changeLeader("central");
+  const faults = faultsOf(new Random(seed, "stalls"));
+  new FaultInjector(world).plan(faults);
+  world.kernel.run(Math.max(settledAt, ...faults.map(({ at, lasts }) => at + lasts)) + seconds(8));
+  assert.equal(world.kernel.violation, null);
+  const lease = world.store.records.get(recordKeys.lease(storeName))?.record as LeaseRecord;
+  return { hasFailedOver: lease.epoch > 1, leaseMs: lease.leaseMs };
+}
