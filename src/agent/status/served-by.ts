@@ -1,5 +1,6 @@
 /** The first line of `holdfast status`: which region serves, and what happens if that region fails now. */
 
+import { isStoreLost } from "../../core/machine/idle/heartbeat-pause.ts";
 import { rankingFacts } from "../../core/machine/reports.ts";
 import type { AgentState, DataStoreState, ObservedAgent } from "../../core/machine/state.ts";
 import type { Timing } from "../../core/machine/timing.ts";
@@ -40,9 +41,8 @@ export function servedBy(state: AgentState, store: DataStoreView, now: InstantMs
  * Returns how long this agent has seen no control store quorum, or null if it sees one. A partitioned member
  * still responds.
  */
-export function storeLostFor({ lastStoreWriteAt, timing }: AgentState, now: InstantMs): SpanMs | null {
-  const unseenMs = now - lastStoreWriteAt;
-  return timing.storeLostMs < unseenMs ? unseenMs : null;
+export function storeLostFor(state: AgentState, now: InstantMs): SpanMs | null {
+  return isStoreLost(state, now) ? now - state.lastStoreWriteAt : null;
 }
 
 const otherAgentHint = "ask another agent (holdfast status --agent REGION)";

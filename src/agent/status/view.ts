@@ -28,6 +28,7 @@ import { version } from "../../core/model/version.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { failsEverywhere } from "../../core/review/conditions/services.ts";
 import type { AgentParts } from "../parts.ts";
+import { withBeacons } from "./beacons-view.ts";
 import { regionsAwaitingTable } from "./drains-view.ts";
 import { asyncCommitsText, lossesOf } from "./loss-view.ts";
 import { diagnoseMember } from "./member-diagnostics.ts";
@@ -41,7 +42,7 @@ import { viewSurvival } from "./survival-view.ts";
 
 /** Returns the status including the links between regions, which the machine does not track. */
 export function shownStatus(
-  state: AgentState,
+  stored: AgentState,
   {
     clock,
     links,
@@ -56,6 +57,7 @@ export function shownStatus(
 ): StatusView {
   const seen = links?.() ?? [];
   const now = clock.now();
+  const state = withBeacons(stored, now, silence);
   const goneMs = goneAfterMs(state);
   const isSilentHost = (name: HostName) =>
     name !== state.self &&

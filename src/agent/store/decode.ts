@@ -228,6 +228,7 @@ const agentRecord = z.object({
   applied: whole.default(0),
   roundTripMs: z.record(z.string(), whole).optional(),
   storeMs: whole.optional(),
+  pauseMs: whole.optional(),
   version: z.string().max(100).optional(),
   reads: z.array(z.string().max(100)).max(1000).optional(),
   beside: z.record(z.string(), z.string()).optional(),

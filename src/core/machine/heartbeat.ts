@@ -12,6 +12,7 @@ import { edgesManagedBy } from "../model/voters.ts";
 import { fittedLeaseOf } from "./adaptive-timing.ts";
 import { nextId, type TransitionContext } from "./context.ts";
 import type { WriteOutcome } from "./event.ts";
+import { allowedPauseMs, noteChanges, pausedUntil } from "./idle/heartbeat-pause.ts";
 import { reportedObservations } from "./observations.ts";
 import { localReport } from "./reports.ts";
 import { invalidateOnLatencyChange } from "./routing.ts";
@@ -30,10 +31,18 @@ export function advanceHeartbeat(context: TransitionContext): void {
     context.state.heartbeat = { ...heartbeat, nextWriteAt: until };
     return;
   }
-  const id = nextId(context);
   const record = buildAgentRecord(context, heartbeat.sequence + 1);
+  const pauseEndsAt = pausedUntil(context, record);
+  if (pauseEndsAt !== null) {
+    context.state.heartbeat = { ...heartbeat, nextWriteAt: pauseEndsAt };
+    return;
+  }
+  const id = nextId(context);
+  const last = context.state.agents[context.state.self]?.record;
   context.state.heartbeat = {
     ...heartbeat,
+    ...(last?.pauseMs && last.beat === heartbeat.sequence && { resumedAt: context.at }),
+    sentAt: context.at,
     sequence: heartbeat.sequence + 1,
     dirty: false,
     pending: { id, record, sentAt: context.at },
@@ -118,6 +127,7 @@ export function handleHeartbeatOutcome(context: TransitionContext, outcome: Writ
     context.state.heartbeat = { ...heartbeat, pending: null, revision, roundTripsMs: latencies, usualMs };
     const before = context.state.agents[self];
     invalidateOnLatencyChange(context, before?.record, written);
+    noteChanges(context, before?.record, written);
     if (!before || before.revision < outcome.revision)
       context.state.agents = {
         ...context.state.agents,
@@ -181,6 +191,7 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
     if (pendingDecision) pendingDecisions[name] = pendingDecision;
   }
   const fittedLease = fittedLeaseOf(context);
+  const pauseMs = allowedPauseMs(context);
   return {
     schema: 1,
     region: context.state.self,
@@ -201,6 +212,7 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
     holding: waitReasons,
     ...(Object.keys(pendingDecisions).length > 0 && { asks: pendingDecisions }),
     ...(fittedLease && { fit: fittedLease.because }),
+    ...(pauseMs > 0 && { pauseMs }),
   };
 }
 

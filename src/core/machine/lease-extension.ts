@@ -23,6 +23,7 @@ import {
 } from "./context.ts";
 import { confirmedAt, extendFencingDeadlines } from "./fencing.ts";
 import { isDelayingHeartbeat } from "./heartbeat.ts";
+import { isStoreLost } from "./idle/heartbeat-pause.ts";
 import type { HolderState } from "./state.ts";
 
 /** Limit on stored extension requests: enough to cover one lease. Responses to older ones could not extend it. */
@@ -124,7 +125,7 @@ export function handleExtensionRequest(
     context.commands.push({ kind: "answer-peer", id: request.id, promised: false, because });
   if (!context.state.storeLoaded || !lease) return void refuse("this agent has not read the store yet");
   const storeSilenceMs = context.at - context.state.lastStoreWriteAt;
-  if (storeSilenceMs <= context.state.timing.storeLostMs || isDelayingHeartbeat(context))
+  if (!isStoreLost(context.state, context.at) || isDelayingHeartbeat(context))
     return void refuse(`this agent saw the store ${Math.round(storeSilenceMs)} ms ago`);
   if (lease.record.epoch !== request.epoch || lease.record.phase === "vacant")
     return void refuse(`this agent knows epoch ${lease.record.epoch} (${lease.record.phase})`);

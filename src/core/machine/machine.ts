@@ -28,6 +28,7 @@ import {
   type Hasher,
   patchHolderState,
   patchLocal,
+  requestHeartbeat,
   type TransitionContext,
 } from "./context.ts";
 import type { AgentEvent, WriteOutcome } from "./event.ts";
@@ -35,6 +36,7 @@ import { extendFencingDeadlines } from "./fencing.ts";
 import { advanceFollower } from "./follower.ts";
 import { advanceHeartbeat, handleHeartbeatOutcome } from "./heartbeat.ts";
 import { advanceHolder, initHolderState } from "./holder.ts";
+import { noteChanges } from "./idle/heartbeat-pause.ts";
 import {
   advanceIncident,
   handleIncidentOutcome,
@@ -226,6 +228,14 @@ function handleRecord(context: TransitionContext, key: string, revision: number,
       if (isSecondHeartbeat || !before || observationsDiffer(before.record, agent))
         invalidateRoutingThrottled(context);
       invalidateOnLatencyChange(context, before?.record, agent);
+      noteChanges(context, before?.record, agent);
+      // A restarted agent takes others for dead until it has seen them write.
+      if (
+        before &&
+        before.record.boot !== agent.boot &&
+        context.state.agents[context.state.self]?.record.pauseMs
+      )
+        requestHeartbeat(context);
       if (isBehind(context, agent.applied)) invalidateRouting(context);
       return forAll(context, () => {});
     }

@@ -38,7 +38,9 @@ export function hasRecentHeartbeat(
   host: HostName,
 ): boolean {
   const seenAt = agents[host]?.seenAt ?? Number.NEGATIVE_INFINITY;
-  return host !== self && at - seenAt <= 2 * timing.heartbeatMs + 500;
+  // IDLE-1. Once this agent has seen a change, it expects the others to end their pauses too.
+  const pauseMs = agents[self]?.record.pauseMs ? (agents[host]?.record.pauseMs ?? 0) : 0;
+  return host !== self && at - seenAt <= Math.max(pauseMs, timing.heartbeatMs) + timing.heartbeatMs + 500;
 }
 
 /** The recent reports that were made during the term of the last primary. */

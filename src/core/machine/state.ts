@@ -158,6 +158,12 @@ export interface HeartbeatState {
   readonly usualMs?: SpanMs;
   /** When a write last had an unknown outcome, if ever. */
   readonly unknownOutcomeAt?: InstantMs;
+  /** When the last heartbeat was sent, and the last one after a pause (IDLE-3). */
+  readonly sentAt?: InstantMs;
+  readonly resumedAt?: InstantMs;
+  /** When an agent last reported a change, and when one last reported only a new WAL position (IDLE-2). */
+  readonly changeSeenAt?: InstantMs;
+  readonly walSeenAt?: InstantMs;
 }
 
 export interface Routing {

@@ -49,6 +49,7 @@ export const formats = {
   branches: "0.7.0",
   retention: "0.7.0",
   "asynchronous-strict": "0.7.0",
+  "heartbeat-pauses": "0.7.0",
   resolvers: "0.7.0",
   logs: "0.7.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;

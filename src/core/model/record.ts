@@ -248,6 +248,8 @@ export interface AgentRecord {
   readonly asks?: Readonly<Record<StoreName, PendingDecision>> | undefined;
   /** The reason for the length of the agent's fitted leases. */
   readonly fit?: string | undefined;
+  /** The next heartbeat may follow this much later, if nothing changes (IDLE-1). Absent if it follows at the usual interval. */
+  readonly pauseMs?: SpanMs | undefined;
   /** Written by a recovery of the control store, for a host that must join again. */
   readonly isExcluded?: true | undefined;
 }

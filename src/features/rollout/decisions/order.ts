@@ -1,5 +1,6 @@
 /** Decides the order of regions in a rollout, and whether this agent can switch now. */
 
+import { isStoreLost } from "../../../core/machine/idle/heartbeat-pause.ts";
 import type { AgentState } from "../../../core/machine/state.ts";
 import { hostOfMember } from "../../../core/model/hosts.ts";
 import type { MemberName, RegionName } from "../../../core/model/id.ts";
@@ -76,8 +77,7 @@ export function whyNotAdopted(
   facts: { readonly number: number; readonly now: InstantMs; readonly busy: string },
 ): string {
   // The new agent could read nothing, so no agent would renew the lease.
-  if (state.timing.storeLostMs < facts.now - state.lastStoreWriteAt)
-    return "the control store does not answer";
+  if (isStoreLost(state, facts.now)) return "the control store does not answer";
   if (facts.busy !== "") return facts.busy;
   if (typeof next === "string") return next;
   if (!votersOf(next).includes(state.self)) return `topology ${facts.number} has no agent in ${state.self}`;
