@@ -5,7 +5,7 @@
  *
  * Needs root and etcd. One logged-in user per region visits the application, as in `bench -- applications`. Without an application, only
  * the SQL write gap is measured. With `--age`, agents start as if they had run for so many minutes with no delay above 30 ms.
- * By default etcd's leader is lost with the primary, in eu-west, which is the slower case.
+ * `--etcd-leader eu-west` moves etcd's leader to the primary's region, which is the slower case.
  *
  * Exits 1 if an acknowledged write is lost or duplicated, a p90 is more than 1.5 round trips above that of the primary's region, or a
  * request fails that is not a POST from within half a second after the loss or earlier.
@@ -34,7 +34,7 @@ const values = benchFlags(import.meta.url, {
   django: { type: "string" },
   gitea: { type: "string" },
   age: { type: "string" },
-  "etcd-leader": { type: "string", default: regionNames[0] },
+  "etcd-leader": { type: "string" },
   seconds: { type: "string", default: "30" },
   json: { type: "string" },
 });
@@ -124,9 +124,9 @@ async function measure(): Promise<boolean> {
   const setup = await connect(url);
   await setup.query("create table ticks (id int)");
   await setup.end();
-  await moveEtcdLeader(demo.world.layout, values["etcd-leader"]);
   demo.setRoundTrips(roundTripsMs);
   await pause(15_000);
+  if (values["etcd-leader"]) await moveEtcdLeader(demo.world.layout, values["etcd-leader"]);
 
   const [first, beganAt] = [primary(), monotonicNow()];
   const endAt = beganAt + windowMs + recoveryMs + (name ? windowMs : 0);

@@ -2,6 +2,8 @@
 
 /** Round trips are rounded down to multiples of this. Endpoints that tie keep their configured order. */
 const stepMs = 5;
+/** A route has changed if two round trips in a row exceed the shortest by this many steps. */
+const fartherSteps = 6;
 /** The distance of an endpoint that has never responded. */
 const farthest = Number.MAX_SAFE_INTEGER;
 /** Two outages of an endpoint within this time count as a repeated failure. */
@@ -20,6 +22,7 @@ export class EndpointSelector {
   readonly #configuredUrls: readonly string[];
   /** The shortest round trip to each endpoint, in units of `stepMs`. */
   readonly #roundTripSteps = new Map<string, number>();
+  readonly #lastSteps = new Map<string, number>();
   readonly #unresponsiveSince = new Map<string, number>();
   /** When each endpoint's last outage began, and whether that was within `relapseMs` of the previous one. */
   readonly #lastOutages = new Map<string, { readonly at: number; readonly isAgain: boolean }>();
@@ -40,12 +43,18 @@ export class EndpointSelector {
   }
 
   /**
-   * Records round trips in milliseconds (null for no response), and ranks endpoints by their shortest. The
-   * endpoint in use does not change.
+   * Records round trips in milliseconds (null for no response), and ranks endpoints by their shortest on the
+   * current route. The endpoint in use does not change.
    */
   measured(roundTrips: ReadonlyMap<string, number | null>): void {
-    for (const [url, ms] of roundTrips)
-      if (ms !== null) this.#roundTripSteps.set(url, Math.min(this.#stepOf(url), Math.floor(ms / stepMs)));
+    for (const [url, ms] of roundTrips) {
+      if (ms === null) continue;
+      const steps = Math.floor(ms / stepMs);
+      const lately = Math.min(steps, this.#lastSteps.get(url) ?? steps);
+      const shortest = Math.min(steps, this.#stepOf(url));
+      this.#roundTripSteps.set(url, shortest + fartherSteps <= lately ? lately : shortest);
+      this.#lastSteps.set(url, steps);
+    }
     this.#order = this.#configuredUrls.toSorted((a, b) => this.#stepOf(a) - this.#stepOf(b));
   }
 

@@ -141,7 +141,9 @@ export class Endpoints {
 
   /** Whether the endpoint responds, and is not known to belong to another cluster. */
   async #isPresent(url: string): Promise<boolean> {
-    if ((await this.#measureRoundTripMs(url, MEMBER_CHECK_TIMEOUT_MS)) === null) return false;
+    const roundTripMs = await this.#measureRoundTripMs(url, MEMBER_CHECK_TIMEOUT_MS);
+    if (roundTripMs === null) return false;
+    this.#selector.measured(new Map([[url, roundTripMs]]));
     return (
       this.#clusterId === undefined || (this.#clusterIds.get(url) ?? this.#clusterId) === this.#clusterId
     );
@@ -182,7 +184,8 @@ export class Endpoints {
       }
       return bestMs;
     } catch {
-      this.#connections.drop(url);
+      // Calls in flight at the endpoint in use have their own deadlines.
+      if (url !== this.#selector.url) this.#connections.drop(url);
       return null;
     }
   }
@@ -192,8 +195,9 @@ export class Endpoints {
    * `isBetter`.
    */
   async #failBack(): Promise<void> {
-    await this.#measure(this.#selector.unmeasured);
     const previousUrl = this.#selector.url;
+    // `checkMembers` measures the others.
+    await this.#measure([...new Set([previousUrl, ...this.#selector.unmeasured])]);
     for (const url of this.#selector.preferredUrls) {
       if (!(await this.#isServing(url))) continue;
       if (this.#selector.url === previousUrl) this.#selector.use(url);

@@ -5,8 +5,11 @@ import { EtcdFailure } from "./failure.ts";
 import { type WatchRequest, WatchRequestSchema, type WatchResponse } from "./generated/etcd_pb.js";
 import type { Range } from "./keys.ts";
 
-/** How often a `WatchProgressRequest` is sent while a reader waits. etcd sometimes leaves one unanswered. */
-const HEARTBEAT_MS = 300;
+/**
+ * How often a `WatchProgressRequest` is sent while no event arrives. etcd sometimes leaves one unanswered. The renewals of the
+ * shortest fitted lease come more often, and so need none.
+ */
+const HEARTBEAT_MS = 320;
 
 export class WatchStream implements Disposable {
   readonly #stop = new AbortController();
@@ -47,6 +50,7 @@ export class WatchStream implements Disposable {
     const result = await this.#withTimeout(this.#pending, timeoutMs, signal);
     this.#pending = null;
     if (result.done) throw streamFailure("the stream ended");
+    if (result.value.events.length > 0) this.#heartbeatTimer.refresh();
     return result.value;
   }
 

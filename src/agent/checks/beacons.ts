@@ -156,14 +156,18 @@ export class Beacons {
         { number: trace.numbers.at(-1) ?? 0, boot: trace.boot, agoMs: now - trace.lastAt },
       ]),
     );
-    const text = JSON.stringify({
+    const message: Beacon = {
       from: region,
       boot,
       number,
       heard: received,
       hears: this.#hearings(now),
       ...more,
-    } satisfies Beacon);
+    };
+    // The further digits would be a sixth of each datagram.
+    const text = JSON.stringify(message, (_key, value: unknown) =>
+      typeof value === "number" ? Math.round(10 * value) / 10 : value,
+    );
     const bytes = Buffer.concat([seal(text, tokens()[0] ?? ""), Buffer.from(text)]);
     // An unknown name or an absent agent shows up as loss, which is what this measures.
     const others = Object.entries(agents).filter(([name]) => name !== region);

@@ -3,6 +3,7 @@
  *
  * Each probe is one byte. Each response is a line of JSON with the regions that the other edge reaches (`PeerLink.reaches`).
  * Its `BusyInstances` are further entries, under keys that no region has, so that older edges ignore them.
+ * A probe of `acceptsRepeat` may get an empty line instead, which repeats the last response. Older edges send and count any byte.
  */
 import type { Socket } from "node:net";
 import { z } from "zod";
@@ -26,6 +27,7 @@ export const probeAuthority = "probe.invalid:1";
 
 const reconnectAfterMs: SpanMs = 1000;
 const busyPrefix = "#";
+const acceptsRepeat = "=";
 const lineMaxLength = 16_384;
 const reachableRegionsSchema = z.record(z.string(), z.number());
 const unreachableCodes = new Set([
@@ -72,7 +74,7 @@ export class LinkProbe implements PeerLink {
       if (this.#connectAt <= monotonicNow()) void this.#connect();
     } else if (this.#sentAt.length < disconnectAfterProbes) {
       this.#sentAt.push(monotonicNow());
-      this.#socket.write("\n");
+      this.#socket.write(acceptsRepeat);
     } else {
       // A new connection finds a repaired link sooner than TCP's growing retransmission timeout.
       this.#socket.destroy();
@@ -115,7 +117,7 @@ export class LinkProbe implements PeerLink {
     const sentAt = this.#sentAt.shift();
     if (sentAt === undefined) return;
     this.health = afterResponse(this.health, monotonicNow() - sentAt, this.#sentAt.length);
-    this.reaches = readAs(reachableRegionsSchema, line) ?? {};
+    if (line !== "") this.reaches = readAs(reachableRegionsSchema, line) ?? {};
     const busy = Object.entries(this.reaches).flatMap(([key, hash]) =>
       key.startsWith(busyPrefix) ? hash : [],
     );
@@ -135,11 +137,15 @@ export function respondToProbes(socket: Socket, edge: ProbedEdge): void {
     ...edge.reachableRegions(),
     ...Object.fromEntries(edge.busyInstances().map((hash, index) => [busyPrefix + index, hash])),
   });
+  let lastLine = "";
   socket
     .setTimeout(10_000, () => socket.destroy())
     .on("end", () => socket.destroy())
-    .on("data", ({ length }: Buffer) => {
-      if (disconnectAfterProbes < length || socket.writableNeedDrain) socket.destroy();
-      else socket.write(`${JSON.stringify(response())}\n`.repeat(length));
+    .on("data", (probes: Buffer) => {
+      if (disconnectAfterProbes < probes.length || socket.writableNeedDrain) return void socket.destroy();
+      const line = JSON.stringify(response());
+      const isRepeat = line === lastLine && probes.includes(acceptsRepeat);
+      lastLine = line;
+      socket.write(`${isRepeat ? "" : line}\n`.repeat(probes.length));
     });
 }

@@ -48,6 +48,16 @@ void test("the fastest sample counts, so a busy machine makes no endpoint look d
   assert.deepEqual(choice.preferredUrls, ["own"]);
 });
 
+void test("an endpoint whose route has become longer loses its rank, and gets more time", () => {
+  const choice = new EndpointSelector(["moved", "own"]);
+  choice.measured(roundTrips(["moved", 1], ["own", 6]));
+  choice.measured(roundTrips(["moved", 90]));
+  assert.deepEqual(choice.preferredUrls, []);
+  choice.measured(roundTrips(["moved", 81]));
+  assert.deepEqual(choice.preferredUrls, ["own"]);
+  assert.equal(choice.roundTripMs("moved"), 80);
+});
+
 void test("an unmeasured endpoint ranks last, gets no extra time, and is measured again", () => {
   const choice = new EndpointSelector(["down", "far"]);
   choice.measured(roundTrips(["down", null], ["far", 83]));
