@@ -36,19 +36,19 @@ function stateOf({ shape, lease, roundTripMs = { central: 70, east: 40 } }: Situ
 
 const pair = { members: 2, witnesses: 1 };
 const cases: readonly (readonly [title: string, Situation, host: string | undefined])[] = [
-  ["PLACE-1: at the likely successor", {}, "central"],
-  ["PLACE-1: at the synchronous standby, not at a nearer witness", { shape: pair }, "central"],
+  ["LEADER-1: at the likely successor", {}, "central"],
+  ["LEADER-1: at the synchronous standby, not at a nearer witness", { shape: pair }, "central"],
   [
-    "PLACE-2: at the witness of an asynchronous pair",
+    "LEADER-2: at the witness of an asynchronous pair",
     { shape: { ...pair, replication: "asynchronous" } },
     "east",
   ],
   [
-    "PLACE-3: at a witness if the successor is far",
+    "LEADER-3: at a witness if the successor is far",
     { shape: pair, roundTripMs: { central: 200, east: 40 } },
     "east",
   ],
-  ["PLACE-3: nowhere if all regions are far", { roundTripMs: { central: 200, east: 200 } }, undefined],
+  ["LEADER-3: nowhere if all regions are far", { roundTripMs: { central: 200, east: 200 } }, undefined],
   ["nowhere while an agent is silent", { roundTripMs: { central: 70 } }, undefined],
   ["nowhere during a failover", { lease: { phase: "claimed" } }, undefined],
 ];

@@ -1,4 +1,4 @@
-/** Moves etcd's leader: away from slow or lossy links, and to where a failover needs it (PLACE-1). */
+/** Moves etcd's leader: away from slow or lossy links, and to where a failover needs it (LEADER-1). */
 
 import { hasSlowWrites } from "../../core/machine/heartbeat.ts";
 import { placeLeaderAfterMs, placeStoreLeader } from "../../core/machine/preparation/successor.ts";

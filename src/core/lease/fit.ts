@@ -5,8 +5,7 @@
  * FIT-1. A late renewal interrupts writes if it arrives after the freeze. So the time from a due renewal to
  *     the freeze is the usual latency of a write, plus four times the longest delay, of the agent or the control
  *     store, in the last three days in which this agent ran. For delays in the current and the previous hour, the
- *     factor is six. A stall hides behind a write in flight for up to the usual latency, so a delay counts as
- *     that much longer, but by no more than half. The usual latency itself must fit four times.
+ *     factor is six. The usual latency itself must fit four times.
  * FIT-2. A delay counts immediately, except in an agent's first ten seconds. It is forgotten when the hour in
  *     which it happened is three days old.
  * FIT-3. Without ten minutes of measurements the lease is as long as that of `balanced`, and it is never
@@ -79,8 +78,7 @@ export function fitLeaseDuration(
   // The lease reaches its maximum where `balanced` would just suffice, although a fitted lease renews more
   // often.
   const longest = balanced.freezeMs - balanced.renewMs;
-  const stallOf = (delayMs: SpanMs) => delayMs + Math.min(delayMs / 2, usualMs);
-  const forDelaysMs = usualMs + Math.max(margin * stallOf(worstMs), marginLately * stallOf(latelyMs));
+  const forDelaysMs = usualMs + Math.max(margin * worstMs, marginLately * latelyMs);
   const neededMs = Math.max(forDelaysMs, margin * usualMs);
   const share = Math.max(0, neededMs - shortest) / (longest - shortest);
   const { leaseMs } = profileForLease(fast.leaseMs + share * (fitted.leaseMs - fast.leaseMs));

@@ -2,6 +2,7 @@
  * Supports adaptive leases (the profile `fitted`): measures this agent's delays, and adapts its timing to the shortest current lease.
  *
  * FIT-5. A write to the control store is late by what it takes beyond the usual latency, which shifts every renewal alike.
+ *     That latency can hide part of a stall of the agent, so less of it is deducted if a timer is late too.
  * FIT-6. Writes that are late because etcd changes its leader say nothing about this host, and promises cover them (LEASE-6).
  *     They count only until a response shows the new leader.
  */
@@ -24,9 +25,10 @@ export function fittedLeaseOf({ at, state }: TransitionContext): FittedLeaseDura
  */
 export function measureLateness({ at, state }: TransitionContext): void {
   if (state.delays === undefined || !state.storeLoaded || at < state.startedAt + startupMs) return;
-  state.delays = withDelay(state.delays, at, Math.max(0, at - state.wakeAt));
+  const stallMs = Math.max(0, at - state.wakeAt);
+  state.delays = withDelay(state.delays, at, stallMs);
   if (at < (state.storeTerm?.since ?? Number.NEGATIVE_INFINITY) + afterElectionMs) return;
-  const lateMs = at - oldestWriteAt(state, at) - (state.heartbeat.usualMs ?? 0);
+  const lateMs = at - oldestWriteAt(state, at) - Math.max(0, (state.heartbeat.usualMs ?? 0) - 2 * stallMs);
   if ((state.storeDelayMs ?? 0) < lateMs) state.storeDelayMs = lateMs;
 }
 

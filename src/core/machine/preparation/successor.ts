@@ -1,10 +1,10 @@
 /**
  * What agents prepare before a failover, from the member that would probably take over. No decision about the primary depends on it.
  *
- * PLACE-1. The leader of etcd belongs outside the regions of the primaries, so that their loss needs no election. At the likely
+ * LEADER-1. The leader of etcd belongs outside the regions of the primaries, so that their loss needs no election. At the likely
  *   successor, each write of a failover takes one round trip instead of two.
- * PLACE-2. A primary with an RPO must write to the store when it loses its remote standby, so a region without a member is preferred.
- * PLACE-3. A renewal takes two round trips to a remote leader, so a host that is too far from the primary is passed over.
+ * LEADER-2. A primary with an RPO must write to the store when it loses its remote standby, so a region without a member is preferred.
+ * LEADER-3. A renewal takes two round trips to a remote leader, so a host that is too far from the primary is passed over.
  */
 import { successorsOf } from "../../decide/successors.ts";
 import { hostOf } from "../../model/hosts.ts";
@@ -71,7 +71,7 @@ export function placeStoreLeader(state: AgentState, at: InstantMs): LeaderPlacem
   return best && successors.length > 0 ? { host: best.host, toPrimaryMs: best.toPrimaryMs } : null;
 }
 
-/** PLACE-3. Four renewals must fit before the freeze (FIT-1). Beyond 150 ms, a fitted lease would grow by about as much as an election costs. */
+/** LEADER-3. Four renewals must fit before the freeze (FIT-1). Beyond 150 ms, a fitted lease would grow by about as much as an election costs. */
 function farthestMs({ topology: { profile } }: AgentState): SpanMs {
   return Math.min(150, (profile.freezeMs - profile.renewMs) / 8);
 }

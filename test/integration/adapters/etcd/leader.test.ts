@@ -38,7 +38,7 @@ test("a leader behind a slow or lossy link hands over, and does not as a followe
   assert.equal(await resignNearestLeader(nearest, AbortSignal.timeout(30_000)), false);
 });
 
-test("PLACE-1: the member on an agent's host becomes the leader, and writes report the new term", async (t) => {
+test("LEADER-1: the member on an agent's host becomes the leader, and writes report the new term", async (t) => {
   if (!hasEtcd) return leaveOut(t);
   await using cluster = await startCluster({ size: 3 });
   const store = await openEtcdStore({ endpoints: cluster.endpoints, topology: "placed" });
