@@ -1,12 +1,12 @@
 /** docs/reference/cli.md, made from the commands, as the man pages are. */
 import { readFileSync } from "node:fs";
-import { type Command, Command as EmptyCommand, Help } from "commander";
+import { type Command, Command as EmptyCommand, Help, type Option } from "commander";
 import { agentCommand } from "../src/cli/connect.ts";
 import { exit } from "../src/cli/exit.ts";
 import { commandOf, nouns, spellingOf, tasks } from "../src/cli/help/nouns.ts";
 import { helpAfter, isLeaf } from "./man-pages.ts";
 
-/** By what `exit` calls it: what it means, and what a script does. */
+/** The meaning of each exit code, and what a script should do. */
 const exitCodes: Readonly<Record<keyof typeof exit, readonly [means: string, then: string]>> = {
   ok: ["success", "continue"],
   failed: [
@@ -33,11 +33,12 @@ const exitCodes: Readonly<Record<keyof typeof exit, readonly [means: string, the
 };
 
 const help = new Help();
-/** Of each command that asks an agent: told once. */
+/** The options of every command that asks an agent. The page describes them once. */
 const connecting = agentCommand(new EmptyCommand(), "any").options;
 
 export function commandReference(program: Command): string {
-  const commands = program.commands.flatMap((one) => sectionsOf(one, one.name()));
+  const common = commonOptions(program);
+  const commands = program.commands.flatMap((one) => sectionsOf(one, one.name(), common));
   return `# The command line
 
 <!-- Made from the commands: UPDATE=1 node --test test/cli/reference.test.ts -->
@@ -62,8 +63,6 @@ Commands that had \`--why\` in earlier releases still accept it as an alias of \
 
 ## Exit codes
 
-The same for every command, so that a script can tell "no" from "I do not know".
-
 | code | means | what a script does |
 |---|---|---|
 ${Object.entries(exitCodes)
@@ -71,6 +70,12 @@ ${Object.entries(exitCodes)
   .join("\n")}
 
 After a command that changes something, 1, 4 and 6 do not mean that nothing was changed. Check \`holdfast status\` before you run it again: a second run is a second request.
+
+## Common options
+
+Each command lists those that it takes.
+
+${tableOf(common)}
 
 ## Which agent a command asks
 
@@ -80,11 +85,11 @@ Commands that need an agent ask one after the other until one responds, 3 s each
 2. without \`--state\` and \`--topology\`: \`.holdfast/demo.json\` in the current directory, if a demo runs here;
 3. \`--topology FILE\`, with the token from \`--token-file\`, else that of [\`holdfast auth login\`](#holdfast-auth-login), else the host's own.
 
-${tableOf(connecting.map((option) => ({ name: option.flags, text: help.optionDescription(option) })))}
+${tableOf(connecting.map(rowOf))}
 
 Where a command reads \`holdfast.yaml\` by default and the current directory has none, it reads the file that \`HOLDFAST_TOPOLOGY\` names, or else \`/etc/holdfast/holdfast.yaml\`.
 
-Each run of a command that changes something is one request, taken up once, however many agents are asked. \`--if-epoch\` refuses it when another change came first: always give it. The command follows the request for 60 s at most; then it exits with 6 and the request goes on.
+Each run of a command that changes something is one request, executed once, however many agents are asked. \`--if-epoch\` refuses it when another change came first: always give it. The command follows the request for 60 s at most; then it exits with 6 and the request continues.
 
 ${commands.map(({ text }) => text).join("\n\n")}
 `;
@@ -95,37 +100,69 @@ interface Section {
   readonly text: string;
 }
 
-function sectionsOf(command: Command, path: string): readonly Section[] {
-  const more = helpAfter(command);
-  const below = command.commands.flatMap((one) => sectionsOf(one, `${path} ${one.name()}`));
-  if (!isLeaf(command) && more === "") return below;
-  const isConnecting = connecting.every(({ flags, description }) =>
+interface Row {
+  readonly name: string;
+  readonly text: string;
+}
+
+/** The page describes an option once if this many commands have it with the same description. */
+const commonFrom = 4;
+
+function commonOptions(program: Command): readonly Row[] {
+  const rowsBelow = (command: Command): readonly Row[] =>
+    command.commands.flatMap((one) => [...optionRows(one), ...rowsBelow(one)]);
+  const rows = rowsBelow(program);
+  const count = (row: Row) => rows.filter((other) => isSame(row, other)).length;
+  const frequent = rows.filter((row) => commonFrom <= count(row)).sort((a, b) => count(b) - count(a));
+  // Of several descriptions of one flag, only the most frequent is common.
+  return frequent.filter((row, index) => frequent.findIndex(({ name }) => name === row.name) === index);
+}
+
+function isSame(a: Row, b: Row): boolean {
+  return a.name === b.name && a.text === b.text;
+}
+
+function asksAgent(command: Command): boolean {
+  return connecting.every(({ flags, description }) =>
     command.options.some((option) => option.flags === flags && option.description === description),
   );
+}
+
+function optionRows(command: Command): readonly Row[] {
+  const described = asksAgent(command) ? connecting.map(({ flags }) => flags) : [];
+  return command.options.filter(({ flags, hidden }) => !hidden && !described.includes(flags)).map(rowOf);
+}
+
+function rowOf(option: Option): Row {
+  return {
+    name: option.flags,
+    text: `${option.mandatory ? "Required: " : ""}${help.optionDescription(option)}`,
+  };
+}
+
+function sectionsOf(command: Command, path: string, common: readonly Row[]): readonly Section[] {
+  const more = helpAfter(command);
+  const below = command.commands.flatMap((one) => sectionsOf(one, `${path} ${one.name()}`, common));
+  if (!isLeaf(command) && more === "") return below;
+  const options = optionRows(command);
+  const isCommon = (row: Row) => common.some((other) => isSame(row, other));
   const rows = [
     ...command.registeredArguments.map((one) => ({
       name: one.required ? `<${one.name()}>` : `[${one.name()}]`,
       text: help.argumentDescription(one),
     })),
-    ...command.options
-      .filter(
-        ({ flags, hidden }) => !hidden && !(isConnecting && connecting.some((one) => one.flags === flags)),
-      )
-      .map((option) => ({
-        name: option.flags,
-        text: `${option.mandatory ? "Required: " : ""}${help.optionDescription(option)}`,
-      })),
+    ...options.filter((row) => !isCommon(row)),
+  ];
+  const links = [
+    ...options.filter(isCommon).map(({ name }) => `[\`${name.split(" ")[0]}\`](#common-options)`),
+    ...(asksAgent(command) ? ["[agent options](#which-agent-a-command-asks)"] : []),
   ];
   const parts = [
     `## \`holdfast ${spellingOf(path)}\``,
     sentence(command.description()),
     ...(more === "" ? [] : more.split("\n\n").reduce(joinBlocks, []).map(paragraph)),
     ...(rows.length === 0 ? [] : [tableOf(rows)]),
-    ...(isConnecting
-      ? [
-          `${rows.length === 0 ? "It takes" : "It also takes"} the options that [find an agent](#which-agent-a-command-asks).`,
-        ]
-      : []),
+    ...(links.length === 0 ? [] : [`${rows.length === 0 ? "Options" : "Also"}: ${links.join(", ")}.`]),
   ];
   return [{ path, text: parts.join("\n\n") }, ...below];
 }
@@ -143,9 +180,9 @@ function linksTo(names: readonly string[], sections: readonly Section[]): string
     .join(", ");
 }
 
-function tableOf(rows: readonly { readonly name: string; readonly text: string }[]): string {
+function tableOf(rows: readonly Row[]): string {
   const cells = rows.map(({ name, text }) => `| \`${name}\` | ${sentence(text).replaceAll("|", "\\|")} |`);
-  return ["| argument or option | meaning |", "|---|---|", ...cells].join("\n");
+  return ["| parameter | meaning |", "|---|---|", ...cells].join("\n");
 }
 
 /** An indented block may have empty lines in it. */

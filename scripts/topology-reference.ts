@@ -17,11 +17,7 @@ const introduction = `One file describes one topology, as YAML documents separat
 \`apiVersion: ${apiVersion}\`, a \`kind\`, a \`metadata.name\` and a \`spec\`. Order matters in two places: the order of the
 Regions is the failover plan, and the order of a DataStore's members is the order of preference.
 
-\`holdfast config validate\` lists all problems of a file with their places: errors for what can never work, warnings for
-probable mistakes. \`holdfast config check\` computes which promises the topology can keep.
-\`holdfast config diff\` shows what a change does. \`holdfast config schema\` prints a JSON Schema for editors:
-\`holdfast config schema > holdfast.schema.json\`, then \`# yaml-language-server: $schema=holdfast.schema.json\` as the first line.
-[examples/topologies](../../examples/topologies) has files to start from.
+See [configuration](../guide/configuration.md) for the commands that check a file, and for examples.
 
 | notation | means | such as |
 |---|---|---|
@@ -29,16 +25,16 @@ probable mistakes. \`holdfast config check\` computes which promises the topolog
 | duration | a number with \`ms\`, \`s\`, \`m\`, \`h\` or \`d\`, also several, also in words; never without a unit | \`1500ms\`, \`8s\`, \`1m30s\`, \`5 min\` |
 | share | per cent, or 0 to 1 | \`99.99%\`, \`0.9999\` |
 | \`host:port\` | host name, IPv4, or IPv6 in brackets | \`10.1.0.5:7400\`, \`[::1]:7400\` |
-| path | absolute, or relative to the folder of the file; \`~\` and \`$HOME\` are not expanded | \`./data/pg-west\` |
+| path | absolute, or relative to the directory of the file; \`~\` and \`$HOME\` are not expanded | \`./data/pg-west\` |
 
 The file is UTF-8 or UTF-16 text, with or without a byte-order mark. Unknown keys are errors. Names must be unique in the file,
-listeners and data folders on their host: each host may have an edge on \`0.0.0.0:8080\`. Regions share a host if their agents
+listeners and data directories on their host: each host may have an edge on \`0.0.0.0:8080\`. Regions share a host if their agents
 have the same host in their addresses; with the embedded store, all regions share one. YAML anchors and merge
 keys (\`<<\`) are allowed.`;
 
 function kindSection(name: (typeof kindNames)[number]): readonly string[] {
   const { doc, spec } = kinds[name];
-  const rows = fieldRows(spec.fields, "spec");
+  const rows = mergedRows(fieldRows(spec.fields, "spec"));
   return [
     `## ${name}`,
     doc,
@@ -46,15 +42,32 @@ function kindSection(name: (typeof kindNames)[number]): readonly string[] {
   ];
 }
 
+interface Row {
+  readonly path: string;
+  readonly cells: string;
+}
+
+/** An object that occurs in several places, such as a condition of a plan, is described once, under all its paths. */
+function mergedRows(rows: readonly Row[]): readonly string[] {
+  const paths = new Map<string, { readonly cells: string; readonly paths: string[] }>();
+  for (const { path, cells } of rows) {
+    const key = `${path.split(".").slice(-2).join(".")} ${cells}`;
+    const merged = paths.get(key) ?? { cells, paths: [] };
+    merged.paths.push(`\`${path}\``);
+    paths.set(key, merged);
+  }
+  return [...paths.values()].map((merged) => `| ${merged.paths.join(", ")} | ${merged.cells} |`);
+}
+
 /** One row per field, in the order of the language. `[]` stands for each element, `*` for each key. */
-function fieldRows(fields: Fields, above: string): readonly string[] {
+function fieldRows(fields: Fields, above: string): readonly Row[] {
   return Object.entries(fields).flatMap(([key, field]) => {
     const path = `${above}.${key}`;
     return [row(path, field), ...rowsBelow(field.shape, path)];
   });
 }
 
-function rowsBelow(shape: Shape, path: string): readonly string[] {
+function rowsBelow(shape: Shape, path: string): readonly Row[] {
   if (shape.kind === "object") return fieldRows(shape.fields, path);
   if (shape.kind === "list") return rowsBelow(shape.of, `${path}[]`);
   if (shape.kind === "map") return rowsBelow(shape.of, `${path}.*`);
@@ -62,10 +75,10 @@ function rowsBelow(shape: Shape, path: string): readonly string[] {
   return Object.entries(shape.cases).flatMap(([key, value]) => fieldRows(value.fields, `${path}.${key}`));
 }
 
-function row(path: string, { shape, doc, need }: Field): string {
+function row(path: string, { shape, doc, need }: Field): Row {
   const standing =
     typeof need === "object" ? `\`${need.byDefault}\`` : need === "required" ? "required" : "none";
-  return `| \`${path}\` | ${takes(shape)} | ${standing} | ${doc} |`;
+  return { path, cells: `${takes(shape)} | ${standing} | ${doc}` };
 }
 
 function takes(shape: Shape): string {

@@ -31,11 +31,13 @@ before(() => {
   const rowsOf = (section: string) => [...section.matchAll(/^\| `([^`]+)` \| (.*) \|$/gm)];
   const sections = page.split(/^## /m);
   const connecting = rowsOf(sections.find((one) => one.startsWith("Which agent")) ?? "");
+  const common = rowsOf(sections.find((one) => one.startsWith("Common options")) ?? "");
   for (const section of sections) {
     const name = /^`holdfast ([^`]+)`$/m.exec(section.split("\n")[0] ?? "")?.[1];
     if (name === undefined) continue;
     const rows = [
       ...rowsOf(section),
+      ...common.filter(([, cell = ""]) => section.includes(`[\`${cell.split(" ")[0]}\`](#common-options)`)),
       ...(section.includes("(#which-agent-a-command-asks)") ? connecting : []),
     ];
     documented.set(

@@ -14,12 +14,12 @@ test("the reference page matches the field definitions (UPDATE=1 regenerates it)
 });
 
 test("the reference has every field of the JSON Schema, and no other", () => {
-  const documented = [...readFileSync(page, "utf8").matchAll(/^## (\w+)$|^\| `(spec\.[^`]+)` \|/gm)];
+  const documented = [...readFileSync(page, "utf8").matchAll(/^## (\w+)$|^\| (`spec\.[^|]+`) \|/gm)];
   const fields = new Set<string>();
   let kind = "";
-  for (const [, heading, field] of documented) {
+  for (const [, heading, paths = ""] of documented) {
     if (heading !== undefined) kind = heading;
-    else fields.add(`${kind} ${field}`);
+    else for (const path of paths.split(", ")) fields.add(`${kind} ${path.slice(1, -1)}`);
   }
   const inSchema = new Set<string>();
   const definitions = topologySchema().definitions as Record<string, Schema>;

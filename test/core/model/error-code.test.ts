@@ -36,22 +36,23 @@ function codesInSource(): Map<string, string[]> {
 function page(): string {
   const rows = (Object.entries(errorCodes) as [string, ErrorMeaning][]).map(
     ([code, { means, retryable, advice }]) =>
-      `## ${code}\n\n${means}\n\n- Trying again can help: ${retryable ? "yes" : "no"}\n- What to do: ${advice}\n`,
+      `## ${code}\n\n${retryable ? "**Retryable.** " : ""}${means}\n\n${advice}\n`,
   );
   return `# Error codes
 
-Errors of agents, edges, fencers and the command line carry one of these codes; over HTTP they come as problem details
-(RFC 9457) with the type \`urn:holdfast:problem:CODE\`. This page is written from \`${register}\` by
-\`UPDATE=1 node --test test/core/model/error-code.test.ts\`.
+<!-- Generated from ${register}: UPDATE=1 node --test test/core/model/error-code.test.ts -->
+
+Each code has its cause, and then what to do. A retry can help only where the code is marked as retryable.
+Over HTTP, errors are problem details (RFC 9457) with the type \`urn:holdfast:problem:CODE\`.
 
 ${rows.join("\n")}`;
 }
 
 test("each error code in the source is in the registry", () => {
   const missing = [...codesInSource()].filter(([code]) => !Object.hasOwn(errorCodes, code));
-  const told = missing.map(([code, files]) => `${code} (${files.join(", ")})`);
+  const listed = missing.map(([code, files]) => `${code} (${files.join(", ")})`);
   assert.deepEqual(
-    told,
+    listed,
     [],
     `add these to ${register}: what each means, whether it is retryable, what to do`,
   );
@@ -62,7 +63,7 @@ test("each error code in the registry is used in the source", () => {
   assert.deepEqual(
     Object.keys(errorCodes).filter((code) => !used.has(code)),
     [],
-    `nobody can meet these: remove them from ${register}`,
+    `these codes are never used: remove them from ${register}`,
   );
 });
 
