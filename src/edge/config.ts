@@ -171,7 +171,7 @@ const edgeConfig = z.strictObject({
       collector: z.string(),
       fallback: z.string().optional(),
       share: z.number().min(0).max(1),
-      include: z.array(z.enum(sensitiveParts)).optional(),
+      include: z.array(z.enum(sensitiveParts)).readonly().optional(),
     })
     .optional(),
   accessLog: accessLog.optional(),
