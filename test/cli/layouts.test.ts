@@ -6,6 +6,7 @@ import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { membersOnlyIn } from "../../src/agent/process/local-etcd-member.ts";
 import { compose, layoutOf, optionsMismatch, whyImpossible } from "../../src/cli/setup/compose.ts";
 import { askChoices, type Choices } from "../../src/cli/setup/interview.ts";
 import { costsOf, describeCosts, measureRoundTrip } from "../../src/cli/setup/layout-costs.ts";
@@ -55,6 +56,20 @@ test("two regions: the three hosts at home vote and run etcd, and stale reads ar
   assert.ok(topology.dataStores[0]?.readOnlyFallback);
   const declined = await topologyFor({ ...choices["two-regions"], readOnlyFallback: "none" });
   assert.equal(declined.dataStores[0]?.readOnlyFallback, undefined);
+});
+
+test("two regions: a remote region of one host gains and loses its member of etcd with its endpoint", async () => {
+  const home = await topologyFor(choices["two-regions"]);
+  assert.ok(home.store.kind === "etcd");
+  const both = {
+    ...home,
+    store: { ...home.store, endpoints: [...home.store.endpoints, "https://10.2.1.5:2379"] },
+  };
+  assert.deepEqual(
+    membersOnlyIn(both, home).map(({ name }) => name),
+    ["east"],
+  );
+  assert.deepEqual(membersOnlyIn(home, both), []);
 });
 
 test("hosts that do not make up their layout are refused, with the option to use", () => {

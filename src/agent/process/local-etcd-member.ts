@@ -2,9 +2,9 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { urlOf } from "../../core/model/address.ts";
-import { hostNamed } from "../../core/model/hosts.ts";
+import { hostNamed, hostsOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { spareEndpointsOf } from "../../core/model/voters.ts";
+import { hasNonVotingRegion, spareEndpointsOf } from "../../core/model/voters.ts";
 import { managedEtcdFile } from "../../host/witness-secrets.ts";
 
 export interface LocalEtcdMember {
@@ -46,12 +46,14 @@ export function possibleEtcdMember(topology: Topology, hostName: string): LocalE
 }
 
 /**
- * Members that `one` has and `other` lacks, on hosts that both have at the same address. Only in regions that list hosts: in earlier
- * releases, the endpoints did not have to name every member.
+ * Members that `one` has and `other` lacks, on hosts that both have at the same address. Only in regions that list hosts, or
+ * beside a region without a vote: in earlier releases, the endpoints did not have to name every member.
  */
 export function membersOnlyIn(one: Topology, other: Topology): readonly LocalEtcdMember[] {
-  return one.regions
-    .flatMap(({ hosts = [] }) => hosts)
+  const listed = [one, other].some(hasNonVotingRegion)
+    ? hostsOf(one)
+    : one.regions.flatMap(({ hosts = [] }) => hosts);
+  return listed
     .filter(
       ({ name, agent }) => hostNamed(other, name)?.agent.host === agent.host && !localEtcdMember(other, name),
     )

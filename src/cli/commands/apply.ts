@@ -1,8 +1,10 @@
 /** `holdfast apply`: roll out a topology to all regions, one after the other, while they run. */
 
+import { dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, Option } from "commander";
 import type { AgentClient } from "../../adapters/client.ts";
+import { membersOnlyIn } from "../../agent/process/local-etcd-member.ts";
 import { compileFor } from "../../agent/process/stored-topology.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { RolloutView, TopologyView, UnmetRequirements } from "../../core/model/rollout.ts";
@@ -25,7 +27,7 @@ import { printJson } from "../output/print.ts";
 import { describePlan, planOf } from "../plan.ts";
 import { canAsk, parseRpo, parseZones } from "../setup/questions.ts";
 import { type LayoutOptions, nextLayoutStep } from "../topology/layout-change.ts";
-import { defaultFile, fileFor, printWarnings, requireTopology } from "../topology/topology-file.ts";
+import { defaultFile, fileFor, hostFile, printWarnings, requireTopology } from "../topology/topology-file.ts";
 
 interface Options extends ConnectOptions, LayoutOptions {
   readonly layout?: "zones";
@@ -205,8 +207,13 @@ async function apply(
   report(
     `\nTopology ${number} is being rolled out; Ctrl-C does not stop it, "holdfast config apply --take-back" does`,
   );
-  if (options.wait) await follow(connection, number, options, false, shouldPrompt);
-  else if (options.json) printJson(view.rollout);
+  if (!options.wait) return options.json ? printJson(view.rollout) : undefined;
+  await follow(connection, number, options, false, shouldPrompt);
+  if (membersOnlyIn(before, loaded.topology).length === 0) return;
+  const { rollout } = (await nullWhilePending(connection.ask((client) => client.topology()))) ?? {};
+  if (rollout?.ended?.how !== "kept") return;
+  const { awaitEtcdDepartures } = await import("../setup/etcd-departures.ts");
+  await awaitEtcdDepartures(before, loaded.topology, dirname(options.topology ?? hostFile));
 }
 
 /**

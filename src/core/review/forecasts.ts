@@ -97,9 +97,12 @@ export function lossOf(
   const found: Diagnostic[] = [...proofs.flatMap(({ lacks }) => lacks), ...caching.findings];
   const addFinding = (code: string, severity: Severity, text: string, advice: string) =>
     found.push(diagnostic(code, key, severity, `without ${name}, ${text}`, advice));
-  const fix = affectedStores.some(({ takeover }) => takeover?.needs === "approval")
+  const needs = affectedStores.map(({ takeover }) => takeover?.needs);
+  const fix = needs.includes("approval")
     ? 'once you trust automatic failover, set "mode: auto" in the topology, and run "holdfast config apply"'
-    : 'restore what "holdfast status" reports as missing; if nothing is, "holdfast config check" says what the topology lacks';
+    : needs.includes("recovery")
+      ? "without a third site, this always needs an operator: rehearse the recovery (docs/guide/choose-a-layout.md)"
+      : 'restore what "holdfast status" reports as missing; if nothing is, "holdfast config check" says what the topology lacks';
   // The mode `approve` is a choice: it lengthens an outage, but the standby is ready.
   if (severity === "down" || severity === "worse")
     addFinding("outlook", severity === "down" && !needsApproval ? "error" : "warning", effects[0] ?? "", fix);

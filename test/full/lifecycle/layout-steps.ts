@@ -229,28 +229,34 @@ async function moveToZones(site: LayoutSite): Promise<void> {
   site.regionLossMs = 5000;
 }
 
-/** A planned move after which the former home region can be switched off. */
+/** A planned move after which the former home region can be switched off, and the same move back. */
 async function moveVotes(site: LayoutSite): Promise<void> {
-  const remote = site.host("east");
-  const endpoints = ["spec", "store", "etcd", "endpoints"];
-  const endpoint = `https://${addresses.east}:2379`;
   await site.underWrites("votes move", "east", 0, async () => {
-    await remote.run("holdfast switchover --to east --reason 'planned move'");
-    await apply(site, (named) => named("shop").addIn(endpoints, endpoint));
-    await remote.run("holdfast join");
-    await apply(site, (named) => {
-      named("east").deleteIn(["spec", "votes"]);
-      named("west").setIn(["spec", "votes"], false);
-      named("shop").setIn(endpoints, [endpoint]);
-    });
-    const tls = `--cacert ${secrets}/etcd-ca.pem --cert ${secrets}/etcd-cert.pem --key ${secrets}/etcd-key.pem`;
-    await within(90, async () =>
-      assert.equal(await remote.read(`etcdctl --endpoints ${endpoint} ${tls} member list | wc -l`), "1"),
-    );
+    await moveHome(site, "west", "east");
     await cutPowerAtHome(site);
     await sleep(10_000);
   });
   await bootHome(site);
+  await site.untilProtected();
+  await site.underWrites("votes return", "west", 0, () => moveHome(site, "east", "west"));
+}
+
+async function moveHome(site: LayoutSite, from: string, to: string): Promise<void> {
+  const field = ["spec", "store", "etcd", "endpoints"];
+  const endpointsOf = (region: string) =>
+    site.hostsIn(region).map(({ address }) => `https://${address}:2379`);
+  await site.host(to).run(`holdfast switchover --to ${to} --reason 'planned move'`);
+  await apply(site, (named) => named("shop").setIn(field, [...endpointsOf(from), ...endpointsOf(to)]));
+  for (const host of site.hostsIn(to)) await host.run("holdfast join");
+  await apply(site, (named) => {
+    named(to).deleteIn(["spec", "votes"]);
+    named(from).setIn(["spec", "votes"], false);
+    named("shop").setIn(field, endpointsOf(to));
+  });
+  await Promise.all(site.hostsIn(from).map((host) => host.run("systemctl disable --now holdfast-etcd")));
+  const tls = `--cacert ${secrets}/etcd-ca.pem --cert ${secrets}/etcd-cert.pem --key ${secrets}/etcd-key.pem`;
+  const members = await site.host(to).read(`etcdctl --endpoints ${endpointsOf(to)[0]} ${tls} member list`);
+  assert.equal(members.split("\n").length, endpointsOf(to).length, members);
 }
 
 /** Edits the documents of the running topology, and applies them. */

@@ -39,7 +39,7 @@ export function lostWritesAdvice(loss: Pick<LossView, "id" | "member" | "folder"
   const command = `holdfast incident settle ${id} --reason ...`;
   if (directory === undefined) return `bring back ${member}; if it is lost for good: ${command}`;
   const [first] = sqlFiles;
-  return `${first === undefined ? "" : `${reapplyCommand(first)} inserts their rows again; `}when you have dealt with the lost writes: ${command}`;
+  return `${first === undefined ? "" : `to insert their rows again, run ${reapplyCommand(first)}; `}when you have dealt with the lost writes: ${command}`;
 }
 
 /** The command that reapplies saved rows. It needs a role that may write their tables. */
