@@ -7,7 +7,8 @@
  * that are cut off. Every step begins with the primary on the host west, which also has its region's etcd member.
  *
  * - `latency`: a one-row commit, against plain PostgreSQL. `latency-continuity`: the same with session continuity.
- * - `host`, `region`: the primary's host, or its whole region, is powered off.
+ * - `fit-lease`: the later steps have the lease of a host that has run calmly for an hour, instead of that of a new installation.
+ * - `host`, `region`: the primary's host, or its whole region, is powered off. With two regions, `store recover` starts at once.
  * - `neighbours`: the hosts of both local standbys are powered off.
  * - `split`: the primary and one neighbour are cut off from all other hosts.
  * - `split-local`: the primary is cut off from its neighbours only.
@@ -45,9 +46,8 @@ const faults: Readonly<Record<string, { off?: string[]; cut?: string[]; from?: s
   "split-local": { cut: ["west"], from: west },
   region: { off: west },
 };
-// With two regions, the loss of most hosts at home needs an operator.
-const survivable = { synchronous: ["region"], "two-regions": ["host", "split-local"] }[layout];
-const stepNames = ["latency", "latency-continuity", ...(survivable ?? Object.keys(faults))];
+const survivable = { synchronous: ["region"], "two-regions": ["host", "split-local", "region"] }[layout];
+const stepNames = ["latency", "latency-continuity", "fit-lease", ...(survivable ?? Object.keys(faults))];
 const steps = flags.steps?.split(",") ?? stepNames;
 for (const step of steps)
   if (!stepNames.includes(step)) refuse(`the steps of ${layout} are ${stepNames.join(", ")}`);
@@ -60,8 +60,10 @@ const problems: string[] = [];
 using site = new Installation([...west, ...east, ...witnesses]);
 await install();
 for (const step of steps) {
-  // First, because the restart of an agent can outlast a short lease, and move the primary.
-  if (step === "host") await fitLease();
+  if (step === "fit-lease") {
+    await fitLease();
+    continue;
+  }
   if (step === "latency-continuity") await setContinuity(true);
   if ((await site.untilHealthy("east")).primary?.member !== "pg-west") {
     await site.run("east", "switchover", "--to", "pg-west");
@@ -101,12 +103,14 @@ function setContinuity(sessionContinuity: boolean): Promise<unknown> {
 
 async function inject(step: string): Promise<object> {
   const { off = [], cut = [], from } = faults[step] ?? {};
+  const needsRecovery = layout === "two-regions" && step === "region";
   let leaseMs: number | undefined;
   const urls = [...east, ...west].map((host) => site.databaseUrl(host));
   const result = await underWrites(urls, async () => {
     leaseMs = (await site.untilHealthy("west")).fitted?.leaseMs;
     await site.machines.powerOff(off);
     site.machines.partition(cut, from);
+    if (needsRecovery) await site.run("east", "store", "recover", "--confirm-off", west.join());
     // A primary that still reaches the other regions may stay.
     if (from || step === "neighbours") await sleep(12_000);
     else
@@ -120,6 +124,7 @@ async function inject(step: string): Promise<object> {
   });
   site.machines.heal();
   for (const host of off) site.boot(host);
+  if (needsRecovery) for (const host of [...west, ...east]) await site.run(host, "join");
   // A split cuts off two of three zones, which is more than `zone` promises to survive.
   const mayLose = hasZones && (step === "region" || step === "split");
   if (mayLose ? rpoMs < result.lostMs : result.lost > 0)

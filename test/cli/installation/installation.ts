@@ -150,7 +150,7 @@ export class Installation implements Disposable {
     const { topology, token } = this.files(machine);
     const directories = ["--config-dir", join(topology, ".."), "--state-dir", this.stateDir(machine)];
     if (command === "init" || command === "join") return [...directories, "--user", "root"];
-    return ["invite", "run", "uninstall"].includes(command)
+    return ["invite", "run", "store", "uninstall"].includes(command)
       ? directories
       : ["--topology", topology, "--token-file", token];
   }
