@@ -479,7 +479,8 @@ async function sameAsModel(
     const revision = expect === "none" ? 0 : expect === "current" ? current : Math.max(1, current - 1);
     const or = orValue === "none" ? undefined : orValue === "standing" ? model.get(key)?.value : `${value} `;
     const actual = await stores[client].compareAndSwap(key, revision, value, deadline(), or);
-    assert.deepEqual(actual, model.compareAndSwap(key, revision, value, or));
+    // The model has no leader.
+    assert.deepEqual({ ...actual, term: 0 }, { ...model.compareAndSwap(key, revision, value, or), term: 0 });
     assert.deepEqual(await stores[1 - client]!.get(key, deadline()), model.get(key));
   }
   for (const prefix of [base, `${base}a`, `${base}a/`])
