@@ -159,7 +159,7 @@ try {
   );
   if (values.json) writeResults(values.json, { withdrawnS, announcedS });
 } finally {
-  // The scripts first, since they tell BIRD when they stop.
+  // The scripts stop first, because they notify BIRD when they exit.
   for (const child of children.filter(({ spawnargs }) => spawnargs.some((one) => one.endsWith(".sh"))))
     child.kill();
   await sleep(3000);

@@ -30,7 +30,7 @@ const stopping = new AbortController();
 let interruptedBy: NodeJS.Signals | null = null;
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
   process.on(signal, () => {
-    // The second time: at once.
+    // A second signal exits immediately.
     if (interruptedBy)
       void endLeftBehind(folder).then(
         () => process.exit(1),
@@ -42,7 +42,7 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
 
 /** By job. */
 const outcomes = new Map<string, Outcome>();
-/** Of no job. */
+/** The outcomes that belong to no job. */
 const whole = noOutcome();
 const times = new Map<string, Pick<Finished, "tookMs" | "workedMs">>();
 const lines: string[] = [];
@@ -119,7 +119,7 @@ function outcomeOf(name: string): Outcome {
   return known;
 }
 
-/** Kept for the next run, where the packages lie: hundreds of processes load the same files. */
+/** The compile cache stays beside the packages for the next run, because hundreds of processes load the same files. */
 function makeCompileCache(): string {
   const kept = join(root, "node_modules", ".cache", "holdfast-test");
   try {
@@ -127,12 +127,12 @@ function makeCompileCache(): string {
     accessSync(kept, constants.W_OK);
     return kept;
   } catch {
-    // Somebody else's clone.
+    // The clone belongs to another user.
     return join(folder, "compiled");
   }
 }
 
-/** Of files that this run left out. Each line begins with the seconds, in the same width. */
+/** Keeps the lines of files that this run skipped. Each line begins with the seconds, at a fixed width. */
 function timesBefore(): readonly string[] {
   const lines = existsSync(timesFile) ? readFileSync(timesFile, "utf8").trimEnd().split("\n") : [];
   return lines.filter((line) => !times.has(line.replace(/^.* s {2}/, "")));
@@ -144,7 +144,7 @@ function tell(job: Job, events: readonly TestEvent[]): void {
     addEvent(outcomeOf(job.name), event, root);
     // A test that repeats an invalid measurement says so, and the summary shows it again.
     if (event.type === "test:stdout") lines.push(...(event.data.message.match(/^RETRIED .*/gm) ?? []));
-    // A job's own closing lines: there is one ending, above.
+    // Drops a job's own summary, because the run prints one.
     const isClosing = event.type === "test:diagnostic" && event.data.file === undefined;
     if (!isClosing && event.type !== "test:summary") report.write(event);
   }

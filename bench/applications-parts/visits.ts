@@ -77,7 +77,7 @@ const kanboard: Application = {
     const page = await open(user, `${kanboardPath("TaskCreation", "show")}&${project}`, /<\/form>\s*$/);
     const column = /name="column_id".*?value="(\d+)"/s.exec(page.html)?.[1] ?? "";
     await user.submit(page, { title: word, column_id: column }, redirectsTo(/BoardView/), word);
-    // Kanboard redirects after an error too, and tells the outcome on the next page.
+    // Kanboard redirects after an error too, and shows the outcome on the next page.
     const list = `${kanboardPath("TaskList", "show")}&${project}&search=${word}`;
     await user.read(list, pageWith(`Task created successfully.*>${word}<`));
   },

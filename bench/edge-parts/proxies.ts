@@ -18,7 +18,7 @@ interface Running {
   stop(): Promise<void>;
 }
 
-/** HAProxy as the origin: the cheapest there is, so that the proxy is the bottleneck. */
+/** HAProxy is the origin because it is the cheapest one, so that the proxy is the bottleneck. */
 export async function startOrigin(folder: string): Promise<Running & { readonly port: number }> {
   const port = await freePort();
   const body = join(folder, "1k.txt");

@@ -22,7 +22,7 @@ export function thisCheckout(): Checkout {
   };
 }
 
-/** `from`: a folder with its packages installed, or a commit of this repository, which is run with the packages of this one. */
+/** `from`: a directory with its packages installed, or a commit of this repository, which runs with this checkout's packages. */
 export function checkOut(from: string): Checkout {
   if (existsSync(join(from, "package.json"))) {
     const folder = resolve(from);

@@ -78,7 +78,7 @@ function place(perform: (command: Command) => void = () => undefined) {
 test("LOOP-1: an event dispatched by a command is queued until the current event is handled", () => {
   const seenInside: number[] = [];
   const at = place(() => {
-    // A port that answers at once, in the middle of a step.
+    // A port that responds synchronously, in the middle of a step.
     if (seenInside.length > 0) return;
     seenInside.push(at.events.length);
     at.controller.dispatch({ kind: "store-heard" });

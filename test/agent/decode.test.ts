@@ -54,7 +54,7 @@ function decode<T>(key: string, record: object): T {
   return (decoded as unknown as { readonly record: T }).record;
 }
 
-/** `record` with a field that nobody knows in each object that it has. */
+/** Adds an unknown field to every object in `record`. */
 function grown(record: unknown): unknown {
   if (Array.isArray(record)) return record.map(grown);
   if (record === null || typeof record !== "object") return record;

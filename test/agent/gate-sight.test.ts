@@ -10,7 +10,7 @@ import { inspectionOf } from "../core/parts/member.ts";
 const unreachable = (cause: unknown) => new EdgeError("HOLDFAST_EDGE_UNREACHABLE", "no sessions", cause);
 const refused = unreachable({ code: "ECONNREFUSED" });
 
-/** The urgency of the remark at each look, 5 s apart, of which each gets the next of these. */
+/** The urgency of the warning after each inspection. Inspections are 5 s apart, and each gets the next of these results. */
 async function urgenciesAfter(errors: readonly Error[], state: "primary" | "standby" = "primary") {
   let at = 0;
   const complete = withGateObservation(

@@ -25,7 +25,7 @@ const wish: RequestBody = {
   why: "",
 };
 
-/** An agent whose store writes, and loses its first `lost` answers. `lease`: as the agent knows it. */
+/** An agent whose store applies writes, but loses the first `lost` responses. `lease`: the agent's view of the lease. */
 function handlersWith(
   lost: number,
   requests: Readonly<Record<string, RequestRecord>> = {},

@@ -99,7 +99,7 @@ test("with etcd, losing a second region of three stops writes, even just after t
       ?.effects;
   assert.match(effectsOf(topology)?.[0] ?? "", /^orders-db continues in west alone/);
   assert.match(effectsOf(etcd)?.[1] ?? "", /^at best orders-db continues in west alone/);
-  // Where the addresses say that it runs beside them, there is no doubt.
+  // If the addresses show that it runs on the same host, the result is certain.
   const endpoints = view.regions.map(({ name }) => `https://${name}.example:2379`);
   const placed = view.regions.map((one) => ({ ...one, agent: `https://${one.name}.example:7400` }));
   const { regions: known } = outlookOf(
@@ -144,7 +144,7 @@ test("a service available in only one region goes down with that region", () => 
   assert.equal(found.get("east")?.severity, "down");
   const spread = { ...service, targets: ["east", "west"] };
   assert.equal(outlook({ services: [spread] }).get("east")?.severity, "fine");
-  // Somebody has stopped it in the other region.
+  // An operator has stopped it in the other region.
   const stopped = { ...spread, down: [{ region: "west", seenBy: ["east"] }] };
   assert.deepEqual(outlook({ services: [stopped] }).get("east")?.effects, [
     "orders would be down in all regions",
@@ -170,7 +170,7 @@ test("without a primary, losing a standby that could take over is reported as ha
     writesWithinMs: null,
     effects: ["that region serves nothing now"],
   });
-  // One agent of three promotes nobody.
+  // One agent of three cannot promote a standby.
   assert.equal(found.get("central")?.effects[0], "writes to orders-db stay stopped until a region is back");
   assert.equal(found.get("central")?.severity, "down");
   const withAll = outlook({ dataStores: [stopped] }).get("central");

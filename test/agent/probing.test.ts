@@ -26,7 +26,7 @@ afterEach(() => {
   mock.timers.reset();
 });
 
-/** Each in three regions, at `urlOf`. */
+/** Each service runs in three regions, at `urlOf`. */
 function servicesAt(count: number, urlOf: (service: number, region: string) => string): Service[] {
   const [service] = topologyOf(plainShape).services as [Service];
   return Array.from({ length: count }, (_, index) => ({

@@ -68,7 +68,7 @@ test("read permission expires when the standby's data becomes stale, and is revo
   const at = now();
   await readers.reconcile(stateAt(at, 100, 100));
   assert.deepEqual(orders.at(-1), { member: "pg-east", epoch: 4, until: at + 1000, leave: false });
-  // Replay stands still while the primary writes on.
+  // Replay is paused while the primary keeps writing.
   await readers.reconcile(stateAt(at + 1, 200, 150));
   assert.equal(orders.at(-1)?.until, at + 1000);
   await readers.reconcile(stateAt(at + 2, 200, 200, { handover: { to: "pg-east", request: "" } }));
@@ -97,7 +97,7 @@ test("a promotion waits until the gate confirms that reads have stopped, or unti
   assert.deepEqual(willing.orders, [{ member: "pg-east", epoch: 5, until: 0, leave: false }]);
   assert.deepEqual(willing.notes, []);
 
-  // An agent that has just started does not know what the one before it allowed.
+  // A restarted agent does not know what its predecessor allowed.
   const since = performance.now();
   const silent = start(
     () => Promise.reject(new Error("no answer")),

@@ -13,7 +13,7 @@ import { committedLease } from "../core/parts/lease.ts";
 const key = recordKeys.lease(storeName);
 const topology = topologyOf(plainShape);
 
-/** Releases pg-west while the control store has `lease`: why not, or the phase of the lease afterwards. */
+/** Releases pg-west while the control store has `lease`. Returns the reason for a refusal, or the lease's new phase. */
 async function release(lease: Partial<LeaseRecord>): Promise<string> {
   const model = new StoreModel();
   model.compareAndSwap(key, 0, JSON.stringify({ ...committedLease, ...lease }));

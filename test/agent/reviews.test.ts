@@ -24,7 +24,7 @@ function alarmOf(id: string): AlertRecord {
   };
 }
 
-/** An agent that began to look at `since`, with a store of records in memory. */
+/** An agent that started observing at `since`, with an in-memory store. */
 function agent(records: Map<string, string>, alarm: AlertRecord | null, since = 0): Reviews {
   const read = (key: string) => ({ key, value: records.get(key) ?? "", revision: 1 });
   const store = {

@@ -42,7 +42,7 @@ test("a scheduled drill starts after a healthy minute, and only in the hour that
   };
   await store.compareAndSwap(`incident/${first.id}`, 0, JSON.stringify(first), AbortSignal.timeout(5000));
 
-  /** After how many seconds it begins; null: not in five minutes. */
+  /** The seconds until the drill begins, or null if it does not within five minutes. */
   const beginsAfter = async (wanted: Topology, sightAt: (seconds: number) => Seen) => {
     let seconds = 0;
     let begun: number | null = null;

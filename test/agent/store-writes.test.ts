@@ -62,11 +62,11 @@ test("an agent detects a rolled-back control store that lacks its record", async
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const store = await openSqliteStore({ path: join(folder, "store.db"), topology: "t" });
   t.after(() => store.close());
-  // The first write meets no record, and the next one expects none.
+  // The first write finds no record, and the next one expects none.
   assert.equal((await reply(store, 900, 0)).replaced, 1);
   const [record] = (await store.list("", within(60_000))).records;
   assert.ok(record);
-  // A record that somebody deleted in the same store is no sign of another one.
+  // A deleted record does not mean that the store was replaced.
   const deleted = await store.compareAndSwap(key, record.revision, null, within(60_000));
   assert.ok(deleted.kind === "succeeded");
   assert.equal((await reply(store, deleted.revision, 0)).replaced, 0);

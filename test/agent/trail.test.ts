@@ -34,7 +34,7 @@ test("a topology change preserves the last hour of history and the active condit
   assert.equal(before.changes.length, 1, JSON.stringify(before));
 
   const next = start(first.trail.memory());
-  // It has not looked at anything yet.
+  // The agent has made no observation yet.
   view = calm;
   pass(2);
   view = troubled;

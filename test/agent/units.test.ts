@@ -172,7 +172,7 @@ test("an edge that serves DNS probes the edges of other hosts, never its own loo
     ),
     ["eu-central 10.2.0.8:80", "eu-north 10.3.0.8:80"],
   );
-  // Behind a balancer on its own host: from elsewhere nobody can tell.
+  // The edge is behind a balancer on its own host, which other hosts cannot verify.
   assert.deepEqual(entrances(...apart, ["http: 127.0.0.1:8130", "http: 10.3.0.8:80"]), [
     "eu-north 10.3.0.8:80",
   ]);

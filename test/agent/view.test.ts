@@ -23,7 +23,7 @@ import { agentRecord, inspectionOf, reportOn } from "../core/parts/member.ts";
 
 const damaged = { failures: 3, since: Date.UTC(2026, 10, 22) };
 
-/** As pg-east's agent shows it, told so of the members. */
+/** The status from pg-east's agent, given these member reports. */
 function stateWith(
   reports: Readonly<Record<string, Partial<MemberReport>>>,
   lease: LeaseRecord,
@@ -110,18 +110,18 @@ test("an agent without the store reports an unknown state, unless the primary ha
   const promised = { ...state, dataStores: { [storeName]: known } };
   const { servedBy } = viewStatus(promised, at);
   assert.match(servedBy, /^writes to orders-db are served by west /);
-  // Nobody died with the store.
+  // No agent was lost with the store.
   const { regions, isStoreLost } = viewStatus(promised, at);
   assert.deepEqual(
     [isStoreLost, regions.map(({ isHidden = false }) => isHidden)],
     [true, [true, true, false]],
   );
-  // What it sees beside itself reaches nobody, and is known here all the same.
+  // The agent cannot publish its local observations, but still shows them.
   const sight = inspectionOf("e#1", { state: "stopped" });
   const local = { ...known.local, inspection: sight };
   const cutOff = { ...state, dataStores: { [storeName]: { ...known, member: "pg-east", local } } };
   assert.equal(viewStatus(cutOff, at).dataStores[0]?.members[2]?.state, "stopped");
-  // A claim is the store's to give.
+  // Only the store can grant a claim.
   assert.match(
     servedBy,
     /; if it fails now, no member can take over until the control store answers: east has /,
@@ -166,7 +166,7 @@ test("an agent's report is shown as stale once its next heartbeat is overdue, be
     assert.deepEqual(late.remarks, ["last heard 3 s ago", "last heard 3 s ago", undefined]);
     assert.match(late.servedBy, /^writes to orders-db may wait in west .*: pg-west was last heard 3 s ago; /);
     assert.equal(verdictOf(late, conditionsOf(late)).served, "unknown");
-    // That no copy hears it either is enough to doubt sooner.
+    // If no standby receives from the primary either, the status doubts it sooner.
     const unheard = stateWith(
       { central: { streaming: false }, east: { streaming: false } },
       { ...committedLease, durable: { ...committedLease.durable, acknowledgements: 0 } },
@@ -379,7 +379,7 @@ test("a service that is down everywhere is reported first, and a partial outage 
     dead.servedBy,
     new RegExp(`^${service.name} fails its health check in all regions; writes to orders-db are served`),
   );
-  // Whether it answers requests, nobody has seen.
+  // No agent has observed whether it responds to requests.
   assert.equal(verdictOf(dead, conditionsOf(dead)).served, "unknown");
   assert.equal(dead.services[0]?.isDown, true);
   const [first = ""] = regions;
@@ -403,13 +403,13 @@ test("a broken link between two healthy regions is reported as a link failure, n
   };
   const agents = { ...state.agents, west: seen("west", "central"), central: seen("central", "west") };
   const status = viewStatus({ ...state, agents }, 1010);
-  // Their beacons arrive: a service that comes back is seen sooner by the one than by the other.
+  // Their beacons arrive, so one agent has only noticed the service's recovery before the other.
   const links = [{ from: "west", to: "central", lostPercent: 0, roundTripMs: 1, isBad: false }];
   assert.deepEqual(
     conditionsOf({ ...status, links }).filter(({ key }) => key.startsWith("link/")),
     [],
   );
-  // Its own region does not find it well: the link is not to blame.
+  // The service is unhealthy in its own region too, so the link is not the cause.
   const central = seen("central", "west");
   const sees = { ...central.record.sees, "orders/west": "up", "orders/central": "suspected" } as const;
   const ill = { ...agents, central: { ...central, record: { ...central.record, sees } } };
@@ -542,7 +542,7 @@ test("diverged writes are reported if they may have been acknowledged", () => {
   );
 });
 
-/** What people do on an ordinary day, and what the first line says then in place of its promise. */
+/** Routine operations, and the first line that the status then shows instead of its forecast. */
 const acts: readonly (readonly [
   act: string,
   reports: Parameters<typeof stateWith>[0],

@@ -10,10 +10,10 @@ export class Hosts<Host extends string> {
   readonly home = mkdtempSync(join(tmpdir(), "hosts-"));
   readonly #names: readonly Host[];
 
-  /** Linux has all addresses of 127.0.0.0/8 on its loopback interface, so each can be a host. */
+  /** Linux routes all of 127.0.0.0/8 to its loopback interface, so each address can be a host. */
   constructor(addresses: Readonly<Record<Host, string>>) {
     this.#names = Object.keys(addresses) as Host[];
-    // PostgreSQL runs as a user without rights, also where the test is root.
+    // PostgreSQL runs as an unprivileged user, even if the test runs as root.
     chmodSync(this.home, 0o755);
   }
 
@@ -26,7 +26,7 @@ export class Hosts<Host extends string> {
     return holdfast([...args, ...place, ...user], { cwd: this.home, timeoutMs: 240_000 });
   }
 
-  /** Ends everything that runs there. `members`: in the state folder of the first host, which wrote the topology. */
+  /** Stops every process of the hosts. `members` are in the state directory of the first host, which wrote the topology. */
   async end(members: readonly string[]): Promise<void> {
     const running = this.#names.map((host) => runningIn(this.stateDir(host)));
     await Promise.all(running.flatMap((pid) => (pid === null ? [] : [stopRunning(pid)])));

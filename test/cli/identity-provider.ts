@@ -8,7 +8,7 @@ export interface RunningProvider {
   close(): void;
 }
 
-/** Everybody is who they say. `sre@example.com` is in the group `sre`, `new@example.com` has an address that nobody verified. */
+/** Accepts any login. `sre@example.com` is in the group `sre`, and the address of `new@example.com` is unverified. */
 export async function startProvider(clientId: string, secret?: string): Promise<RunningProvider> {
   const server = createServer();
   await new Promise<void>((listens) => server.listen(0, "127.0.0.1", listens));
@@ -18,7 +18,7 @@ export async function startProvider(clientId: string, secret?: string): Promise<
       {
         client_id: clientId,
         application_type: "native",
-        // As Google: it wants the secret of every client, also with PKCE.
+        // Like Google, it requires every client's secret, even with PKCE.
         ...(secret === undefined
           ? { token_endpoint_auth_method: "none" }
           : { token_endpoint_auth_method: "client_secret_post", client_secret: secret }),
@@ -51,7 +51,7 @@ export async function startProvider(clientId: string, secret?: string): Promise<
 
 const formsMax = 20;
 
-/** Fills in each form that comes, as `login`, until a page has none. Returns its text. */
+/** Submits each form as `login`, until a page has none. Returns that page's text. */
 export async function browse(start: string, login: string): Promise<string> {
   const cookies = new Map<string, string>();
   let url = start;

@@ -47,7 +47,7 @@ test("an edge is probed at its own address, and at its region's public addresses
   const entered = ["203.0.113.8 80", "2001:db8:1::8 80"];
   const asked = ["203.0.113.8 53"];
   assert.deepEqual(places("10.1.0.8:80", "10.1.0.8:7401"), ["10.1.0.8 80", ...entered, ...asked]);
-  // `0.0.0.0` is the machine of its region, and not this one.
+  // `0.0.0.0` stands for the host of that region, not for this one.
   assert.deepEqual(places("0.0.0.0:80", "10.1.0.8:7401"), ["10.1.0.8 80", ...entered, ...asked]);
   assert.deepEqual(places("127.0.0.1:80", "10.1.0.8:7401"), [...entered, ...asked]);
 });

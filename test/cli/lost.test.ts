@@ -6,7 +6,7 @@ import { decide } from "../../src/cli/commands/lost.ts";
 import type { Connection } from "../../src/cli/connect.ts";
 import { exit } from "../../src/cli/exit.ts";
 
-/** Regions that keep the version `v1`. `fails`: it cannot be written again there. */
+/** Regions that keep the version `v1`. `fails`: restoring it fails there. */
 function regions(t: TestContext, ...fails: readonly boolean[]) {
   const said: string[] = [];
   for (const stream of [process.stdout, process.stderr])

@@ -5,11 +5,11 @@ import { join } from "node:path";
 export interface OneRegion {
   readonly name: string;
   readonly leaseProfile: "fast" | "balanced";
-  /** All on 127.0.0.1; `undefined` only for whoever takes them out of a list of free ones. */
+  /** Ports on 127.0.0.1. The type allows `undefined` only for callers that destructure a list of free ports. */
   readonly ports: Readonly<Record<"agent" | "origin" | "http" | "admin", number | undefined>>;
-  /** What `orders` has beside its objectives and its endpoint: YAML. */
+  /** YAML for the fields of `orders` other than its objectives and endpoint. */
   readonly orders?: string;
-  /** Documents that follow: YAML. */
+  /** YAML for further documents. */
   readonly more?: string;
 }
 

@@ -6,7 +6,7 @@ import { Command } from "commander";
 import { orReportError } from "../../src/cli/failure.ts";
 import type { Run } from "./run.ts";
 
-/** One at a time: what is written meanwhile counts as the command's. `onText`: called with all that it has written so far. */
+/** Run one at a time, because all output meanwhile counts as the command's. `onText` is called with the output so far. */
 export async function runHere(
   args: readonly string[],
   env: Readonly<Record<string, string | undefined>> = {},

@@ -11,7 +11,7 @@ export interface Run {
   readonly stderr: string;
 }
 
-/** `holdfast ...args` in `cwd`, with `input` on standard input; Ctrl-C as soon as it says `interruptAt`. */
+/** Runs `holdfast ...args` in `cwd`, with `input` on standard input. Sends Ctrl-C as soon as it prints `interruptAt`. */
 export async function holdfast(
   args: readonly string[],
   options: {
@@ -36,7 +36,7 @@ export async function holdfast(
     child.once("error", reject);
     child.once("close", resolve);
   });
-  // One that reads nothing may have ended already.
+  // A command that reads no input may have exited already.
   child.stdin.on("error", () => undefined).end(options.input ?? "");
   const { interruptAt } = options;
   if (interruptAt !== undefined)

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { tableSizeWarnings } from "../../src/cli/topology/table-size.ts";
 import { compile, edit, exampleText, sha256 } from "../core/config/text.ts";
 
-/** Text that does not get shorter when it is packed. */
+/** Incompressible text. */
 function noise(length: number): string {
   let text = "";
   for (let at = 0; text.length < length; at++) text += createHash("sha512").update(`${at}`).digest("base64");

@@ -51,7 +51,7 @@ const viewOf = (more: Partial<StatusView> = {}, members = names.map((name) => me
   ...more,
 });
 
-/** What each agent says: one of 0.1.0 names no version, and knows no other's. */
+/** Each agent's report. An agent of 0.1.0 reports neither its own version nor those of others. */
 function plan(versions: readonly string[], view: StatusView = viewOf(), beside: Record<string, string> = {}) {
   const answers = names.map((name, at) => {
     const { version: _, ...first } = view;

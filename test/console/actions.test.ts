@@ -8,7 +8,7 @@ interface Confirmation {
 }
 
 test("confirming as the second user returns the new token or the request to follow", async (t) => {
-  // A browser has it.
+  // The console expects this browser global.
   Object.defineProperty(globalThis, "sessionStorage", { value: { getItem: () => "" }, configurable: true });
   const { confirmation } = (await import(new URL("../../src/console/actions.ts", import.meta.url).href)) as {
     confirmation: (proposal: object) => Confirmation;

@@ -19,7 +19,7 @@ const view = { ...statusView, dataStores: [store], regions: [region] } as unknow
 const drain = { by: "lead", why: "new memory", maintenance: { led: ["orders"] } } as unknown as DrainView;
 
 test("with older agents, maintenance drains traffic before moving primaries, and cannot finish until the standby streams", async (t) => {
-  // A browser has it.
+  // The console expects this browser global.
   Object.defineProperty(globalThis, "sessionStorage", { value: { getItem: () => "" }, configurable: true });
   const { beginMaintenance, endMaintenance } = (await import(
     new URL("../../src/console/maintenance.ts", import.meta.url).href
@@ -51,7 +51,7 @@ test("with older agents, maintenance drains traffic before moving primaries, and
   await end.run(given);
   assert.deepEqual(sent.splice(0), ["PUT /v1/drains/west 0 true", "POST /v1/requests failback to west"]);
 
-  // It has never left: its switchover was refused.
+  // The primary never moved, because its switchover was refused.
   status = { ...status, dataStores: [{ ...store, members: [] }] } as unknown as StatusView;
   await end.run(given);
   assert.deepEqual(sent, ["PUT /v1/drains/west 0 true"]);

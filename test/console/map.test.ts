@@ -9,7 +9,7 @@ interface Drawn {
   readonly props?: Record<string, unknown>;
 }
 
-// By its address: the types of a browser are not known here.
+// Imported by URL, because this project has no DOM types.
 const { RegionMap } = (await import(new URL("../../src/console/map.ts", import.meta.url).href)) as {
   RegionMap: (props: { view: StatusView }) => Drawn;
 };

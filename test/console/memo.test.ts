@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-// By its address: the types of a browser are not known here.
+// Imported by URL, because this project has no DOM types.
 const { reuseUnchanged } = (await import(new URL("../../src/console/memo.ts", import.meta.url).href)) as {
   reuseUnchanged: <T>(before: unknown, now: T) => T;
 };

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { RunView } from "../../src/core/model/run.ts";
 
-// By its address: the types of a browser are not known here.
+// Imported by URL, because this project has no DOM types.
 const { Run } = (await import(new URL("../../src/console/runs.ts", import.meta.url).href)) as {
   Run: (props: { run: RunView }) => unknown;
 };
@@ -23,7 +23,7 @@ const run: RunView = {
   ended: null,
 };
 
-/** Text of a page, without what its parts make of it. */
+/** The text of a page, without rendering its components. */
 function textIn(part: unknown): string {
   if (typeof part === "string") return part;
   if (Array.isArray(part)) return part.map(textIn).join("");

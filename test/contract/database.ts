@@ -13,9 +13,9 @@ export interface DatabasePlace {
   upstream(name: string, epoch: number): Upstream;
   /** A client of the member's application: `write` resolves when the commit is acknowledged. */
   client(name: string): Promise<DatabaseClient>;
-  /** Living processes of the member. */
+  /** The member's running processes. */
   processes(name: string): readonly number[];
-  /** Lets the member's processes stand still (SIGSTOP). */
+  /** Freezes the member's processes with SIGSTOP. */
   stall(name: string): void;
   close(): Promise<void>;
 }
@@ -44,7 +44,7 @@ export function databaseContract(name: string, make: () => Promise<DatabasePlace
 async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
   const [a, b, c] = place.names;
   let acknowledgedByA: ReadonlySet<string> = new Set();
-  /** Each fact stands on the ones before: after one that is false, the rest says nothing. */
+  /** Each case builds on the previous ones, so results after a failure are meaningless. */
   const fact = async (told: string, check: (t: TestContext) => Promise<void>) => {
     let isTrue = false;
     await t.test(told, async (inner) => {
@@ -219,7 +219,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
         [c, pgC],
       ] as const)
         sealed.set(each, ok(await database.seal({ basis: 20 }, within(5000))).position);
-      // Both waited for one of two: the one ahead has all.
+      // Both commits waited for one of two standbys, so the standby that is ahead has both.
       const isB = (sealed.get(c) as number) <= (sealed.get(b) as number);
       const [leader, follower] = isB ? [pgB, pgC] : [pgC, pgB];
       const [leaderName, followerName] = isB ? [b, c] : [c, b];
@@ -227,7 +227,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
         (await leader.promote({ epoch: 0, acknowledgements: 0, standbys: [] }, within(1000))).kind,
         "failed",
       );
-      // An agent that was started anew in between may have another set in mind.
+      // A restarted agent may want another set of standbys.
       ok(await leader.promote({ epoch: 2, acknowledgements: 1, standbys: [a] }, within(5000)));
       const promoted = ok(
         await leader.promote({ epoch: 2, acknowledgements: 1, standbys: [followerName] }, within(5000)),
@@ -274,7 +274,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
   });
 
   await fact("a stalled member is reported as hung, and can be killed", async () => {
-    // The last switchover left c in the lead and b behind it.
+    // After the last switchover, c is primary and b follows it.
     place.stall(b);
     await eventually(pgB, (seen) => seen.state === "hung");
     ok(await pgB.end(within(2000)));
@@ -287,7 +287,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
     async () => {
       ok(await pgA.rejoin({ upstream: place.upstream(c, 8), onProgress: () => undefined }, within(60_000)));
       ok(await pgC.setQuorum({ epoch: 8, acknowledgements: 0, standbys: [] }, within(5000)));
-      // Cut off from its standbys, c goes on alone; asynchronously, so that the tail is acknowledged.
+      // c continues without its standbys. It is asynchronous, so that the extra writes are acknowledged.
       const sealedA = ok(await pgA.seal({ basis: 30 }, within(5000)));
       ok(await pgB.seal({ basis: 30 }, within(5000)));
       const alone = await place.client(c);
@@ -368,7 +368,7 @@ async function switchOver(
   };
 }
 
-/** Position of the primary once the standby has it. */
+/** The primary's position, once the standby has reached it. */
 async function settled(primary: Database, standby: Database): Promise<number> {
   const { position } = await primary.inspect(500);
   await eventually(standby, (seen) => position <= seen.position);
@@ -416,12 +416,12 @@ async function startLoad(place: DatabasePlace, name: string, clients: number) {
   };
 }
 
-/** What the kernel had received before this was called has been read when it resolves. */
+/** Resolves after reading everything that the kernel had received before the call. */
 async function drainSockets(): Promise<void> {
   for (let turn = 0; turn < 3; turn += 1) await nextTurn();
 }
 
-/** The condition holds at every look during the span. */
+/** Asserts that the condition holds at every check during the span. */
 async function quiet(spanMs: number, holds: () => boolean): Promise<void> {
   const until = performance.now() + spanMs;
   while (performance.now() < until) {
@@ -443,7 +443,7 @@ export function within(spanMs: number): AbortSignal {
   return AbortSignal.timeout(spanMs);
 }
 
-/** The outcome's values; anything but success fails the test with what it says. */
+/** Returns the outcome's values. Any outcome other than success fails the test with its reason. */
 export function ok<T>(outcome: Outcome<T>): T {
   if (outcome.kind !== "succeeded") assert.fail(`${outcome.kind}: ${outcome.because}`);
   return outcome;

@@ -15,13 +15,13 @@ export interface RouterPlace {
   open(): Promise<Router>;
   /** Where requests enter, such as `http://127.0.0.1:8080`. */
   base(): string;
-  /** Ends the data plane without a word, and starts it with nobody to ask. */
+  /** Kills the data plane, and restarts it without an agent. */
   restart(): Promise<void>;
   remove(): Promise<void>;
 }
 
 export interface RouterPlaceRequest {
-  /** Where the services of the tables listen: a data plane with fixed slots needs to know beforehand. */
+  /** The addresses of the tables' services, which a data plane with fixed slots must know in advance. */
   readonly origins: Readonly<Record<string, number>>;
 }
 
@@ -36,14 +36,14 @@ interface Case extends AsyncDisposable {
     more?: Partial<RoutingTable>,
     targets?: readonly string[],
   ) => RoutingTable;
-  /** The region that answers a request through the data plane. */
+  /** The region that responds to a request through the data plane. */
   readonly ask: () => Promise<string>;
 }
 
 export function routerContract(
   name: string,
   newPlace: (request: RouterPlaceRequest) => Promise<RouterPlace>,
-  /** Said aloud in the test report; false: run. */
+  /** The skip reason for the test report, or false to run the tests. */
   skip: string | false = false,
   /** False: a model that serves no requests, and passes only the cases about tables. */
   { hasHttp = true } = {},

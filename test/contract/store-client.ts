@@ -12,7 +12,7 @@ process.stdin.unref?.();
 const store = await openStore(JSON.parse(spec));
 await work(JSON.parse(job) as ClientJob);
 await store.close();
-// The parent still holds our standard input open; nothing else may keep this process.
+// The parent still holds standard input open. Nothing else may keep this process alive.
 process.stdin.destroy();
 
 async function work(job: ClientJob): Promise<void> {
@@ -39,7 +39,7 @@ async function count({ key, name, times }: Extract<ClientJob, { kind: "count" }>
     const record = await store.get(key, deadline());
     const counter: Counter = record === null ? { total: 0, shares: {} } : JSON.parse(record.value);
     const share = counter.shares[name] ?? 0;
-    // An outcome that was unknown may have been written after all: only the record tells.
+    // A write with an unknown outcome may have been applied, so read the record.
     if (mine < share) {
       say({ share });
       mine = share;
@@ -53,7 +53,7 @@ async function count({ key, name, times }: Extract<ClientJob, { kind: "count" }>
   }
 }
 
-/** Two keys shared with every other writer and one of its own, deleted every fifth time. */
+/** Two keys are shared with all other writers. The third is this writer's own, and is deleted every fifth time. */
 async function write({ prefix, name, times }: Extract<ClientJob, { kind: "write" }>): Promise<void> {
   const keys = [`${prefix}shared/1`, `${prefix}shared/2`, `${prefix}own/${name}`];
   for (let round = 0, written = 0; written < times; round += 1) {

@@ -29,7 +29,7 @@ export class StoreModel {
     return { kind: "succeeded", revision };
   }
 
-  /** Takes a change as a watch tells it. */
+  /** Applies a change from a watch. */
   apply(change: StoreChange): void {
     if (change.kind === "put") this.#records.set(change.record.key, change.record);
     else this.#records.delete(change.key);
@@ -37,7 +37,7 @@ export class StoreModel {
     this.history.push(change);
   }
 
-  /** Takes any event of a watch; false: its revision is not what comes next, so that something is missing or doubled. */
+  /** Applies any event of a watch. Returns false if its revision is out of sequence, which means a gap or a duplicate. */
   follow(event: WatchEvent): boolean {
     switch (event.kind) {
       case "lost":

@@ -9,35 +9,35 @@ import type { Readable, Writable } from "node:stream";
 import type { Store } from "../../src/ports/store.ts";
 
 export interface StorePlace {
-  /** One more client of the same store. */
+  /** Opens another client of the same store. */
   open(): Promise<Store>;
-  /** How a process of its own opens it: file URL of a module that exports `openStore(spec)`, and the spec (JSON). */
+  /** How another process opens the store: the file URL of a module that exports `openStore(spec)`, and the spec as JSON. */
   readonly module: string;
   readonly spec: unknown;
-  /** From when it resolves the store answers nobody, for that long; `over` resolves when it could answer again. */
+  /** Once this resolves, the store is unresponsive for that long. `over` resolves when the outage has finished. */
   lose(forMs: number): Promise<{ readonly over: Promise<void> }>;
-  /** Forgets all history up to now. */
+  /** Compacts all history up to now. */
   compact(): Promise<void>;
   remove(): Promise<void>;
 }
 
 export type ClientJob =
-  /** Adds 1 to the counter at `key`, `times` times, with its own share under `name`; a line for each acknowledgement. */
+  /** Increments the counter at `key` `times` times, and its own share under `name`. Prints a line for each acknowledgement. */
   | { readonly kind: "count"; readonly key: string; readonly name: string; readonly times: number }
-  /** Writes, rewrites and deletes records under `prefix`; a line `{ change }` for each acknowledged one. */
+  /** Writes, rewrites and deletes records under `prefix`. Prints a line `{ change }` for each acknowledgement. */
   | { readonly kind: "write"; readonly prefix: string; readonly name: string; readonly times: number }
-  /** Opens, reads, watches, closes, and is to end by itself. */
+  /** Opens the store, reads, watches and closes it. The process must then exit by itself. */
   | { readonly kind: "open-and-close" };
 
 export interface Client extends AsyncDisposable {
   /** JSON lines that it has printed. */
   readonly lines: readonly unknown[];
-  /** Exit code, or null when a signal ended it. */
+  /** The exit code, or null if a signal killed it. */
   readonly exit: Promise<number | null>;
   kill(): void;
 }
 
-/** A process that works on the store of `place`; ends when its standard input does. */
+/** Starts a process that uses the store of `place`, and exits when its standard input closes. */
 export function startClient(place: StorePlace, job: ClientJob): Client {
   const script = new URL("./store-client.ts", import.meta.url).pathname;
   const child: ChildProcessByStdio<Writable, Readable, null> = spawn(
@@ -62,7 +62,7 @@ export function startClient(place: StorePlace, job: ClientJob): Client {
   };
 }
 
-/** Polls until `condition` holds; rejects with `what` when it does not in time. */
+/** Polls until `condition` holds, and rejects with `what` after the deadline. */
 export async function eventually(
   what: string,
   condition: () => boolean | Promise<boolean>,

@@ -14,7 +14,7 @@ import { revisionOf, StoreModel } from "./store-model.ts";
 import { eventually, type StorePlace, startClient } from "./store-place.ts";
 import { Reader } from "./store-reader.ts";
 
-/** More than any store here needs, so that a busy machine fails no case that is not about time. */
+/** A generous deadline, so that a busy machine fails only the cases that test timing. */
 const PATIENCE_MS = 30_000;
 
 const deadline = (ms = PATIENCE_MS) => AbortSignal.timeout(ms);
@@ -106,7 +106,7 @@ export function storeContract(
           assert.equal(outcomes[1 - order]?.kind, "succeeded", JSON.stringify(outcomes));
           const standing = await store.get(key, deadline());
           assert.equal(standing?.value, "3");
-          // What came between neither is nobody's to write over.
+          // A write that matches neither condition must not be overwritten.
           const late = await store.compareAndSwap(key, first, "4", deadline(), "2");
           assert.deepEqual(late, { kind: "conflict", current: standing });
         }
@@ -312,7 +312,7 @@ export function storeContract(
       using reader = new Reader(store, "", 0);
       await reader.sees("progress", 4);
       const gaps = reader.times.slice(1).map((time, index) => time - (reader.times[index] as number));
-      // 200 ms for a busy machine.
+      // 200 ms of margin for a busy machine.
       assert.ok(Math.max(...gaps) < 1200, `gaps of ${gaps.map(Math.round).join(", ")} ms`);
     });
 
@@ -320,7 +320,7 @@ export function storeContract(
       "while the store is lost every call ends in time and the event loop runs",
       async (store, place) => {
         const lags: number[] = [];
-        // A machine shared with others may stop this thread once; one that waits for a lock stops it each time.
+        // A busy machine may stall this thread once, but a store that blocks on a lock stalls it every time.
         for (let attempt = 1; attempt <= 3; attempt += 1) {
           const { over } = await place.lose(1200);
           const lag = monitorEventLoopDelay({ resolution: 1 });
@@ -375,7 +375,7 @@ export function storeContract(
       const { over } = await place.lose(2500);
       const lostAt = performance.now();
       await reader.sees("lost", 1);
-      // A second of silence, counted from the last sign of life; 500 ms for a busy machine.
+      // One second of silence after the last response, plus 500 ms of margin for a busy machine.
       assert.ok(performance.now() - lostAt < 1500, `lost after ${performance.now() - lostAt} ms`);
       await over;
       await settled(store);
@@ -419,7 +419,7 @@ export function storeContract(
   });
 }
 
-/** Bytes and code points that tempt quoting, patterns, ends of strings, and orders by UTF-16. */
+/** Characters that could break quoting, pattern matching, string termination or sorting by UTF-16. */
 const hostileKeys = [
   "lease/orders-db",
   "lease/orders-db/",
@@ -456,7 +456,7 @@ interface Operation {
   readonly orValue: "none" | "standing" | "other";
 }
 
-/** Few keys, so that operations meet. */
+/** Few keys, so that operations conflict. */
 const operation: fc.Arbitrary<Operation> = fc.record({
   client: fc.constantFrom(0 as const, 1 as const),
   key: fc.constantFrom("a", "a/", "a/b", "b", "🙂", "\uffff"),
@@ -498,7 +498,7 @@ async function swap(store: Store, key: string, expect: number, value: string | n
   return outcome.revision;
 }
 
-/** The store answers again. */
+/** Waits until the store responds again. */
 async function settled(store: Store): Promise<void> {
   const endsAt = performance.now() + PATIENCE_MS;
   for (;;) {
@@ -515,7 +515,7 @@ async function untilEnd(iterator: AsyncIterator<WatchEvent>): Promise<void> {
   while (!(await iterator.next()).done);
 }
 
-/** By how many milliseconds `work` ended after its deadline. */
+/** How many milliseconds after its deadline `work` finished. */
 async function lateness(deadlineMs: number, work: (signal: AbortSignal) => Promise<void>): Promise<number> {
   const endsAt = performance.now() + deadlineMs;
   await work(deadline(deadlineMs));

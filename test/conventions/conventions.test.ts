@@ -15,7 +15,7 @@ interface Text {
   readonly text: string;
 }
 
-/** Committed, or about to be: git leaves out what `.gitignore` names. */
+/** Tracked and untracked files, except those in `.gitignore`. */
 const all: readonly Text[] = execFileSync("git", ["ls-files", "-co", "--exclude-standard", "-z"], {
   cwd: root,
   encoding: "utf8",
@@ -144,14 +144,14 @@ test("Node code combines abort signals with anySignal, which does not leak on No
 });
 
 test("no decision depends on the text of a Holdfast message", () => {
-  // Adapters and the lab read what other programs say.
+  // Adapters and the lab parse the output of other programs.
   const deciding = sources.filter(({ file }) =>
     /^src\/(core|features|runtime|agent|edge|fencer|cli|console)\//.test(file),
   );
   const byWords = [
     /\b(because|why|holding|problem)\??\.(includes|startsWith|endsWith)\(\s*(["`]|$)/,
     /[a-z]\/i?\.test\((\w+\.)*(because|why|holding|problem)\)/,
-    // A phrase of several words, looked for in a sentence or compared with one.
+    // Matches a phrase of several words that code searches for in a message, or compares with one.
     /\b(text|detail|message|measured|advice)\??\.(includes|startsWith|endsWith)\(["`][a-z]+ [a-z]/,
     /\b(because|why|holding|problem|text|detail|measured|what) [!=]== ["`][a-z:]+ [a-z$]/,
   ];
@@ -223,7 +223,7 @@ test("no test is marked skip, only or todo", () => {
 });
 
 test("nothing that is committed names the machine that it was written on, or a registry", () => {
-  // Put together here, so that this file does not name them either.
+  // Assembled from parts, so that this file does not contain them.
   const hosts = [
     ["registry", "npmjs"],
     ["registry", "yarnpkg"],
@@ -241,7 +241,7 @@ test("nothing that is committed names the machine that it was written on, or a r
   assert.deepEqual(named, []);
 });
 
-/** As GitHub makes them: lower case, spaces to hyphens, no other signs. */
+/** GitHub's anchors: lower case, hyphens for spaces, and no other punctuation. */
 function anchorsOf(markdown: string): ReadonlySet<string> {
   const headings = markdown.replace(/^```[\s\S]*?^```/gm, "").matchAll(/^#+ (.+)$/gm);
   return new Set(
@@ -303,7 +303,7 @@ test("the lock file says what to install, not where from", () => {
     fetched.filter(([, { resolved }]) => resolved !== undefined),
     [],
   );
-  // Optional packages of other platforms may stand there by name only: see scripts/complete-lock.mjs.
+  // Optional packages of other platforms may be listed by name only: see scripts/complete-lock.mjs.
   const unproven = fetched.filter(([, { integrity, optional, os }]) => !integrity && !(optional && os));
   assert.deepEqual(unproven, []);
 });

@@ -27,13 +27,13 @@ const examples: readonly Example[] = globSync("{README.md,docs/**/*.md}", { cwd:
   return [...page.matchAll(/^( *)```ya?ml\n([\s\S]*?)^ *```/gm)].map(
     ({ index, 1: indent, 2: text = "" }) => ({
       place: `${file}:${page.slice(0, index).split("\n").length}`,
-      // `members: [...]` stands for what is shown elsewhere.
+      // `members: [...]` is a placeholder for text that is shown elsewhere.
       text: text.replace(new RegExp(`^${indent}`, "gm"), "").replace(/^.*\[\.\.\.\].*\n/gm, ""),
     }),
   );
 });
 
-/** Files of other programs say in their first line what they are. */
+/** An example for another program names its file in the first line. */
 const isForeign = ({ text }: Example) => /^# \w+\.(yml|conf)\b/.test(text);
 
 test("each YAML example in the docs is valid for Holdfast or its target program", () => {
@@ -72,7 +72,7 @@ function problemsIn({ text, place }: Example): readonly string[] {
   }
   return readText(text, place).documents.flatMap((document) => {
     const fitting = shapesFor(document).map((shape) => misfitsOf(document, shape));
-    // Of all places where it may stand, the one where it fits best.
+    // Use the schema location that fits the fragment best.
     const [best = []] = fitting.sort((a, b) => a.length - b.length);
     return best.map(({ message }) => message);
   });
@@ -80,11 +80,11 @@ function problemsIn({ text, place }: Example): readonly string[] {
 
 type Decode = (scope: Scope, shape: Shape, node: TextDocument["content"], at: Range) => unknown;
 
-/** What is missing in an example is elsewhere in the file. */
+/** Ignores missing fields, because an example is only a fragment. */
 function misfitsOf(document: TextDocument, shape: Shape): readonly DecodeProblem[] {
   const mismatches: DecodeProblem[] = [];
   const scope = { document, names: {}, mismatches, suspiciousValues: [], nodesLeft: nodesMax };
-  // Its own type would follow every shape there is.
+  // The inferred type would expand every shape.
   (decode as Decode)(scope, shape, document.content, [0, 1]);
   return mismatches.filter(({ absent }) => !absent);
 }

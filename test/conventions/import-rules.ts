@@ -98,9 +98,9 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
   ],
   fencer: ["core/model", "host", "node:"],
   edge: ["core/model", "core/observe", "core/traffic", "core/sql", "core/dns", "host", "node:", "npm"],
-  // Runs in a browser, and shares with the agent what is pure.
+  // Runs in a browser, and shares only pure code with the agent.
   console: ["core/model", "core/review", "decisions", "preact", "preact/hooks", "htm"],
-  // Compiled and installed in services: it stands alone.
+  // Compiled and installed in services, so it has no dependencies.
   sdk: ["node:"],
   sim: ["core/model", "core/observe", "core/traffic", "core/sql", "core/machine"],
   lab: [

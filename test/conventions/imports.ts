@@ -2,9 +2,9 @@
 import { dirname, join, normalize } from "node:path";
 
 export interface Import {
-  /** Path of the importing file, from the root of the repository. */
+  /** The importing file, relative to the repository's root. */
   readonly from: string;
-  /** The same for a file of ours; else as it is written: `node:fs`, `zod`, `hono/streaming`. */
+  /** The same for one of our files, and otherwise the specifier: `node:fs`, `zod`, `hono/streaming`. */
   readonly to: string;
   readonly isOurs: boolean;
 }
@@ -12,7 +12,7 @@ export interface Import {
 const statement = /^(?:import|export)\s(?:[\w$*{}\s,]+?\sfrom\s)?"([^"]+)"/gm;
 const dynamic = /\bimport\(\s*"([^"]+)"\s*\)/g;
 
-/** `import type`, re-exports and `import()` of a literal too. */
+/** Includes `import type`, re-exports and `import()` of a literal. */
 export function importsOf(file: string, text: string): readonly Import[] {
   return [...text.matchAll(statement), ...text.matchAll(dynamic)].map(([, specifier = ""]) => {
     const isOurs = specifier.startsWith(".");
@@ -20,7 +20,7 @@ export function importsOf(file: string, text: string): readonly Import[] {
   });
 }
 
-/** Each circle once, as the files on it in order; empty: the drawing of the imports has a direction. */
+/** Each import cycle once, as its files in order. */
 export function circlesIn(imports: readonly Import[]): readonly (readonly string[])[] {
   const next = new Map<string, string[]>();
   for (const { from, to, isOurs } of imports) if (isOurs) next.set(from, [...(next.get(from) ?? []), to]);

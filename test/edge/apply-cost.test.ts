@@ -53,7 +53,7 @@ test("of a thousand services, only the changed one is parsed and has its targets
     assert.equal(plans.find("service-7.example", "/")?.route.mode, "ro");
     assert.equal(plans.find("service-7.example", "/")?.table.generation, 2);
 
-    // A region that drains concerns all of them, and none is read anew; each is arranged when it is asked for.
+    // A drained region affects all services, but none is parsed again. Each target list is rebuilt on first use.
     const drained = { ...regions, west: "drained" } as const;
     const third = await read(reader, table(3, { services: thousand(one), regions: drained }));
     assert.deepEqual(third.changed, []);

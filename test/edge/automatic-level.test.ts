@@ -27,7 +27,7 @@ test("an edge degrades when the remaining regions lack capacity, reports the lev
     rules,
     levels,
     level: 0,
-    // Two regions carry it with ease, west alone does not carry twenty requests a second.
+    // Two regions easily carry the load, but west alone cannot carry twenty requests a second.
     capacity: [
       { region: "west", rps: 10, edges: 1 },
       { region: "central", rps: 100_000, edges: 1 },
@@ -55,7 +55,7 @@ test("an edge degrades when the remaining regions lack capacity, reports the lev
     // The request that saw the new level may have been forwarded before the change.
     await fetch(`${edge.http}/`);
     assert.ok(told.includes("1 heavy=?0"));
-    // Allowed no more, it is back at once; and the level of a person stands beside it.
+    // Once the automatic level is no longer allowed, it drops immediately. An operator's level applies independently.
     const none = { ...route, levels: { ...levels, automatic: 0 } };
     await edge.apply(signed(table(2, { services: { shop: none } })));
     assert.equal((await fetch(`${edge.http}/`)).headers.get("x-holdfast-level"), "0");
@@ -67,7 +67,7 @@ test("an edge degrades when the remaining regions lack capacity, reports the lev
   }
 });
 
-/** A service of this edge, looked at once a second by the test instead of by the clock. */
+/** A service of this edge, which the test samples once a second instead of the timer. */
 function shopAt(route: ServiceRoute) {
   const plans = new ServiceBackends("west", new Metrics(), 30_000);
   let generation = 0;
@@ -80,7 +80,7 @@ function shopAt(route: ServiceRoute) {
   return {
     level,
     follow,
-    /** The level after so many seconds with so many requests each. */
+    /** The level after this many seconds at this request rate. */
     after(seconds: number, requests: number, beside = 0): number {
       for (let look = 0; look < seconds; look++) {
         for (let request = 0; request < requests; request++) level.countRequest();

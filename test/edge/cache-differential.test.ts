@@ -52,7 +52,7 @@ function respond(file: Generated<typeof files>, version: number, client: Generat
     return file.hasFallback ? reply(200, "index", "content-type", "text/html") : reply(404, "missing");
   const coding = file.compresses ? client.encoding.split(",")[0] : "";
   const user = file.access === "personal" ? (client.login?.[1] ?? "") : "";
-  // An origin that personalizes a public file has to say so. One that only guards it does not.
+  // An origin that personalizes a public file must declare that. One that only restricts access need not.
   const varies = file.declaresLogin || file.access === "personal" ? logins.map(([name]) => name) : [];
   const vary = [...varies, ...(file.declaresEncoding ? ["accept-encoding"] : [])].join(", ");
   return reply(200, `version ${version} ${coding} ${user}`, "vary", vary);

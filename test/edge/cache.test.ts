@@ -27,7 +27,7 @@ async function startService(
     headers: Record<string, string> = {},
     method: "GET" | "HEAD" | "PUT" = "GET",
   ) => {
-    // Not by `fetch`, which adds `Cache-Control` to what has conditions.
+    // Avoids `fetch`, which adds `Cache-Control` to conditional requests.
     const answer = await request(`${edge.http}${path}`, { method, headers });
     const field = (name: string) => String(answer.headers[name] ?? "");
     return { status: answer.statusCode, field, text: await answer.body.text() };
@@ -158,7 +158,7 @@ test("the cache serves fresh responses, revalidates stale ones, and keeps varian
   const again = await run.ask("/fresh", english);
   assert.equal(asked, 1);
   assert.deepEqual([again.status, again.text], [200, first.text]);
-  // `Date` names whole seconds.
+  // `Date` has a resolution of one second.
   const ageMax = 1 + (performance.now() - began) / 1000;
   assert.ok(Number(/^\d+$/.exec(again.field("age"))?.[0]) <= ageMax, again.field("age"));
   const ttl = Number(/^edge-west; hit; ttl=(\d+)$/.exec(again.field("cache-status"))?.[1]);

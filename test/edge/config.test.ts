@@ -37,7 +37,7 @@ test("every field and its default are listed in docs/reference/edge.md", () => {
     if (isGroup && path !== "keys") {
       for (const [name, inner] of Object.entries(value)) {
         const before = (asGiven as Readonly<Record<string, unknown>> | undefined)?.[name];
-        // The table of the limits is headed by their name.
+        // The table of limits has their field name as its heading.
         look(inner, before, path === "" || path === "limits" ? name : `${path}.${name}`);
       }
       return;

@@ -15,7 +15,7 @@ interface World extends AsyncDisposable {
   readonly west: Origin;
   readonly central: Origin;
   readonly edge: TestEdge;
-  /** Paths that came to west, which is the edge's own region and may not see what central alone may. */
+  /** The paths that reached west. It is the edge's own region, but must not see requests that are limited to central. */
   readonly atWest: string[];
   apply(
     generation: number,
@@ -92,7 +92,7 @@ test("a request whose region is down is held and fails, even in panic mode, and 
   await using world = await startWorld();
   const balance = { regions: "shared", pick: "latency", overprovisioning: 1.4, panicBelow: 1 } as const;
   await world.apply(2, {}, { balance, affinity: { kind: "header", name: "x-tenant" } });
-  // West answers this path to others, and the edge keeps it for worse times.
+  // West serves this path to other users, and the edge stores it in the stale cache.
   await until(async () => (await ask(world.edge.http, "/kept")).region === "west", "west answers", 5000);
   await world.central[Symbol.asyncDispose]();
   const seen = world.atWest.length;

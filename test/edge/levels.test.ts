@@ -247,7 +247,7 @@ test("in a full queue, a request with higher priority displaces one with lower p
   );
 });
 
-/** A service whose first limit of 64 is full as far as standard requests may fill it. */
+/** A service whose initial limit of 64 is filled up to the share of standard requests. */
 async function startFull(
   waiting: ServerResponse[],
   classes: readonly TrafficClass[],

@@ -33,7 +33,7 @@ test("a service at capacity sheds sheddable requests, holds standard ones, and a
   try {
     await accustom(edge.http, "/standard");
     isFull = true;
-    // The first limit is 64: 57 of it are for standard requests, 44 for sheddable ones.
+    // The initial limit is 64, of which standard requests may use 57, and sheddable ones 44.
     const asked = Array.from({ length: 70 }, () => ask("/standard"));
     await until(() => waiting.length === 57, "standard requests fill their share");
     const shed = await ask("/crawl/1");

@@ -9,7 +9,7 @@ import { type Field, openFrames, plainGet } from "./parts/frames.ts";
 import { isWhole, startHearing } from "./parts/hearing.ts";
 import { patient, service, signed, table, target } from "./parts/tables.ts";
 
-/** `left-out`: nghttp2 takes the field away, and the request arrives as if it had never been there. */
+/** `left-out`: nghttp2 drops the field, and the request arrives without it. */
 type Verdict = "refused" | "passed" | "left-out";
 type Case = readonly [name: string, fields: readonly Field[], verdict: Verdict, body?: string];
 
@@ -20,7 +20,7 @@ const withPseudo = (name: string, value: string): readonly Field[] =>
 const without = (name: string): readonly Field[] => plainGet.filter((field) => field[0] !== name);
 const post = (...more: readonly Field[]): readonly Field[] => [...withPseudo(":method", "POST"), ...more];
 
-/** Values that would end a line, or a head, if they were written down as they are. */
+/** Values that would terminate a line or a head if they were written unchanged. */
 const breaking = [`x\r\n\r\n${smuggled}`, "x\r\nhost: b", "x\nhost: b", "x\rhost: b", "x\0y", "\r\nx: y"];
 
 const corpus: readonly Case[] = [
@@ -143,7 +143,7 @@ test(`each of ${corpus.length} ambiguous HTTP/2 header blocks is refused, or arr
       await until(isOver, "an end of it");
       if (verdict === "refused") {
         assert.notEqual(frames.statuses[0], "200");
-        // A request that was let through would be there by now: the next one, over the same edge, comes after it.
+        // A forwarded request would have arrived by now, because the next one through the same edge follows it.
         await (await fetch(edge.http)).text();
         assert.equal(heard.length, 1, `the origin heard ${JSON.stringify(heard)}`);
         return;

@@ -45,7 +45,7 @@ test(`each of ${corpus.length} ambiguous requests is refused, or arrives as exac
       );
       assert.equal(head.match(/\r\nhost:/g)?.length, 1);
       assert.doesNotMatch(head, /\r\n(connection|upgrade|expect|[a-z]+_[a-z]+):/);
-      // What the edge says itself, once each and as it is; none of what a client says in its name.
+      // The edge's own fields appear once each and unchanged, and the client's forged ones do not appear.
       assert.deepEqual(
         [...head.matchAll(/\r\nx-holdfast-([^\r]*)/g)].map((match) => match[1]),
         [`edge: ${config.name}`, "epoch: 1", "generation: 1", "region: west", "mode: rw"],
@@ -72,7 +72,7 @@ test("an absolute-form target reaches the service as a path", async () => {
   assert.match(await send(port, "GET http://old.example/ HTTP/1.0\r\n\r\n"), /ok GET \/ at old\.example$/);
 });
 
-/** All that comes back until the connection closes, or for 150 ms after the first answer. */
+/** Reads until the connection closes, or for 150 ms after the first response. */
 async function send(port: number, bytes: string): Promise<string> {
   const socket = connect({ host: "127.0.0.1", port });
   let text = "";
@@ -89,7 +89,7 @@ async function send(port: number, bytes: string): Promise<string> {
     socket
       .on("data", (chunk: Buffer) => {
         text += chunk.toString("latin1");
-        // A second answer would come in the same turns of the loop as the first.
+        // A second response would arrive in the same event loop turns as the first.
         if (/\r\n\r\n(ok|\{)/.test(text)) setTimeout(settle, 10);
       })
       .on("error", settle)

@@ -72,7 +72,7 @@ test("a 500 is replaced by the service's most recent cached response", async () 
   status = 500;
   assert.equal(await ask(), "200");
   status = 404;
-  // While the service answers it is asked: this is no cache.
+  // While the service responds, every request reaches it: the stale cache is only a fallback.
   assert.equal(await ask(), "404");
   status = 500;
   assert.equal(await ask(), "404");

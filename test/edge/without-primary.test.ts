@@ -40,7 +40,7 @@ async function startWorld(rules: Partial<ServiceRoute["rules"]> = {}) {
     fault,
     orders,
     edge,
-    /** Lets the edge look at the request for "/waits" several times: each look sends a health check. */
+    /** Lets the edge check the request for "/waits" several times. Each check sends a health check. */
     async looks(count: number) {
       const before = checks;
       await until(async () => before + count <= checks || 1 < fault.requests, "it has looked", 30_000);

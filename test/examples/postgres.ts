@@ -20,9 +20,9 @@ export interface TestPostgres extends AsyncDisposable {
   readonly port: number;
   readonly url: string;
   start(): Promise<void>;
-  /** kill -9 of the postmaster and of every child, as a power cut would. */
+  /** Sends SIGKILL to the postmaster and every child, like a power cut. */
   kill(): Promise<void>;
-  /** SIGSTOP to all of it: connections are taken by the kernel, and nobody ever answers. Undone by `thaw`. */
+  /** Sends SIGSTOP to every process. The kernel still accepts connections, but nothing responds. `thaw` undoes it. */
   freeze(): void;
   thaw(): void;
   sql(text: string, values?: readonly unknown[]): Promise<readonly Record<string, unknown>[]>;
@@ -30,7 +30,7 @@ export interface TestPostgres extends AsyncDisposable {
   beginEpoch(epoch: number, member: string): Promise<void>;
 }
 
-/** PostgreSQL refuses to run as root: then it runs as the user `postgres`. */
+/** PostgreSQL refuses to run as root, so it then runs as the user `postgres`. */
 function otherUser(): { uid: number; gid: number } | Record<string, never> {
   if (process.getuid?.() !== 0) return {};
   const idOf = (flag: string) =>
@@ -65,14 +65,14 @@ export async function startPostgres(): Promise<TestPostgres> {
     port,
     url,
     async start() {
-      // Options on the command line beat postgresql.conf; `fsync=off` is harmless against kill -9 (the kernel lives).
+      // Command-line options override postgresql.conf. `fsync=off` is safe against SIGKILL, because the kernel keeps running.
       const options = [
         `port=${port}`,
         "listen_addresses=127.0.0.1",
         `unix_socket_directories=${folder}`,
         "fsync=off",
         "restart_after_crash=off",
-        // In the folder, so that what a killed server leaves goes with it.
+        // Shared memory is in the data directory, so that a killed server's leftovers are removed with it.
         "dynamic_shared_memory_type=mmap",
       ];
       postmaster = spawn(join(binaries, "postgres"), ["-D", data, ...options.flatMap((o) => ["-c", o])], {
@@ -94,7 +94,7 @@ export async function startPostgres(): Promise<TestPostgres> {
     async kill() {
       if (postmaster === null || postmaster.exitCode !== null || postmaster.signalCode !== null) return;
       const gone = once(postmaster, "exit");
-      // The postmaster first, stopped, so that it can start nobody else; its children are outside its group.
+      // Freeze the postmaster first, so that it starts no further child. Its children are outside its process group.
       postmaster.kill("SIGSTOP");
       for (const child of childrenOf(Number(postmaster.pid))) endQuietly(child);
       postmaster.kill("SIGKILL");
@@ -149,7 +149,7 @@ function endQuietly(pid: number): void {
   try {
     process.kill(pid, "SIGKILL");
   } catch {
-    // It ended by itself a moment ago.
+    // The process has just exited.
   }
 }
 

@@ -11,11 +11,11 @@ import { findTree } from "../../src/adapters/postgres/server/process/process-tre
 export interface FakeMember {
   readonly folder: string;
   readonly place: { readonly dataDir: string; readonly pidFile: string };
-  /** Starts postmaster and two children in sessions of their own; resolves when all are there. */
+  /** Starts a postmaster and two children in their own sessions, and resolves when all are running. */
   start(): Promise<void>;
-  /** Starts them and waits for nothing. */
+  /** Starts them without waiting. */
   launch(): void;
-  /** How many of its processes live. */
+  /** The number of its running processes. */
   count(): number;
   remove(): void;
 }
@@ -27,7 +27,7 @@ export function createFakeMember(): FakeMember {
   const place = { dataDir, pidFile: join(dataDir, "postmaster.pid") };
   const program = join(folder, "postgres");
   copyFileSync("/bin/sh", program);
-  // The child ignores SIGTERM and hangs on to its folder: only SIGKILL ends it. What it had begun ends by itself soon.
+  // The child ignores SIGTERM and stays in its directory, so only SIGKILL stops it. Its own children exit soon afterwards.
   const child = `trap "" TERM; while :; do sleep 1; done`;
   const script = `echo $$ > postmaster.pid; setsid ${program} -c '${child}' & ${program} -c '${child}' & wait`;
   writeFileSync(join(folder, "member.sh"), script);
@@ -45,7 +45,7 @@ export function createFakeMember(): FakeMember {
       await until(() => existsSync(place.pidFile) && 5 <= count(), 5_000, "the fake member started");
     },
     remove() {
-      // A shell whose sleep is killed first starts another one, which has no name and no place for a moment.
+      // A shell whose sleep is killed first starts another, which briefly has neither a name nor a working directory.
       for (let quiet = 0; quiet < 3; quiet++) {
         const tree = findTree(place);
         if (tree.length > 0) quiet = -1;

@@ -11,7 +11,7 @@ export interface FencerProcess {
   readonly socket: string;
   readonly stateFile: string;
   said(): string;
-  /** Resolves with its exit code, or the signal that ended it. */
+  /** Resolves with its exit code, or the signal that killed it. */
   end(signal: NodeJS.Signals): Promise<number | string | null>;
 }
 

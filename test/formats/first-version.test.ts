@@ -31,7 +31,7 @@ function assertTableTaken(table: RoutingTable): void {
     assertTaken(routeOfFirstVersion.loose(), route, `the route of ${name}`);
 }
 
-/** The kind of what was looked at; null: it stays in the region. */
+/** The kind of the observed target, or null if the observation stays in its region. */
 function check(command: Command, from: string): string | null {
   switch (command.kind) {
     case "write": {

@@ -8,7 +8,7 @@ import { existsSync, globSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Command } from "commander";
 
-/** A place, such as a command or an object of an answer -> the names that it has. */
+/** A location, such as a command or an object in a response -> its names. */
 export type Offered = Map<string, Set<string>>;
 type Add = (place: string, names: Iterable<string>) => void;
 // biome-ignore lint/suspicious/noExplicitAny: JSON Schema and OpenAPI of any version of ours

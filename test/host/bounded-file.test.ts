@@ -15,7 +15,7 @@ test("a file up to the limit is read whole, and a larger one or an endless one i
     assert.equal(readBounded(file, text.length).toString(), text);
     assert.equal((await loadBounded(file, text.length)).toString(), text);
     const refused = /the file has 1 MB or more, but the limit is 1 MB/;
-    // It is sparse: to read it would take minutes.
+    // The file is sparse, and reading it would take minutes.
     truncateSync(file, 2 ** 40);
     for (const [path, told] of [
       [file, /the file has 1099512 MB or more/],

@@ -27,7 +27,7 @@ test("a stalled reader causes dropped lines, which are counted, and never blocks
   assert.equal(chunks.at(-1), "499 dropped\n");
 });
 
-/** Says 2 MB, far more than a pipe or socket takes, and ends. */
+/** Prints 2 MB, far more than a pipe or socket buffers, and exits. */
 function startTalker(flushMs: number) {
   const file = fileURLToPath(new URL("../../src/host/telemetry/log-lines.ts", import.meta.url));
   const program = `
@@ -46,7 +46,7 @@ function startTalker(flushMs: number) {
 
 test("a slow reader gets every line intact", async () => {
   const talker = startTalker(60_000);
-  // Nothing is read before, so that what is between them fills up.
+  // Nothing is read until then, so that the buffer fills up.
   await Promise.race([once(talker, "exit"), sleep(500)]);
   const all = (await text(talker.stderr)).split("\n");
   assert.equal(all.length, 1001);

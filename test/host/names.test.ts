@@ -158,7 +158,7 @@ test("every connection in the process uses the installed cache", async (t) => {
   assert.equal(String(heard), "here");
 });
 
-/** Answers at once, or when it is let. */
+/** Responds immediately, or when the test releases it. */
 class Resolver {
   says: readonly LookupAddress[] | "SERVFAIL" | "hangs" = "SERVFAIL";
   asked = 0;
@@ -183,7 +183,7 @@ function lookUp(names: DnsCache, host: string, options: object): Promise<unknown
   );
 }
 
-/** Whatever was asked behind an answer has been answered. */
+/** Waits until all lookups that followed a response have completed. */
 async function settled(): Promise<void> {
   for (let turn = 0; turn < 3; turn++) await new Promise(setImmediate);
 }

@@ -51,7 +51,7 @@ export class AdoptingRegion implements Disposable {
     const ports = await findFreePorts(6);
     const cwd = join(old.root, "west");
     mkdirSync(join(cwd, "state"), { recursive: true });
-    // Only the command line says where the cluster is.
+    // Only the command line gives the cluster's location.
     writeFileSync(join(cwd, "holdfast.yaml"), topology(ports, join(cwd, "data")));
     return new AdoptingRegion(old, cwd, ports[3] as number);
   }
@@ -70,7 +70,7 @@ export class AdoptingRegion implements Disposable {
     return this.#run("adopt", "shop-db", ...place, ...more);
   }
 
-  /** As "holdfast release" says it. */
+  /** As "holdfast release" prints it. */
   adoptAgain(): Promise<Run> {
     return this.#run("adopt", "shop-db", "--token-file", join(this.#cwd, "secrets", "token"));
   }

@@ -78,7 +78,7 @@ export class CopyingRegions implements AsyncDisposable {
     this.#hasWitness = hasWitness;
   }
 
-  /** `password`: of the old primary's superuser. */
+  /** `password`: that of the old primary's superuser. */
   static async make(password: string, hasWitness = false): Promise<CopyingRegions> {
     const ports = await findFreePorts(regions.length * portsEach + 1);
     const cwd = mkdtempSync(join(tmpdir(), "holdfast-copying-"));
@@ -91,7 +91,7 @@ export class CopyingRegions implements AsyncDisposable {
     const all: readonly RegionName[] = this.#hasWitness ? [...regions, witness] : regions;
     for (const region of all) {
       this.startRegion(region);
-      // The first region makes the secrets of all.
+      // The first region creates the secrets for all.
       while (!existsSync(join(this.#cwd, "secrets", "token"))) await sleep(50);
     }
   }
@@ -109,7 +109,7 @@ export class CopyingRegions implements AsyncDisposable {
     );
   }
 
-  /** Everything in the region ends at once, but for PostgreSQL. */
+  /** Kills every process of the region at once, except PostgreSQL. */
   killRegion(region: RegionName): void {
     for (const child of this.#running.get(region) ?? []) child.kill("SIGKILL");
   }
@@ -135,7 +135,7 @@ export class CopyingRegions implements AsyncDisposable {
     return this.#run("status");
   }
 
-  /** When PostgreSQL of the first member last said something that contains `text`; null: never. */
+  /** When the first member's PostgreSQL last logged `text`, or null if it never has. */
   saidAt(text: string): number | null {
     const log = readFileSync(join(this.#cwd, "pg-west", "data.holdfast", "postgresql.log"), "utf8");
     const line = log.split("\n").findLast((one) => one.includes(text));

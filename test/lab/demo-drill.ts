@@ -7,7 +7,7 @@ import { brokeSafety, type DrillReport } from "../../src/lab/report/report.ts";
 import { evidencePrefix } from "../../src/lab/saved-evidence.ts";
 import { DemoProcess } from "./demo-process.ts";
 
-/** What is checked here are counts. How quick it is on a quiet machine, `npm run bench -- failover` tells. */
+/** This checks only counts. `npm run bench -- failover` measures the speed on an idle machine. */
 export const gently = ["--profile", "balanced", "--rto", "60s", "--orders", "20", "--reads", "20"];
 
 /** A run whose load generator reports that it was starved is set up again. Its safety promises are asserted first, every time. */

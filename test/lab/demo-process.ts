@@ -12,14 +12,14 @@ import { eventually } from "../eventually.ts";
 
 const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
 
-/** On a quiet machine 7 s; on a busy one ten times that. */
+/** 7 s on an idle machine, and ten times that on a busy one. */
 const startWithinMs = 120_000;
 
 export class DemoProcess {
   readonly #child: ChildProcess;
   readonly #folder: string;
   readonly stateFile: string;
-  /** In this folder it keeps everything, and removes it at the end. */
+  /** The demo keeps all its files in this directory, and removes them at the end. */
   readonly root: string;
   #said = "";
   #printed = "";
@@ -28,12 +28,12 @@ export class DemoProcess {
 
   constructor(args: readonly string[]) {
     this.#folder = mkdtempSync(join(tmpdir(), "holdfast-test-"));
-    // PostgreSQL runs as another user when we are root.
+    // PostgreSQL runs as another user when the test runs as root.
     chmodSync(this.#folder, 0o755);
     this.stateFile = join(this.#folder, "state.json");
     this.#child = spawn(process.execPath, [cli, "demo", "--state", this.stateFile, ...args], {
       stdio: ["ignore", "pipe", "pipe"],
-      // Its temporary folder is below ours.
+      // Its temporary directory is inside ours.
       env: { ...process.env, TMPDIR: this.#folder },
     });
     this.root = this.#folder;
@@ -46,7 +46,7 @@ export class DemoProcess {
     this.ended = once(this.#child, "close").then(([code]) => code as number | null);
   }
 
-  /** Resolves when it is redundant and routed; rejects with what it said when it does not come to that. */
+  /** Resolves when the demo is redundant and routed. Otherwise rejects with its output. */
   static async start(args: readonly string[]): Promise<DemoProcess> {
     const demo = new DemoProcess(args);
     try {
@@ -79,7 +79,7 @@ export class DemoProcess {
     this.#look();
   }
 
-  /** As it is written down now. */
+  /** The current contents of its state file. */
   get state(): LabState {
     this.#look();
     if (!this.#state) throw new Error(`nothing is written down in ${this.stateFile}`);
@@ -91,7 +91,7 @@ export class DemoProcess {
     this.#child.kill(signal);
   }
 
-  /** Asserts that no process, no port and, unless it was killed, no file of it is left. */
+  /** Asserts that it left no process, no port and, unless it was killed, no file. */
   async leavesNothing(options: { readonly withinMs: number; readonly files: boolean }): Promise<void> {
     const { withinMs, files } = options;
     let left: readonly string[] = [];
@@ -101,12 +101,12 @@ export class DemoProcess {
     }).catch(() => assert.fail(`left running:\n${left.join("\n")}`));
     for (const port of this.#state ? portsOf(this.#state) : [])
       assert.equal(await isOpen(port), false, `somebody still listens on ${port}`);
-    // Compiled code is kept for the next start, on purpose.
+    // The compile cache is deliberately kept for the next start.
     const kept = readdirSync(this.#folder).filter((name) => !name.startsWith("holdfast-compile-cache"));
     if (files) assert.deepEqual(kept, []);
   }
 
-  /** Ctrl-C, as a user would: asserts that it ends well and leaves nothing. */
+  /** Sends Ctrl-C, and asserts that the demo exits cleanly and leaves nothing behind. */
   async end(): Promise<void> {
     try {
       this.signal("SIGINT");
@@ -117,7 +117,7 @@ export class DemoProcess {
     }
   }
 
-  /** Ends what still runs, without asserting anything. */
+  /** Stops the remaining processes, without any assertion. */
   async remove(): Promise<void> {
     if (this.#child.exitCode === null && this.#child.signalCode === null) {
       this.#child.kill("SIGINT");
@@ -129,7 +129,7 @@ export class DemoProcess {
       try {
         process.kill(Number(line.split(" ")[0]), "SIGKILL");
       } catch {
-        // Gone in between.
+        // The process has exited meanwhile.
       }
     }
     rmSync(this.#folder, { recursive: true, force: true, maxRetries: 20, retryDelay: 100 });
@@ -141,7 +141,7 @@ export class DemoProcess {
   }
 }
 
-/** `PID command` of all that works in the folder or was told of it. */
+/** `PID command` of every process that runs in the directory, or has it in its arguments. */
 function processesOf(folder: string): readonly string[] {
   return readdirSync("/proc")
     .filter((entry) => /^\d+$/.test(entry) && Number(entry) !== process.pid)

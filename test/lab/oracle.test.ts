@@ -123,7 +123,7 @@ test("a correct history is accepted, with its figures", () => {
   });
 });
 
-/** One lie each. */
+/** Each case falsifies one fact. */
 const bad: readonly {
   readonly name: string;
   readonly kind: string;
@@ -350,7 +350,7 @@ test("the write gap is the largest that touches the window, from the last acknow
   };
   check([900, 1_600, 2_000, 2_999], 999, 1_999);
   check([100, 900, 1_100, 1_600, 2_000, 2_500, 2_900], 500, 600);
-  // A longer gap that ended before the window, or began after it, is another's.
+  // A longer gap before or after the window belongs to another fault.
   check([10, 800, 990, 1_010, 1_020, 2_950], 20, 10, { ...failover, until: 1_015 });
   check([10, 990, 1_400], 1_600, null);
   check([10, 500], 2_500, null);

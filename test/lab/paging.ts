@@ -37,7 +37,7 @@ export interface Received {
 const actions = new Set(["trigger", "acknowledge", "resolve"]);
 const severities = new Set(["critical", "error", "warning", "info"]);
 
-/** What the documentation demands of an event; empty: all is there. */
+/** What the event lacks according to the documentation, or empty. */
 function problemsOf({ routing_key, event_action, dedup_key, payload }: PagerEvent): readonly string[] {
   return [
     ...(routing_key.length > 0 ? [] : ["routing_key is missing"]),
@@ -71,7 +71,7 @@ export class Pager {
     return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
   }
 
-  /** Every trigger since `at`: what rings, also where the pager would join it to an alert that is open. */
+  /** Every trigger since `at`, including those that the pager would merge into an open alert. */
   ringsSince(at: number): readonly Received[] {
     return this.received.filter(({ at: then, event }) => at <= then && event.event_action === "trigger");
   }
@@ -101,12 +101,12 @@ function troublesOf(view: StatusView): readonly string[] {
   return [...pages.map(({ text }) => text), ...open.map(({ name }) => `nobody can take ${name} over`)];
 }
 
-/** On an idle machine it takes less than 5 s. Tests run beside others. */
+/** This takes less than 5 s on an idle machine, but tests run in parallel. */
 const pagedWithinMs = 8_000;
-/** Long enough for the message of an agent that does not know of the first. */
+/** Long enough for a duplicate from an agent that does not know of the first page. */
 const calmMs = 4_000;
 
-/** Kills the region that sends the messages. Resolves with the one page that another region sends. */
+/** Kills the region that sends notifications, and resolves with the single page from another region. */
 export async function pageOfItsLoss(regions: PagedRegions): Promise<Received & { readonly tookMs: number }> {
   const { speaker, pager } = regions;
   const killedAt = await regions.kill(speaker);
@@ -128,14 +128,14 @@ export class PagedRegions {
     this.pager = pager;
   }
 
-  /** Resolves when all regions serve and nothing is wrong. `settings`: more fields of the document `Topology`. */
+  /** Resolves when all regions are healthy. `settings`: further fields of the `Topology` document. */
   static async start(
     profile: ProfileName,
     signal: AbortSignal,
     settings: object = {},
   ): Promise<PagedRegions> {
     const root = mkdtempSync(join(tmpdir(), "hfp-"));
-    // PostgreSQL runs as another user when we are root.
+    // PostgreSQL runs as another user when the test runs as root.
     chmodSync(root, 0o755);
     const pager = await Pager.start();
     const keyFile = join(root, "pager-key");
@@ -167,7 +167,7 @@ export class PagedRegions {
     }
   }
 
-  /** The first region of the failover plan: it has the primary, and sends the messages. */
+  /** The first region in the failover order, which has the primary and sends the notifications. */
   get speaker(): string {
     return this.world.layout.regions[0]?.name ?? "";
   }
@@ -182,7 +182,7 @@ export class PagedRegions {
     return answer?.ok ? ((await answer.json()) as StatusView) : null;
   }
 
-  /** Resolves when no agent sees anything that is worth a page, and the speaker's region leads. */
+  /** Resolves when no agent has a reason to page, and the sending region has the primary. */
   async calm(signal: AbortSignal): Promise<void> {
     let wrong = "no agent answers";
     for (;;) {
@@ -194,12 +194,12 @@ export class PagedRegions {
     }
   }
 
-  /** Kills every process of the region. Resolves with the moment before the first died. */
+  /** Kills every process of the region, and resolves with the time just before the first kill. */
   async kill(region: string): Promise<number> {
     return (await inject(this.world, "region-kill", region, 0)).at;
   }
 
-  /** Resolves with the first ring after `at`. */
+  /** Resolves with the first page after `at`. */
   async rings(at: number, withinMs: number): Promise<Received | null> {
     while (monotonicNow() - at < withinMs) {
       const [first] = this.pager.ringsSince(at);

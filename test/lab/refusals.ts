@@ -9,7 +9,7 @@ import { connectorTo } from "../../src/host/trust/connector.ts";
 import { Credentials } from "../../src/host/trust/credentials.ts";
 import type { Identity } from "../../src/host/trust/identity.ts";
 
-/** null: it speaks plain text. */
+/** null: the client uses plain text. */
 export type Shows = SecureContext | null;
 
 export async function contextOf(
@@ -26,7 +26,7 @@ export async function contextOf(
 export const nobody = (believed: string): SecureContext =>
   createSecureContext({ ca: believed, minVersion: "TLSv1.3" });
 
-/** What an agent or the admin port of an edge answers to the token of all processes: "answered", or why it does not. */
+/** The response of an agent or an edge's admin port to the shared token: "answered", or the reason for a refusal. */
 export async function askHttp(
   { host, port }: Address,
   shows: Shows,
@@ -51,7 +51,7 @@ export async function askHttp(
   }
 }
 
-/** A gate greets an edge of another region by waiting for its client. */
+/** A gate that accepts another region's edge sends nothing, and waits for its client. */
 export function askGate(place: Address, shows: Shows): Promise<string> {
   return new Promise((resolve) => {
     const carrier = connectPlain(place);

@@ -5,21 +5,21 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { isMainThread } from "node:worker_threads";
 
-/** Environment variable: the file for the milliseconds. */
+/** The environment variable that names the file for the CPU time in milliseconds. */
 export const costFile = "HOLDFAST_TEST_COST";
 
 const stat = "/proc/self/stat";
 const msPerTick = 10;
 
 const file = process.env[costFile];
-// What this process starts counts for it, and has nothing to write.
+// Child processes count towards this one, and must not write the file.
 delete process.env[costFile];
 process.execArgv = process.execArgv.filter((each, at, all) => !isOwn(each) && !isOwn(all[at + 1]));
 
 if (file && isMainThread && existsSync(stat))
   process.on("exit", () => {
     const text = readFileSync(stat, "latin1");
-    // From the state on, which follows the name in brackets: 11 and 12 are its own, 13 and 14 those of its children.
+    // Counted from the state field after the name in brackets: 11 and 12 are its own times, 13 and 14 those of its children.
     const ticks = text
       .slice(text.lastIndexOf(")") + 2)
       .split(" ")

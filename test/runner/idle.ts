@@ -1,7 +1,7 @@
 /** The share of CPU time that was idle. */
 import { cpus } from "node:os";
 
-/** A function that returns the share since this call, from 0 to 1, of all work on this machine. */
+/** Returns a function that gives the machine's idle share since this call, from 0 to 1. */
 export function watchIdle(): () => number {
   const from = read();
   return () => {

@@ -6,7 +6,7 @@
  */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 
-/** Environment variable whose value is the run's folder, or one in it. */
+/** An environment variable whose value is the run's directory, or one inside it. */
 export const runMark = "HOLDFAST_TEST_RUN";
 
 export interface LeftBehind {
@@ -14,12 +14,12 @@ export interface LeftBehind {
   readonly command: string;
 }
 
-/** Made by the lab's cache, for whoever comes next. */
+/** The lab's compile cache is kept for later runs. */
 const keptByDesign = /^holdfast-compile-cache/;
 
 /**
- * SIGKILL to all of them, until none is left or two seconds are over; resolves with those that there were. What ends by itself
- * within a moment, such as the `sleep` of a shell that was ended, was not left.
+ * Sends SIGKILL until no process is left or two seconds have passed, and resolves with those that it found.
+ * A process that exits by itself within a moment, such as the `sleep` of a killed shell, does not count.
  */
 export async function endLeftBehind(folder: string): Promise<readonly LeftBehind[]> {
   const seen = new Map<number, LeftBehind>();
@@ -33,7 +33,7 @@ export async function endLeftBehind(folder: string): Promise<readonly LeftBehind
       try {
         process.kill(one.pid, "SIGKILL");
       } catch {
-        // Gone in between.
+        // The process has exited meanwhile.
       }
     }
     await new Promise((resolve) => setTimeout(resolve, 50));
@@ -45,7 +45,7 @@ export function filesLeftBehind(folder: string): readonly string[] {
   return readdirSync(folder).filter((name) => !keptByDesign.test(name));
 }
 
-/** Living processes but this one. Without /proc (not on Linux) there is nobody to ask, and nobody is found. */
+/** All running processes except this one. Without /proc, as outside Linux, it finds none. */
 function findLeftBehind(folder: string): readonly LeftBehind[] {
   let entries: readonly string[];
   try {
@@ -57,11 +57,11 @@ function findLeftBehind(folder: string): readonly LeftBehind[] {
     .map(Number)
     .filter((pid) => pid !== process.pid && (isMarked(pid, folder) || worksBelow(pid, folder)))
     .map((pid) => ({ pid, command: read(pid, "cmdline").replaceAll("\0", " ").trim() }))
-    .filter(({ command }) => command !== ""); // It has ended since its environment was read.
+    .filter(({ command }) => command !== ""); // The process has exited since its environment was read.
 }
 
 function isMarked(pid: number, folder: string): boolean {
-  // Empty for a zombie, as its command line is: it has ended, and waits for its parent only.
+  // A zombie has an empty environment and command line: it has exited, and only waits for its parent.
   const mark = `${runMark}=${folder}`;
   return read(pid, "environ")
     .split("\0")

@@ -11,7 +11,7 @@ export interface Outcome {
   readonly failing: string[];
   /** Why each skipped test was skipped. */
   readonly leftOut: string[];
-  /** What is wrong beside the tests' own results; each counts as a test that failed. */
+  /** Problems other than test results. Each counts as a failed test. */
   readonly problems: string[];
   /** Tests that have finished in the current file. */
   testsInFile: number;

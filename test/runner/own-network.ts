@@ -8,7 +8,7 @@
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 
-/** Set for whoever needs the machine's. */
+/** Set for a job that needs the machine's network. */
 const machineNetwork = "HOLDFAST_TEST_NETWORK";
 /** Environment variable: the ID of the process for which an IPC namespace was created. */
 export const ipcOwner = "HOLDFAST_TEST_IPC_OWNER";
@@ -16,14 +16,14 @@ export const ipcOwner = "HOLDFAST_TEST_IPC_OWNER";
 const up = 'ip link set lo up && exec "$@"';
 const ways: Readonly<Record<"root" | "user", readonly string[]>> = {
   root: ["unshare", "--net", "--ipc", "sh", "-c", up, "sh"],
-  // The same user without any power: PostgreSQL refuses to be run by a root, also by one of a namespace.
+  // Runs as the same unprivileged user, because PostgreSQL refuses to run as root, even that of a namespace.
   user: [
     ...["unshare", "--user", "--map-current-user", "--keep-caps", "--net", "--ipc", "sh", "-c", up, "sh"],
     ...["setpriv", "--inh-caps=-all", "--ambient-caps=-all"],
   ],
 };
 
-/** From now on test files have their own network; else why they cannot. */
+/** Gives each later test file its own network, or returns why that is impossible. */
 export function giveOwnNetworks(script: string): string | null {
   const way = ways[process.geteuid?.() === 0 ? "root" : "user"];
   const [command, ...args] = [...way, "true"];

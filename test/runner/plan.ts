@@ -5,11 +5,11 @@ import { mentions, needsOwnProcess } from "./mentions.ts";
 import { needs, sharedProcesses } from "./needs.ts";
 import { type Selection, secondsOf, tierOf } from "./tiers.ts";
 
-/** What is run at a time by one process of Node. */
+/** The files that one Node process runs. */
 export interface Job {
   readonly name: string;
   readonly files: readonly string[];
-  /** How much of the machine: jobs run side by side while the sum is at most `capacity`. */
+  /** Its share of the machine. Jobs run in parallel while the sum is at most `capacity`. */
   readonly load: number;
   /** A job that uses a package registry needs the machine's network; every other job gets its own. */
   readonly network: "own" | "machine";
@@ -30,7 +30,7 @@ export function mayBegin(job: Job, others: readonly Job[], atATime: number): boo
   return others.length === 0 || others.reduce((sum, { load }) => sum + load, job.load) <= atATime;
 }
 
-/** What is mutated and run in memory would be written down as compiled code, hundreds of megabytes of it. */
+/** Mutants run from memory, and would fill the compile cache with hundreds of megabytes. */
 const mutating = /mutants\.test\.ts$/;
 
 export function planOf(root: string, { files, isThorough }: Selection): readonly Job[] {
@@ -59,7 +59,7 @@ export function planOf(root: string, { files, isThorough }: Selection): readonly
   const single = (groups.get(undefined) ?? [])
     .map(jobOf)
     .sort((a, b) => secondsOf(b.name) - secondsOf(a.name));
-  // Deployments follow one another, so they begin first; and no long job is left for the end.
+  // Deployments run one at a time, so they start first. Long jobs start early, so that none is left for the end.
   return [...shared, ...single].sort((a, b) => b.load - a.load);
 }
 

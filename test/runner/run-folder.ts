@@ -16,22 +16,22 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-/** Environment variable: the folder of the clusters that are made once a run (`test/adapters/postgres/kept-cluster.ts`). */
+/** The environment variable for the directory of clusters that are created once per run (`test/adapters/postgres/kept-cluster.ts`). */
 export const clustersFolder = "HOLDFAST_TEST_CLUSTERS";
 
 const memory = "/dev/shm";
-/** Some ten members of 100 MB, with their logs, and disks of tests. */
+/** About ten members of 100 MB with their logs, and the tests' disks. */
 const memoryMinBytes = 8 * 2 ** 30;
 const ownerFile = "run.pid";
 
-/** Short: the path of a Unix socket has room for 107 bytes. Readable: PostgreSQL is another user. */
+/** The path is short, because a Unix socket's is limited to 107 bytes. It is readable, because PostgreSQL runs as another user. */
 export function makeRunFolder(): string {
   const folder = (process.env.TMPDIR ? null : makeIn(memory)) ?? mkdtempSync(join(tmpdir(), "hf-"));
   chmodSync(folder, 0o755);
   return folder;
 }
 
-/** null: there is too little of it, or nothing can be run from there. */
+/** Returns null if it is too small, or does not allow executing programs. */
 function makeIn(parent: string): string | null {
   let folder: string | null = null;
   try {
@@ -50,7 +50,7 @@ function makeIn(parent: string): string | null {
   }
 }
 
-/** By runs that were killed: in memory nobody would miss it until that is full. */
+/** Removes the leftovers of killed runs, which would otherwise fill the memory unnoticed. */
 function removeAbandoned(parent: string): void {
   for (const name of readdirSync(parent).filter((each) => /^hf-\w{6}$/.test(each))) {
     try {

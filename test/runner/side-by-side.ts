@@ -13,26 +13,26 @@ import { clustersFolder } from "./run-folder.ts";
 export interface Finished {
   readonly job: Job;
   readonly tookMs: number;
-  /** For how long it had a processor; 0: not known. */
+  /** Its CPU time, or 0 if unknown. */
   readonly workedMs: number;
-  /** What it has started and not ended, made and not removed; it is gone now. */
+  /** The processes and files that it left behind. They have been removed. */
   readonly leftBehind: readonly string[];
 }
 
 interface Options {
-  /** Of the run. Each lane has a folder in it, which is everything temporary to the files that run there. */
+  /** The run's directory. Each lane has a subdirectory, which is the temporary directory of its test files. */
   readonly folder: string;
   readonly capacity: number;
-  /** Folder of what Node has compiled. */
+  /** The directory of Node's compile cache. */
   readonly compileCache: string;
-  /** The files that a failed job leaves behind are its evidence: they are copied into this folder. */
+  /** The files that a failed job leaves behind are copied into this directory, as evidence. */
   readonly evidence: string;
   readonly signal: AbortSignal;
-  /** All that a job has told, as soon as it is done; where it is the only one, as soon as it happens. */
+  /** Receives a job's output when it has finished, or immediately if it is the only job. */
   readonly tell: (job: Job, events: readonly TestEvent[]) => void;
 }
 
-/** Names them to `together.ts`, one a line. */
+/** Passes the files to `together.ts`, one per line. */
 const filesToRun = "HOLDFAST_TEST_FILES";
 const costModule = new URL("cost.ts", import.meta.url).href;
 const sharedMemoryModule = new URL("shared-memory.ts", import.meta.url).href;
@@ -64,7 +64,7 @@ export async function* runSideBySide(jobs: readonly Job[], options: Options): As
 
 async function runJob(job: Job, folder: string, options: Options, isLive: boolean): Promise<Finished> {
   const startedAt = performance.now();
-  // PostgreSQL is another user.
+  // PostgreSQL runs as another user.
   mkdirSync(folder, { recursive: true });
   chmodSync(folder, 0o755);
   const isOne = job.files.length === 1;
@@ -79,7 +79,7 @@ async function runJob(job: Job, folder: string, options: Options, isLive: boolea
       sharedMemoryModule,
       ...(job.hasProperties ? ["--import", seedModule] : []),
     ],
-    // Node's own `timeout` ends tests, but no process that goes on after them.
+    // Node's own `timeout` stops tests, but not a process that keeps running after them.
     signal: AbortSignal.any([options.signal, AbortSignal.timeout(job.timeoutMs)]),
     env: {
       ...process.env,
@@ -122,7 +122,7 @@ async function runJob(job: Job, folder: string, options: Options, isLive: boolea
   };
 }
 
-/** Logs and reports only: a data folder would be hundreds of megabytes. */
+/** Only logs and reports, because a data directory would be hundreds of megabytes. */
 function keepEvidence(path: string, folder: string): void {
   const filter = (each: string) => lstatSync(each).isDirectory() || /\.(log|jsonl?)$/.test(each);
   cpSync(path, join(folder, basename(path)), { recursive: true, filter });

@@ -14,7 +14,7 @@ import {
 
 const call: Call = { method: "POST", path: "/things", key: "one", body: "tea", scope: "ann" };
 
-/** As a service without types has it. */
+/** As a service without TypeScript would call it. */
 const untyped = (value: unknown) => value as never;
 
 function ask(given: Partial<Call>, answer: unknown = { status: 201 }) {
@@ -67,7 +67,7 @@ test("JSON with reordered keys is the same request, and a changed digit is a dif
   );
   const [long, longer] = ['{"id":12345678901234567890}', '{"id":12345678901234567891}'];
   assert.deepEqual([await ask(long, json, "c"), await ask(longer, json, "c")], [201, 422]);
-  // A text that is no JSON has an order of its own.
+  // In a body that is not JSON, the order matters.
   assert.deepEqual([await ask(tea, "text/plain", "d"), await ask(same, "text/plain", "d")], [201, 422]);
 });
 

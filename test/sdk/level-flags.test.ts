@@ -17,7 +17,7 @@ const levels = {
 async function openClient() {
   const flags = levelFlags(levels);
   const domain = randomUUID();
-  // As a provider in OpenFeature's own words: this line is the proof that it is one.
+  // Assigning it to OpenFeature's own type proves that it is a provider.
   const provider: Provider = flags;
   await OpenFeature.setProviderAndWait(domain, provider);
   const client = OpenFeature.getClient(domain);
@@ -107,12 +107,12 @@ test("FLAG-4: features that the topology names are on or off as the edge says, t
   await runInContext(told, async () => {
     assert.equal(await client.getBooleanValue("recommendations", false), true);
     assert.equal(await client.getBooleanValue("lite", false), true);
-    // Listed as a text: on or off is not what is asked for.
+    // This flag is a string, so a boolean does not apply.
     assert.equal(await client.getStringValue("search", "none"), "full");
     assert.equal(await client.getBooleanValue("search", true), false);
     assert.equal((await client.getStringDetails("lite", "none")).errorCode, "TYPE_MISMATCH");
   });
-  // Outside of requests: as was heard last.
+  // Outside a request, the last known level applies.
   assert.equal(await client.getBooleanValue("lite", false), true);
   assert.deepEqual(changes, [["search", "results", "lite"]]);
   runInContext({ ...edgeSays({ level: 1 }), "x-holdfast-flags": "lite=?0" }, () => undefined);

@@ -34,7 +34,7 @@ const world = {
   drift: 0,
 } as const;
 
-/** Who led, one after the other, until a minute and a half have passed. Five seconds must be calm before a role is given back. */
+/** The sequence of primaries over 90 s. A failback needs five stable seconds. */
 function leadersAfter(faults: readonly Fault[], failsBack = true): readonly string[] {
   const { violation, story } = run({
     world: { ...world, shape: { ...plainShape, failsBack } },

@@ -22,7 +22,7 @@ let survivors = 0;
 process.stdout.write(`${"mutant".padEnd(68)} trap  ${"invariant".padEnd(10)} seeds\n`);
 for (const mutant of chosen) {
   const found = await hunt(mutant, budget);
-  // Some need a seed from a long hunt, which is kept.
+  // Some mutants need a saved seed from a long search.
   const known = kept[mutant.name];
   const byKept = !found.caught && known !== undefined ? await hunt(mutant, 0, known) : null;
   const { caught, seeds } = byKept?.caught ? { ...byKept, seeds: `kept ${known}` } : found;

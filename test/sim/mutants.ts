@@ -7,14 +7,14 @@ import { rpoMutants } from "./rpo-mutants.ts";
 
 export interface Mutant {
   readonly name: string;
-  /** Number of the trap (`src/sim/oracle.ts`) that it falls into; 0: none of the ten. */
+  /** The number of the trap (`src/sim/oracle.ts`) that catches it, or 0 if none of the ten does. */
   readonly trap: number;
-  /** Below `src/core`. */
+  /** Relative to `src/core`. */
   readonly file: string;
-  /** Stands exactly once in the file, or the row is stale and the test fails. */
+  /** Must occur exactly once in the file. Otherwise the row is stale, and the test fails. */
   readonly find: string;
   readonly replace: string;
-  /** File in `seeds/` that finds it out, where no seed of the swarm does. */
+  /** The file in `seeds/` that detects it, if no seed of the swarm does. */
   readonly plan?: string;
   /** Absent: 1, and the scan follows. */
   readonly firstSeed?: number;
@@ -564,7 +564,7 @@ export const mutants: readonly Mutant[] = [
     file: "machine/holder.ts",
     find: `  sendGateMode(context, draft, "closed");\n  if (needsInitialization(record)`,
     replace: "  if (needsInitialization(record)",
-    // An order for the next epoch ends what the last one had let in, whatever it is.
+    // An order for the next epoch closes the previous epoch's sessions, whatever its mode.
     also: [{ file: "machine/holder.ts", find: `    sendGateMode(context, draft, "login");\n`, replace: "" }],
   },
   {

@@ -17,7 +17,7 @@ import type { Mutant } from "./mutants.ts";
 
 const source = new URL("../../src/", import.meta.url);
 
-/** The simulator, with a machine that is changed on purpose. */
+/** The simulator, with a mutated state machine. */
 export interface MutatedSim {
   readonly run: typeof run;
   readonly planFor: typeof planFor;
@@ -35,7 +35,7 @@ export interface Verdict {
   readonly seeds: number;
 }
 
-/** Why a row of the table cannot be applied; empty: it can. */
+/** Why a row of the table cannot be applied, or empty if it can. */
 export function whyStale(mutant: Mutant): string {
   for (const { file, find } of changesOf(mutant)) {
     const count = readFileSync(new URL(`core/${file}`, source), "utf8").split(find).length - 1;
@@ -61,7 +61,7 @@ export async function withMutant<T>(mutant: Mutant, act: (sim: MutatedSim) => T)
         }));
     },
   };
-  // As one file it is there in half the time that Node takes for its hundreds of files.
+  // One bundle loads in half the time that Node needs for hundreds of files.
   const rooms = ["run", "swarm", "shrink", "scan"].map((room) => `export * from "./${room}.ts";`);
   const { outputFiles } = await build({
     stdin: { contents: rooms.join("\n"), resolveDir: fileURLToPath(new URL("sim", source)) },
@@ -88,8 +88,8 @@ export async function withMutant<T>(mutant: Mutant, act: (sim: MutatedSim) => T)
 }
 
 /**
- * Runs the seed that is `known` to find it, or its kept plan, if there is one, and else (unless the budget is 0) the seeds from 1 to `budget` and then every pair of the scan
- * (whose plans bear seeds from a million on).
+ * Runs the mutant's `known` seed or saved plan, if it has one. Otherwise, unless the budget is 0, runs the
+ * seeds from 1 to `budget`, and then every pair of the scan, whose plans have seeds from a million on.
  */
 export function hunt(mutant: Mutant, budget: number, known?: number): Promise<Verdict> {
   return withMutant(mutant, (sim) => {

@@ -16,7 +16,7 @@ import { plainShape, type Shape, storeName } from "../../src/sim/shapes.ts";
 import { World } from "../../src/sim/world.ts";
 
 const begins = 20;
-/** By then whoever was told to look again in a minute has done so. */
+/** By then, an operator who was told to check again in a minute has done so. */
 const ends = begins + 75;
 
 const inRegion = (kind: FaultKind, a: number, lasts = forever): Fault =>
@@ -25,9 +25,9 @@ const inRegion = (kind: FaultKind, a: number, lasts = forever): Fault =>
 interface Night {
   readonly shape?: Partial<Shape>;
   readonly faults: readonly Fault[];
-  /** A file on one machine if absent, which a region that is cut off would go on reading. */
+  /** The default is a file on one machine, which an isolated region could still read. */
   readonly store?: "etcd";
-  /** Longest time without a write in which an agent may still say that customers are served. */
+  /** The longest write gap during which an agent may still report that users are served. */
   readonly unseenS: number;
   readonly ends: SituationView["you"];
 }
@@ -46,7 +46,7 @@ const nights: Readonly<Record<string, Night>> = {
     unseenS: 1,
     ends: "rest",
   },
-  // Two of its heartbeats have to be missing.
+  // Two of its heartbeats must be missing.
   "it is cut off for 45 s": {
     store: "etcd",
     faults: [inRegion("isolate", 0, seconds(45))],
@@ -75,7 +75,7 @@ const nights: Readonly<Record<string, Night>> = {
     ends: "act",
   },
   "the disk of a standby is full": { faults: [inRegion("disk-full", 1)], unseenS: 1, ends: "rest" },
-  // It hands over, and goes on as a standby that can wait.
+  // It hands over, and continues as a standby, whose repair is not urgent.
   "the disk of the primary is full": { faults: [inRegion("disk-full", 0)], unseenS: 1, ends: "rest" },
 };
 

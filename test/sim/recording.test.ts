@@ -24,7 +24,7 @@ import { textDigest, World } from "../../src/sim/world.ts";
 
 const hasher = { digest: textDigest };
 
-/** What the agent of the first region was told in a simulated incident, as it would have written it. */
+/** The journal of the first region's agent in a simulated incident. */
 function recordingOf(seed: number, rotateEvery: number): string[] {
   const plan = planFor(seed);
   const world = new World(plan.world);

@@ -38,7 +38,7 @@ function worldWith(faults: readonly Fault[], shape: Partial<Shape> = {}) {
   return {
     world,
     lease: () => read<LeaseRecord>(recordKeys.lease(storeName)),
-    /** The restart, `s` seconds after the begin. */
+    /** The restart, `s` seconds after the start. */
     at: (s: number, id = 1) => {
       world.run(seconds(s));
       return read<RequestRecord>(recordKeys.request(`restart-${id}`));
@@ -87,7 +87,7 @@ test("nothing restarts while a standby is rejoining, and the request is refused 
 });
 
 test("a primary that is killed during its restart and becomes primary again is not restarted twice", () => {
-  // It does not come back in time, and nobody else can lead.
+  // It does not return in time, and no other member can be promoted.
   const faults = [fault("restart", 10), fault("pause-postgres", 10.7, 0, { lasts: seconds(30) })];
   const { world, at } = worldWith(faults, { members: 1, witnesses: 2, acknowledgements: 0 });
   const { status, detail } = at(80);

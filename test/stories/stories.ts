@@ -13,7 +13,7 @@ export interface Story {
   readonly name: string;
   readonly moral: string;
   readonly plan: Plan;
-  /** What the transcript must say, and what it must not. */
+  /** Text that the transcript must contain, and text that it must not. */
   readonly says: readonly RegExp[];
   readonly never: readonly RegExp[];
   /** Longest time without an acknowledged write, in milliseconds. */

@@ -8,16 +8,16 @@ import { connect, createServer, type Socket } from "node:net";
 
 export interface Relay extends AsyncDisposable {
   readonly port: number;
-  /** That came from either side. */
+  /** Bytes received from either side. */
   readonly bytes: number;
-  /** Connections that were ever made over it. */
+  /** The total number of connections so far. */
   readonly connections: number;
-  /** Ends those that are open. */
+  /** Closes the open connections. */
   cut(): void;
   stall(yes: boolean): void;
 }
 
-/** `delayMs`: each way. `look`: gets all that passes. */
+/** `delayMs`: each way. `look`: receives all forwarded bytes. */
 export async function startRelay(toPort: number, delayMs = 0, look?: (data: Buffer) => void): Promise<Relay> {
   const sockets = new Set<Socket>();
   let stalls = false;

@@ -14,16 +14,16 @@ const run = promisify(execFile);
 export interface EtcdMember {
   readonly url: string;
   signal(name: "SIGSTOP" | "SIGCONT"): void;
-  /** SIGKILL, and resolves when it is gone. */
+  /** Sends SIGKILL, and resolves when the process has exited. */
   kill(): Promise<void>;
-  /** After `kill`, on the same data. */
+  /** Restarts it on the same data, after `kill`. */
   start(): void;
 }
 
 export interface EtcdCluster extends AsyncDisposable {
   readonly members: readonly EtcdMember[];
   readonly endpoints: readonly string[];
-  /** Runs `etcdctl` at all members, or at one; resolves with what it printed. */
+  /** Runs `etcdctl` against all members, or one, and resolves with its output. */
   control(parameters: readonly string[], at?: EtcdMember, input?: string): Promise<string>;
   /** Hexadecimal. */
   idOf(member: EtcdMember): Promise<string>;
@@ -43,7 +43,7 @@ export interface ClusterOptions {
 
 export const hasEtcd = existsSync("/usr/bin/etcd") && existsSync("/usr/bin/etcdctl");
 
-/** Loudly; with `CI=true` it is a failure. */
+/** Reports the skip. With `CI=true` it is a failure. */
 export function leaveOut(context: TestContext): void {
   const because = "LEFT OUT: etcd is not installed; run scripts/install-test-parts.sh";
   if (process.env.CI === "true") throw new Error(because);
@@ -82,12 +82,12 @@ export async function startCluster(options: ClusterOptions): Promise<EtcdCluster
       env: { ...process.env, ETCDCTL_API: "3" },
       timeout: 15_000,
     });
-    // One that reads nothing may have ended already.
+    // A command that reads no input may have exited already.
     running.child.stdin?.on("error", () => undefined).end(input);
     const { stdout } = await running;
     return stdout;
   };
-  // Ids are 64-bit numbers: JSON.parse would round them, and round alike those of two members.
+  // IDs are 64-bit numbers, which JSON.parse would round, possibly to the same value for two members.
   const status = async (member: EtcdMember): Promise<{ readonly id: bigint; readonly leader: bigint }> => {
     const text = await control(["endpoint", "status", "-w", "json"], member);
     const field = (name: string) => BigInt(new RegExp(`"${name}":(\\d+)`).exec(text)?.[1] ?? 0);
@@ -139,7 +139,7 @@ function newMember(url: string, parameters: readonly string[]): EtcdMember {
       await exit;
     },
     start() {
-      // It is not to outlive a test that is killed.
+      // etcd must not outlive a test that is killed.
       child = spawn("setpriv", ["--pdeathsig", "KILL", "etcd", ...parameters], {
         stdio: ["ignore", "ignore", "inherit"],
       });

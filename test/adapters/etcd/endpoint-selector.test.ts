@@ -105,7 +105,7 @@ void test("failback to an endpoint is allowed after one slow response, but not a
   const leave = (at: number) => {
     choice.use("near");
     choice.leave("near", at);
-    // Another call that had waited for the same silence.
+    // A concurrent call fails on the same outage.
     choice.leave("near", at + 1);
     choice.answered("near");
     return choice.canFailBackTo("near");

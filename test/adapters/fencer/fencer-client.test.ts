@@ -14,7 +14,7 @@ function folder(t: TestContext): string {
   return made;
 }
 
-/** `answer` null: takes the connection and says nothing. */
+/** With a null `answer`, it accepts the connection and never responds. */
 async function stand(path: string, answer: ((id: number) => object) | null) {
   const sockets = new Set<Socket>();
   const server: Server = createServer((socket) => {
@@ -53,7 +53,7 @@ test("a request fails at once without a fencer, and the next request connects to
   for (let life = 0; life < 3; life += 1) {
     const fencer = await stand(path, yes);
     assert.equal(await client.keepAlive({ epoch: 1, deadline: 1 }), true);
-    // A fencer of 0.1.0 does not say so.
+    // A fencer of 0.1.0 does not report this.
     const { burntEpoch: firedEpoch, ...rest } = state;
     assert.deepEqual(await client.state(10_000), { ...rest, firedEpoch, version: "0.1.0", reads: [] });
     await fencer.end();
@@ -77,7 +77,7 @@ test("a request to an unresponsive fencer times out, and its late response is di
     assert.rejects(client.state(60), { message }),
   ]);
   assert.ok(performance.now() - began < 2000);
-  // Nothing piles up: beyond the bound all that waits is given up and the connection is made anew.
+  // The queue is bounded: beyond the limit, all waiting calls fail and the client reconnects.
   const many = Array.from({ length: 300 }, () => client.keepAlive({ epoch: 1, deadline: 1 }));
   const results = await Promise.allSettled(many);
   assert.ok(results.every((each) => each.status === "rejected"));
@@ -100,7 +100,7 @@ test("a malformed request is rejected", () => {
   check(`{"id":1,"ask":"pet","epoch":2,"deadline":3.5}`, { id: 1, ask: "pet", epoch: 2, deadline: 3.5 });
   check(`{"id":1,"ask":"disarm","epoch":2,"more":1}`, { id: 1, ask: "disarm", epoch: 2 });
   check(`{"id":0,"ask":"state"}`, { id: 0, ask: "state" });
-  // Of a newer version: it is answered, and the connection stays.
+  // A reply from a newer version still counts as a response, and the connection stays open.
   check(`{"id":1,"ask":"end","epoch":2}`, { id: 1, ask: "unknown" });
   for (const line of [
     "",

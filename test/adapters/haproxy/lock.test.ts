@@ -22,7 +22,7 @@ test("a lock is taken over only if its holder is dead", async (t) => {
   rmSync(path);
   writeFileSync(path, "");
   await assert.rejects(take(200), { name: /^(Abort|Timeout)Error$/ });
-  // As a power cut leaves it, long before this boot.
+  // A lock left by a power cut, long before this boot.
   utimesSync(path, 1, 1);
   assert.equal(await take(), "done");
 });

@@ -8,12 +8,12 @@ import { configPathOf } from "../../../src/adapters/haproxy/prepare.ts";
 import { RuntimeSocket } from "../../../src/adapters/haproxy/runtime-socket.ts";
 import { until } from "../../edge/parts/edges.ts";
 
-/** Said aloud in the test report; false: run. */
+/** The skip reason for the test report, or false to run the tests. */
 export const skip =
   spawnSync("haproxy", ["-v"]).error !== undefined &&
   "haproxy is not installed: run scripts/install-test-parts.sh";
 
-/** Resolves when it answers on its socket. */
+/** Resolves when HAProxy responds on its socket. */
 export async function startHaproxy(layout: HaproxyLayout): Promise<AsyncDisposable> {
   const child = spawn("haproxy", ["-db", "-f", configPathOf(layout)], { stdio: "ignore" });
   const stop = async () => {

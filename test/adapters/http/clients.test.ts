@@ -31,7 +31,7 @@ async function serve(t: TestContext, listener: RequestListener) {
   return { port, base: `http://${host}:${port}`, connections: () => connections };
 }
 
-/** Takes connections and never says a word. */
+/** Accepts connections and never responds. */
 async function silent(t: TestContext): Promise<number> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
@@ -46,7 +46,7 @@ async function silent(t: TestContext): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** Does not even take connections: a process that stands still, behind a queue that is full. */
+/** Does not even accept connections, like a frozen process whose backlog is full. */
 async function unreachable(t: TestContext): Promise<number> {
   const listen = `require("node:net").createServer().listen({ port: 0, host: "${host}", backlog: 1 }, function () {
     console.log(this.address().port);
@@ -95,7 +95,7 @@ test("a probe passes only with a complete, timely response of status 200 to 399,
     const status = Number(request.url?.slice(1));
     response.writeHead(status);
     if (status === 206)
-      response.write("half"); // and never the rest
+      response.write("half"); // The rest of the body never follows.
     else if (status === 205) response.socket?.destroy();
     else response.end("body");
   });
@@ -212,7 +212,7 @@ test("notices to peers use a persistent connection, and do not wait for an absen
   await peers.sendSeal("eu-west", { member: "pg-b", boot: "b-1", beat: 3, report }, signal);
   assert.deepEqual(handlers.notices, [{ member: "pg-b", boot: "b-1", beat: 3, report }]);
   await assert.rejects(peers.sendSeal("eu-north", { member: "pg-b", boot: "b-1", beat: 3, report }, signal));
-  // One that is no notice is refused, and nobody acts on it.
+  // An invalid notice is rejected, and has no effect.
   await peers.sendSeal("eu-west", { member: "pg-b", boot: "b-1", beat: -1, report }, signal);
   assert.equal(handlers.notices.length, 1);
 });

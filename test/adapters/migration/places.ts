@@ -88,7 +88,7 @@ export const usual: Readonly<Record<string, string>> = {
   "future/thing": "not even JSON",
 };
 
-/** What a whole target holds after `usual` was moved. */
+/** The expected contents of the target after `usual` has been migrated. */
 export const moved: Readonly<Record<string, string>> = {
   ...usual,
   "agent/eu-a": JSON.stringify(agentOf("eu-a")),
@@ -111,7 +111,7 @@ export interface Folder extends AsyncDisposable {
   open(name: string, topology?: string): Promise<Store>;
 }
 
-/** SQLite stores in a folder of their own. */
+/** SQLite stores in their own directory. */
 export function newFolder(): Folder {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-migration-"));
   const stores: Store[] = [];
@@ -128,7 +128,7 @@ export function newFolder(): Folder {
   };
 }
 
-/** A store without a disk, for the thousands of writes at each of which a move is killed. */
+/** An in-memory store, fast enough to kill a migration at each of thousands of writes. */
 export function newMemory(): Store {
   const records = new Map<string, StoredRecord>();
   let revision = 0;
@@ -158,10 +158,10 @@ export function newMemory(): Store {
 
 export class Killed extends Error {}
 
-/** Counts the writes of both stores; the one after the last that may be, and everything later, is as if killed. */
+/** Counts the writes to both stores. After the last allowed one, every call fails as if the process was killed. */
 export interface Fate {
   left: number;
-  /** Whether the last write is done, with nobody left to hear of it. */
+  /** Whether the last write is applied although its response is lost. */
   readonly lastIsDone: boolean;
 }
 

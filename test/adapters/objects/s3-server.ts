@@ -12,14 +12,14 @@ import type { ArchiveBucket } from "../../../src/core/model/topology.ts";
 import { sha256, signForAws } from "../../../src/host/network/aws-signature.ts";
 import { adminKey, isInstalled, s3Program, writerKey } from "./s3-programs.ts";
 
-/** Why tests with a real server cannot run here; empty: they can. */
+/** Why tests with a real server cannot run here, or empty if they can. */
 export const whyNoS3 = isInstalled
   ? ""
   : "the S3 server is not installed: scripts/install-test-parts.sh does it where micromamba is";
 
 /**
- * What happens to a request: `pass` it on, answer with a status, cut the answer in half, delay it, or never answer. `replace`: it reaches the
- * store without its condition, as in a store that knows none.
+ * What happens to a request: `pass` it on, respond with a status, truncate or delay the response,
+ * or never respond. `replace` forwards it without its condition, as if the store had no conditional writes.
  */
 export type Fault = "pass" | "half" | "never" | "slow" | "replace" | number;
 
@@ -31,7 +31,7 @@ export interface S3Server extends AsyncDisposable {
   readonly writeOnlyFile: string;
   /** Decides what happens to each request. */
   disturb(choose: Choice): void;
-  /** Makes a bucket that keeps each object for a day. `destroy` resolves with the status of an attempt to remove one for good. */
+  /** Creates a bucket that locks each object for a day. `destroy` resolves with the status of an attempt to delete one permanently. */
   lockedBucket(): Promise<{ readonly place: ArchiveBucket; destroy(name: string): Promise<number> }>;
 }
 
@@ -78,7 +78,7 @@ export async function startS3(host = "127.0.0.1"): Promise<S3Server> {
       });
     });
     onward.on("error", () => answer.destroy());
-    // Its sender may be killed.
+    // The sender may be killed.
     pipeline(asked, onward, () => undefined);
   };
   const proxy = createServer((asked, answer) => void relay(asked, answer));
@@ -135,7 +135,7 @@ function withoutCondition({ url: path = "", method = "", headers }: IncomingMess
   return { ...signForAws(asked, adminKey), "content-length": headers["content-length"] };
 }
 
-/** The client of the product makes no buckets. `rest`: after the name of the bucket. */
+/** The product's client cannot create buckets. `rest` follows the bucket's name in the URL. */
 function ask({ endpoint, bucket, region }: ArchiveBucket, method: string, rest = "", own = {}, body = "") {
   const url = new URL(`${endpoint}/${bucket}${rest}`);
   const payload = sha256(body);
@@ -165,7 +165,7 @@ async function lock(place: ArchiveBucket) {
 
 async function makeBucket(place: ArchiveBucket): Promise<boolean> {
   const signal = AbortSignal.timeout(2000);
-  // The first object shows that it has room for objects.
+  // A first object proves that the server has space.
   const isMade = await ask(place, "PUT").then(
     ({ ok, status }) => ok || status === 409,
     () => false,

@@ -301,7 +301,7 @@ test("a restore stays on its target's timeline even if a failover follows in the
   assert.deepEqual([...histories.keys()], ["00000002.history"], "the restored data gets number 3");
 });
 
-/** Commits at 2, 3 and 9 s. Data of 2.5 s is prepared at 10 s, and leads from 12 s on. */
+/** Commits at 2, 3 and 9 s. A restore to 2.5 s is prepared at 10 s, and is primary from 12 s on. */
 async function restoredInPlace(place: Objects): Promise<void> {
   const [left, restored] = [new MadeWal(), new MadeWal()];
   for (const wal of [left, restored]) {
@@ -407,7 +407,7 @@ test("RESTORE-7: verification covers the WAL of a history that a restore abandon
   assert.ok(damages.some(({ file }) => file === "000000010000000000000001"));
 });
 
-/** A member's folder, for what only reads its files. */
+/** A member's directory, for code that only reads its files. */
 function memberWith(wal: MadeWal, others: readonly object[] = []): Server {
   const dataDir = mkdtempSync(join(root, "member-"));
   for (const name of ["global", "pg_wal"]) mkdirSync(join(dataDir, name));
@@ -490,7 +490,7 @@ test("a timeline that reuses another timeline's number is abandoned", async () =
     { place, upTo, end: wal.at, timeline: 3, writer },
     within(),
   );
-  // The place has the segment of the other one's fork from that one alone.
+  // The destination has the fork's segment only from the other branch.
   assert.deepEqual(shipped.upTo, { timeline: id, position: segment });
   const empty = { place: placeIn(), upTo: shipped.upTo, end: wal.at, timeline: 3, writer };
   await assert.rejects(

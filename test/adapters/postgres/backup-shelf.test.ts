@@ -14,7 +14,7 @@ import {
 import { FileChecksum, readManifest } from "../../../src/adapters/postgres/backup/manifest.ts";
 import type { StoredBackup } from "../../../src/core/model/database/backup.ts";
 
-/** `passed`, `failed`, `untested`, or `unreadable`; all that is looked at. */
+/** Only the verdict is checked: `passed`, `failed`, `untested` or `unreadable`. */
 type State = "passed" | "failed" | "untested" | "unreadable";
 
 function shelf(states: readonly (readonly [State, testedAt: number])[]): readonly StoredBackup[] {
@@ -117,7 +117,7 @@ test("any alteration or truncation of a manifest is detected", () => {
 });
 
 test("file checksums use the manifest's notation, however the file is chunked", () => {
-  // RFC 3720 appendix B.4 gives 0xE3069283 for "123456789"; a manifest tells its bytes as they lie in memory.
+  // RFC 3720 appendix B.4 gives 0xE3069283 for "123456789". A manifest lists its bytes in memory order.
   const sum = new FileChecksum("CRC32C");
   sum.update(Buffer.from("1234"));
   sum.update(Buffer.from("56789"));

@@ -25,26 +25,26 @@ export interface ClusterPlace {
   readonly binDir: string;
 }
 
-/** What the configuration of the kept primary says. */
+/** The settings in the cached primary's configuration. */
 interface Made {
   readonly root: string;
   readonly port: number;
 }
 
-/** Where such a cluster is kept, or is to be kept; null: nowhere, and each test makes its own. */
+/** The directory that caches such a cluster, or null if each test creates its own. */
 export function keptPlaceOf({ members, binDir }: ClusterPlace): string | null {
   const folder = process.env[clustersFolder];
   if (folder === undefined || process.platform !== "linux") return null;
   return join(folder, [...binDir.split("/").slice(-3), ...members.map(({ name }) => name)].join("-"));
 }
 
-/** Stops the members in order, so that none has less than another, and keeps their data. */
+/** Stops the members in order, so that all have the same WAL, and caches their data. */
 export async function keepCluster(cluster: ClusterPlace, kept: string): Promise<void> {
   for (const { dataDir } of cluster.members) {
     const postmaster = findPostmasterByPidFile(treePathsOf(dataDir));
     if (postmaster) process.kill(postmaster.pid, "SIGINT");
     await until(() => findTree(treePathsOf(dataDir)).length === 0 || undefined, 20, within(30_000));
-    // What PostgreSQL says is the subject of many tests.
+    // Many tests check PostgreSQL's log.
     rmSync(join(`${dataDir}.holdfast`, "postgresql.log"));
   }
   const making = `${kept}.${process.pid}-${basename(cluster.root)}`;
@@ -55,12 +55,12 @@ export async function keepCluster(cluster: ClusterPlace, kept: string): Promise<
   try {
     renameSync(making, kept);
   } catch {
-    // Another file of the run was sooner.
+    // Another test file of this run cached it first.
     rmSync(making, { recursive: true });
   }
 }
 
-/** Puts a copy into the cluster's folder and starts the primary; its standbys can rejoin it. */
+/** Copies the data into the cluster's directory and starts the primary, so that its standbys can rejoin. */
 export async function takeCluster({ root, members, binDir }: ClusterPlace, kept: string): Promise<void> {
   const [primary] = members;
   if (!primary) throw new Error("a cluster has members");
@@ -86,13 +86,13 @@ export async function takeCluster({ root, members, binDir }: ClusterPlace, kept:
   await until(() => isReady(dataDir) || undefined, 20, within(30_000));
 }
 
-/** The last line of postmaster.pid says so. */
+/** The last line of postmaster.pid has the server's state. */
 function isReady(dataDir: string): boolean {
   const file = join(dataDir, "postmaster.pid");
   return existsSync(file) && /^ready\s*$/m.test(readFileSync(file, "utf8"));
 }
 
-/** With its owners, and without a second set of blocks where the file system can do that. */
+/** Preserves the owners, and shares blocks where the file system supports reflinks. */
 async function copy(from: string, to: string): Promise<void> {
   await promisify(execFile)("cp", ["-a", "--reflink=auto", from, to]);
 }

@@ -39,7 +39,7 @@ export async function allInstallations(): Promise<readonly Installation[]> {
       name: `PostgreSQL ${system.found.major} (${system.found.origin})`,
       binDir: system.found.binDir,
     });
-  // With no system to be found, the package is.
+  // Without a system installation, the npm package is used.
   const embedded = await discover({ account, onlyEmbedded: true }, {});
   if (binDir === undefined && embedded.found && embedded.found.binDir !== system.found?.binDir)
     found.push({ name: `PostgreSQL ${embedded.found.major} (embedded)`, binDir: embedded.found.binDir });
@@ -109,7 +109,7 @@ export class Lab implements AsyncDisposable {
       clock,
       binDir: this.#binDir,
       ...change,
-      // What is killed by design would leave its segments in /dev/shm.
+      // Tests kill servers, which would leave their segments in /dev/shm.
       settings: { dynamic_shared_memory_type: "mmap", ...change.settings },
     });
     this.#open.push(database);
@@ -122,7 +122,7 @@ export class Lab implements AsyncDisposable {
 
   /** A primary and its streaming standbys, in the order of their names, waiting for `acknowledgements` of them. */
   async cluster(acknowledgements: number): Promise<readonly Database[]> {
-    // Where a test has prepared folders, what is made of them is its subject.
+    // If a test has prepared the directories, it tests how they are initialized.
     const kept = readdirSync(this.root).length === 0 ? keptPlaceOf(this.#place) : null;
     if (kept !== null && !existsSync(kept)) {
       await using first = await Lab.make(this.#binDir, this.#names);
@@ -136,12 +136,12 @@ export class Lab implements AsyncDisposable {
     return [first, ...rest];
   }
 
-  /** Commits wait for nobody yet. `kept`: where the data is copied from; null: it is made. */
+  /** Commits wait for no standby yet. `kept`: the cached data to copy, or null to create it. */
   async #begin(kept: string | null): Promise<readonly Database[]> {
     if (kept !== null) await takeCluster(this.#place, kept);
     const [first, ...rest] = await Promise.all(this.#names.map((name) => this.open(name)));
     assert.ok(first);
-    // An agent hears at once of the end of a server that it started itself.
+    // An agent notices immediately when a server that it started exits.
     if (kept !== null) ok(await first.restart({ as: "primary" }, within(30_000)));
     else {
       ok(await first.initialize({ epoch: 1 }, within(30_000)));
@@ -152,7 +152,7 @@ export class Lab implements AsyncDisposable {
       const signal = within(60_000);
       const rejoin = () => each.rejoin({ upstream, onProgress: () => undefined }, signal);
       let outcome = await rejoin();
-      // As an agent does, where a busy machine answered too late.
+      // Retries as an agent does, when a busy machine responded too late.
       while (outcome.kind === "unknown" && !signal.aborted) outcome = await rejoin();
       return outcome;
     });
@@ -168,7 +168,7 @@ export class Lab implements AsyncDisposable {
     return { root: this.root, members: this.store.members, binDir: this.#binDir };
   }
 
-  /** `through`: another way to the member than its own address. */
+  /** `through`: an address to use instead of the member's own. */
   async client(name: string, user: "app" | "holdfast" = "app", through?: Address): Promise<Client> {
     const client = new Client({
       ...(through ?? this.member(name).address),
@@ -188,7 +188,7 @@ export class Lab implements AsyncDisposable {
     return { host: join(`${dataDir}.holdfast`, "socket"), port: address.port, user, password, database };
   }
 
-  /** The superuser, whom only the socket lets in. */
+  /** A session of the superuser, which can connect only through the Unix socket. */
   async admin(name: string, database = "orders", options = ""): Promise<Client> {
     const client = new Client({ ...this.wayIn(name, database), options });
     client.on("error", () => undefined);
@@ -205,10 +205,10 @@ export class Lab implements AsyncDisposable {
     rmSync(this.root, { recursive: true, force: true });
   }
 
-  /** A client of the application that writes keys into a table of its own making. */
+  /** An application client that creates a table, and writes keys into it. */
   async writer(name: string): Promise<DatabaseClient> {
     const client = await this.client(name);
-    // WalReceiverSession for first, since making it would wait where nobody acknowledges.
+    // Checks first whether the table exists, because creating it would block while no standby acknowledges.
     const { rows } = await client.query("select to_regclass('written') is not null as exists");
     if (!rows[0].exists) await client.query("create table if not exists written (key text primary key)");
     return {

@@ -28,7 +28,7 @@ export class OldCluster implements AsyncDisposable {
   readonly port: number;
   readonly account: OsUser;
   readonly binaries: Binaries;
-  /** Of Debian's tools; null: it is a plain one. */
+  /** The cluster's name in Debian's tools, or null for a plain cluster. */
   readonly name: string | null;
 
   private constructor(root: string, port: number, account: OsUser, binaries: Binaries, name: string | null) {
@@ -40,9 +40,9 @@ export class OldCluster implements AsyncDisposable {
     this.name = name;
   }
 
-  /** `binDir`: of other programs than the distribution's. */
+  /** `binDir`: programs to use instead of the distribution's. */
   static async make(given = "", binDir?: string): Promise<OldCluster> {
-    // It is killed in the end, and would leave its segments in /dev/shm.
+    // The server is killed at the end, and would leave its segments in /dev/shm.
     const conf = `dynamic_shared_memory_type = mmap\n${given}`;
     const account = findOsUser(undefined);
     const binaries = await findBinaries({ account, ...(binDir !== undefined && { binDir }) });
@@ -117,7 +117,7 @@ export class OldCluster implements AsyncDisposable {
   async crash(): Promise<void> {
     const socketDir = this.name === null ? this.root : "/var/run/postgresql";
     await this.#kill();
-    // They name a process that nobody may have waited for yet.
+    // These files name a process that may not have been reaped yet.
     for (const path of [join(this.dataDir, "postmaster.pid"), join(socketDir, `.s.PGSQL.${this.port}.lock`)])
       rmSync(path, { force: true });
     this.start();
@@ -147,7 +147,7 @@ export class OldCluster implements AsyncDisposable {
     if (this.name !== null) {
       const major = String(this.binaries.major);
       execFileSync("pg_dropcluster", [major, this.name], { stdio: "ignore" });
-      // It leaves what it did not write itself, and the pid file of a server that was killed.
+      // The tool leaves files that it did not write, and the pid file of a killed server.
       rmSync(join("/etc/postgresql", major, this.name), { recursive: true, force: true });
       rmSync(`/var/run/postgresql/${major}-${this.name}.pid`, { force: true });
     }

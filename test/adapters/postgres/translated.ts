@@ -4,12 +4,12 @@ import { chmodSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-/** gettext asks for the variable LANGUAGE in each locale but "C". */
+/** gettext reads the variable LANGUAGE in every locale except "C". */
 export const translated = { lc_messages: "C.UTF-8" } as const;
 
 export class TranslatedPrograms implements Disposable {
   readonly binDir: string;
-  /** Those of the npm package speak English alone. */
+  /** The npm package's programs have only English messages. */
   readonly areTranslated: boolean;
 
   constructor(binDir: string, language: "de" | "ru") {

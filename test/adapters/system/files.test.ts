@@ -69,7 +69,7 @@ test("a token is created once, is readable only by its owner, and matches only i
   assert.equal(isSameToken(token, token), true);
   for (const wrong of ["", token.slice(1), `${token} `, token.toUpperCase()])
     assert.equal(isSameToken(token, wrong), false);
-  // An empty one would let everybody in.
+  // An empty token would admit every client.
   writeFileSync(path, "\n");
   assert.throws(() => loadOrMakeToken(path), { code: "HOLDFAST_SECRET_INVALID" });
 });

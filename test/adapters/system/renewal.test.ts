@@ -21,7 +21,7 @@ test("a running agent serves the certificate that an ACME client has renewed", a
   const authority = await createCa("orders");
   writeFileSync(join(folder, "authority.pem"), authority.certificate);
   const wish = { identity: agentOf("orders", "eu-west"), hosts: ["west.example"] };
-  /** As certbot does: another pair in the same place, and then its hook. */
+  /** Like certbot: replaces the pair in place, and then runs the hook. */
   const renew = async () => {
     const { certificate, key } = await issueLeaf(authority, wish);
     writeFileSync(join(root, "privkey.pem"), key);

@@ -13,7 +13,7 @@ import { certificatesIn } from "../../../src/host/trust/credentials.ts";
 const root = mkdtempSync(join(tmpdir(), "holdfast-secrets-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
-/** Two regions with the same folder, as the guide makes them. */
+/** Two regions with copies of one secrets directory, as in the guide. */
 function regions(name: string): readonly [SecretsDirectory, SecretsDirectory] {
   const [west, north] = ["west", "north"].map((region) => join(root, name, region)) as [string, string];
   const first = new SecretsDirectory(west);
@@ -102,7 +102,7 @@ test("a region interrupted while applying a new signing key completes the change
   assert.equal(north.signingKey.keyId, west.signingKey.keyId);
   assert.deepEqual(Object.keys(JSON.parse(north.trust().trust).keys).length, 2);
   const last = await step(2);
-  // All but the number.
+  // Everything except the number is equal.
   cpSync(join(west.directory, "holdfast.key"), join(north.directory, "holdfast.key"));
   const again = new SecretsDirectory(north.directory);
   assert.equal(again.number, 1);

@@ -13,7 +13,7 @@ import { parseJson } from "../../../src/host/files/json.ts";
 import { readToken } from "../../../src/host/token.ts";
 import { temporaryFolder } from "./temporary-folder.ts";
 
-/** What is wrong -> where and how it is told. Each holds `pw`. */
+/** Each defect -> the location and text of its error. Every input contains `pw`. */
 const faults: readonly (readonly [text: string, told: RegExp])[] = [
   ['{"user": "root",\n "password": "pw",}', /:2:18: remove the comma before "}"$/],
   ['{"user": "root"\n "password": "pw"}', /:2:2: a comma or "}" is missing here$/],

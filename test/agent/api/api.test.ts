@@ -58,7 +58,7 @@ test("/readyz returns 200 to a HEAD request and to a request without a Host head
 test("protected routes reject a missing or wrong token, and public routes need none", async (t) => {
   const { call } = await scene(t);
   for (const [name, route] of Object.entries(routes)) {
-    // Those for people: `people.test.ts`.
+    // `people.test.ts` covers the routes for users.
     if (name in authRoutes) continue;
     const path = route.path.replace(":id", "i1");
     const method = route.method.toUpperCase();
@@ -215,7 +215,7 @@ test("the event stream delivers events, detects disconnects, and does not block 
   await until(() => handlers.listening === 2, "both listen");
   two.destroy();
   await until(() => handlers.listening === 1, "the second has left");
-  // One that sits on an open connection and says nothing.
+  // A client that keeps a connection open and sends nothing.
   const ended = new Promise((resolve) => one.once("close", resolve));
   await api.close();
   await ended;
@@ -309,7 +309,7 @@ interface Schema {
   readonly pattern?: string;
 }
 
-/** The least that a schema allows, as a client would send it that knows nothing else. */
+/** The minimal value that a schema allows, as a client generated from it would send. */
 function leastOf(schema: Schema): unknown {
   if (schema.const !== undefined) return schema.const;
   if (schema.enum) return schema.enum[0];
@@ -351,7 +351,7 @@ test("requests built from the OpenAPI document are accepted, and get only docume
       const refused = await call(method.toUpperCase(), place, { body: { nonsense: true } });
       for (const status of [413, 422]) assert.ok(operation.responses[status], `${method} ${path}: ${status}`);
       assert.ok(operation.responses.default);
-      // Accounts are not kept by this one.
+      // This agent stores no accounts.
       if (refused.status === 404) continue;
       understood += 1;
       assert.equal(refused.status, 422, `${method} ${path}`);

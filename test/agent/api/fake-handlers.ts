@@ -56,7 +56,7 @@ export interface FakeHandlers extends ApiHandlers {
   readonly questions: PeerRequest[];
   readonly notices: SealNotice[];
   readonly records: Map<string, RequestRecord>;
-  /** Listeners to events that have not ended. */
+  /** The event listeners that are still open. */
   listening: number;
 }
 

@@ -16,7 +16,7 @@ interface Schema {
   readonly anyOf?: readonly Schema[];
 }
 
-/** Paths of `value` that the schema says nothing of. */
+/** The paths in `value` that the schema does not describe. */
 function undescribed(schema: Schema, value: unknown, path: string): readonly string[] {
   if (schema.anyOf) {
     const each = schema.anyOf.map((one) => undescribed(one, value, path));

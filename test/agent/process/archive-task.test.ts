@@ -24,11 +24,11 @@ test("a data store with hundreds of roles is archived like any other", async (t)
     place: { name: "disk", to: { kind: "folder", region: "west", path: folder } },
     store: { name: "orders-db", members: [], roles },
   };
-  // An agent has more options than these, such as the agent before it.
+  // A real agent has further options, such as its predecessor.
   const options = { secretsDir: folder, pgBin: undefined, pgUser: undefined, former: {} };
   options.former = options;
   const run = archiveTasks(options);
-  // Only a process that has read its order misses the passwords there.
+  // Only a process that has read its task reports the missing passwords.
   await assert.rejects(
     run(order as unknown as BackUpOrder, AbortSignal.timeout(60_000)),
     /cannot read .+postgres\.json/,

@@ -25,7 +25,7 @@ import { fakeHandlers, statusView } from "../api/fake-handlers.ts";
 import { threeRegions } from "../three-regions.ts";
 
 const dayMs = 86_400_000;
-/** As long as a list of ours holds. */
+/** The validity period of Holdfast's own CRLs. */
 const lifeMs = 3650 * dayMs;
 const root = mkdtempSync(join(tmpdir(), "hf-list-ends-"));
 after(() => rmSync(root, { recursive: true, force: true }));

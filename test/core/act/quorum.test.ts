@@ -6,11 +6,11 @@ import { nextQuorumStep, type QuorumSet, sameSet } from "../../../src/core/act/q
 import type { MemberRef } from "../../../src/core/model/record.ts";
 
 const copies: readonly MemberRef[] = ["a", "b", "c", "d"].flatMap((member) =>
-  // Of each member a first and a rebuilt incarnation: the old one must never stand in for the new.
+  // Each member has an original and a rebuilt incarnation. The old one must never count for the new one.
   [1, 2].map((life) => ({ member, incarnation: `${member}#${life}` })),
 );
 
-/** QUORUM-1 as a question: does waiting for `configured` keep the promise of `published`? */
+/** QUORUM-1: whether waiting for `configured` provides at least what `published` promises. */
 function isAtLeastAsStrong(configured: QuorumSet, published: QuorumSet): boolean {
   if (published.acknowledgements === 0) return true;
   return (
@@ -25,7 +25,7 @@ const quorumSet: fc.Arbitrary<QuorumSet> = fc
     fc.integer({ min: 0, max: standbys.length }).map((acknowledgements) => ({ acknowledgements, standbys })),
   );
 
-/** As the machine does it: one step after the other, until there is none. Each step is told what both are then. */
+/** Runs the steps in sequence, as the machine does. Each step gets the current configured and published sets. */
 function walk(
   start: QuorumSet,
   wanted: QuorumSet,

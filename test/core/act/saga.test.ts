@@ -83,7 +83,7 @@ test("SAGA-3: after the point of no return a failure stops the plan and undoes n
   });
 });
 
-/** A plan whose steps end as `outcomes` say, one after the other. */
+/** Runs a plan whose steps finish with `outcomes`, in order. */
 function drive(outcomes: readonly ("succeeded" | "failed" | "unknown")[]): {
   readonly entries: SagaEntry[];
   readonly end: SagaNext | null;

@@ -8,12 +8,12 @@ import type { TableRule } from "../../../src/core/model/database/active-active.t
 import { Random } from "../../../src/core/model/primitives/random.ts";
 
 export type Step =
-  /** `change`: null removes the row; else what is done to columns. In a row that is not there, all columns get a value. */
+  /** `change`: null deletes the row; otherwise the changes by column. A new row gets a value in every column. */
   | { readonly kind: "write"; readonly region: number; readonly atMs: number; readonly change: Change | null }
-  /** What a region knows leaves it; it is number `n` of the history. */
+  /** A region sends its state, as message `n` of the history. */
   | { readonly kind: "send"; readonly region: number }
   | { readonly kind: "hear"; readonly region: number; readonly sent: number }
-  /** What was not yet on disk is gone. */
+  /** The region loses what was not on disk yet. */
   | { readonly kind: "crash"; readonly region: number };
 
 /** Column -> its new text, `+N` or `-N` for a counter, `+x` or `-x` for an element of a set. */
@@ -65,7 +65,7 @@ export function makeHistory(
       steps.push({ kind: "send", region });
       sent++;
     } else if (dice < 0.95 || !withCrashes) {
-      // Any of them, also twice, and an old one after a new one. Those that are never drawn are lost.
+      // Delivers any message, possibly twice or out of order. Messages that are never drawn are lost.
       if (sent > 0) steps.push({ kind: "hear", region, sent: random.below(sent) });
     } else steps.push({ kind: "crash", region });
   }

@@ -10,7 +10,7 @@ import { write } from "../../../src/core/active-active/write.ts";
 import type { TableRule } from "../../../src/core/model/database/active-active.ts";
 import { type Change, columnsOf, type Step } from "./history.ts";
 
-/** A row in a region, and which writes are in it: bit N for the Nth. */
+/** A row in a region, and the writes that it contains: bit N for the Nth write. */
 interface State {
   readonly row: Row | null;
   readonly knows: number;
@@ -18,7 +18,7 @@ interface State {
   readonly lost: readonly LosingVersion[];
 }
 
-/** What the oracle knows of a write. It never looks at what was joined. */
+/** The oracle's record of a write. The oracle never reads the merged state. */
 interface Write {
   readonly version: Version;
   readonly saw: number;
@@ -93,7 +93,7 @@ export class Model {
     });
     const after = { row: next, knows: knows | (1 << (this.#writes.length - 1)), lost };
     this.#regions[region] = after;
-    // A user's commit takes everything before it to the disk.
+    // A user's commit flushes everything before it.
     this.#durable[region] = after;
   }
 
@@ -104,11 +104,11 @@ export class Model {
       ? mergeRows(this.#rule, mine.row, theirs.row)
       : { row: theirs.row, lost: [] };
     this.#regions[region] = { row, knows, lost: [...mine.lost, ...lost] };
-    // What lost is on disk before anybody hears of the winner from here.
+    // A losing version is on disk before this region sends the winner.
     if (lost.length > 0) this.#durable[region] = this.#regions[region] as State;
   }
 
-  /** Throws where a region ends otherwise than the writes say, or a version vanished. */
+  /** Throws if a region's final state contradicts the writes, or a version has vanished. */
   judge(): void {
     const [first, ...others] = this.#regions;
     for (const { row } of others) assert.deepEqual(row, first?.row, "the regions differ");
@@ -150,7 +150,7 @@ export class Model {
     }
   }
 
-  /** Somebody put it there, and nobody who knew of that has taken it away, or put it there anew. */
+  /** An element is present if a write added it, and no write that knew of that one removed or added it again. */
   #isLeft(element: string, column: string): boolean {
     const writes = this.#writes.map((one) => ({
       ...one,
@@ -217,7 +217,7 @@ export class Model {
   }
 }
 
-/** undefined: nothing can be done there. */
+/** Returns undefined if the step is not applicable. */
 export function valuesAfter(
   rule: TableRule,
   row: Row | null,

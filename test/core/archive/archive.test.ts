@@ -126,7 +126,7 @@ test("a base backup is due at its hour, after a gap, and when a restore would ta
   assert.equal(restoreMsOf(record()), 3000);
   assert.equal(backupDueAfter(record(), noon, { ...policy, restoreWithinMs: 2000 }), noon - 3_600_000);
   assert.equal(restoreMsOf(null), null);
-  // The backup alone takes 2 s: another one each hour would change nothing.
+  // The backup alone takes 2 s to restore, so hourly backups would not help.
   assert.equal(backupDueAfter(record(), noon, { ...policy, restoreWithinMs: 1000 }), lastHour(noon, 2));
 });
 

@@ -27,7 +27,7 @@ function judge(refuse: Refusal, act: Action, on: Subject, more: Partial<Guardrai
   });
 }
 
-/** Refused: the end of the sentence. Empty: it passes. */
+/** The end of the refusal's message, or empty if the action is allowed. */
 const told = (...given: Parameters<typeof judge>) => judge(...given)?.because.replace(/^.*\): /, "") ?? "";
 
 const west = { region: "west", dataStore: storeName };

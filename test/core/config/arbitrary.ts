@@ -21,11 +21,11 @@ const textArb = fc.string({
 
 const shareArb = fc.constantFrom(0, 0.2, 0.5, 1);
 
-/** As a decoder makes them: with the prototype of objects. */
+/** With the ordinary object prototype, as the decoder creates them. */
 const record = <T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }) =>
   fc.record(model, { noNullPrototype: true });
 
-/** Any part of it; without limits of requests where there is a Router, since HAProxy cannot keep them. */
+/** Any subset of the fields. With a Router there are no request limits, because HAProxy cannot enforce them. */
 function trafficArb(
   allow: readonly string[],
   hasRouters: boolean,
@@ -91,7 +91,7 @@ function trafficArb(
   });
 }
 
-/** Any part of it. */
+/** Any subset of the fields. */
 function servingArb(port: number): fc.Arbitrary<EdgeServerSettings> {
   const certificate = record({
     certFile: fc.constantFrom("/tls/a.crt", "/tls/b c.crt"),
@@ -99,7 +99,7 @@ function servingArb(port: number): fc.Arbitrary<EdgeServerSettings> {
   });
   return fc.record(
     {
-      // No fewer connections than that are allowed by any bulkhead that is made here.
+      // Every generated bulkhead allows at least this many connections.
       processes: fc.constantFrom(1, "auto" as const),
       tls: record({
         listen: record({ host: hostArb, port: fc.constant(port) }),
@@ -130,7 +130,7 @@ function servingArb(port: number): fc.Arbitrary<EdgeServerSettings> {
   );
 }
 
-/** Any part of it. */
+/** Any subset of the fields. */
 const postgresArb: fc.Arbitrary<PostgresConfig> = fc.record(
   {
     settings: fc.dictionary(
@@ -191,7 +191,7 @@ const notifierArb: fc.Arbitrary<Notifier> = fc.record(
   },
   { noNullPrototype: true },
 );
-/** null: there is nobody to answer, or nothing to answer with. */
+/** null: no edge serves DNS, or no region may serve a service. */
 function dnsZoneArb({ edges, services }: Pick<Topology, "edges" | "services">): fc.Arbitrary<DnsZone | null> {
   const servers = edges.filter(({ dns }) => dns !== undefined);
   const allowed = [...new Set(services.flatMap(({ allow }) => allow))];
@@ -251,7 +251,7 @@ function dnsZoneArb({ edges, services }: Pick<Topology, "edges" | "services">): 
   );
 }
 
-/** What `gen` makes is shrunk to itself again and again, until the memory is full. */
+/** Values from `gen` shrink to themselves endlessly, until memory runs out. */
 export const topologyArb: fc.Arbitrary<Omit<Topology, "digest">> = fc.noShrink(
   fc.gen().map((gen): Omit<Topology, "digest"> => {
     let port = 2000;

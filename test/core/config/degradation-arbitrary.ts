@@ -11,7 +11,7 @@ export function classesArb(endpoints: readonly string[]): fc.Arbitrary<readonly 
       {
         name: fc.constant(name),
         priority: fc.constantFrom("critical", "standard", "sheddable"),
-        // Never without a condition: none behind it would be reached.
+        // Every class has a condition, because later ones would otherwise be unreachable.
         paths: fc.uniqueArray(fc.constantFrom("/a", "/b/*", "/*.png", "/c/*/d"), { minLength: 1 }),
         methods: fc.uniqueArray(fc.constantFrom("GET", "POST", "PUT"), { minLength: 1 }),
         header: fc.record(
@@ -28,7 +28,7 @@ export function classesArb(endpoints: readonly string[]): fc.Arbitrary<readonly 
     .chain((names) => fc.tuple(...names.map(oneArb)) as fc.Arbitrary<readonly TrafficClass[]>);
 }
 
-/** `null`: none are written. */
+/** `null`: the file has none. */
 export function levelsArb(
   classes: readonly TrafficClass[],
   keepsAnswers: boolean,

@@ -93,7 +93,7 @@ test("a file without classes and levels keeps its digest from before those field
   assert.notEqual(topologyOf(text).digest, topologyOf(edit(text, "saves: 30%", "saves: 31%")).digest);
 });
 
-/** One edit, one problem: the marked text, what is said, what is offered. */
+/** Each edit causes one problem: its marked text, its message and its suggestion. */
 const slips: readonly (readonly [from: string, to: string, mark: string, message: RegExp, hint: RegExp])[] = [
   ["priority: critical", "priority: crtical", "crtical", /found "crtical"/, /did you mean "critical"\?/],
   ["crawlers: refuse", "crawler: refuse", "refuse", /unknown class "crawler"/, /did you mean "crawlers"\?/],

@@ -35,7 +35,7 @@ test("a DNS zone gets its defaults, and a topology without one has no dnsZones",
   );
 });
 
-/** One mistake, one problem: what is said, what is offered. */
+/** Each mistake causes one problem: its message and its suggestion. */
 function check(what: string, from: string, to: string, message: RegExp, hint: RegExp) {
   test(`rejected with its location: ${what}`, () => {
     const compiled = compile(withZone([from, to]));

@@ -14,7 +14,7 @@ const spread = three
     /embedded:\n.*$/m,
     "etcd: { endpoints: [http://10.1.0.5:2379, http://10.2.0.5:2379, http://10.3.0.5:2379] }",
   )
-  // Ports tell the region: 7402, 5421, 8121, 8002.
+  // The ports identify the region: 7402, 5421, 8121, 8002.
   .replaceAll(/127\.0\.0\.1:(740|800|54|64|81)(\d)/g, "10.$2.0.5:$1$2");
 
 function doubtsOf(text: string) {
@@ -285,7 +285,7 @@ test("an unworkable setting is an error, a questionable one is a warning, and ea
 test("working files raise no warning", () => {
   for (const text of [...exampleNames.map(exampleText), spread, limit("/nl"), limit("/nl/"), limit("/")])
     assert.deepEqual(doubtsOf(text), []);
-  // Listeners of an edge are for whoever comes.
+  // An edge's listeners may accept clients from anywhere.
   assert.deepEqual(doubtsOf(spread.replaceAll(/(http|orders-db): 10\.\d\.0\.5/g, "$1: 0.0.0.0")), []);
 });
 

@@ -66,7 +66,7 @@ test("unused edge fields do not affect a file's digest", () => {
   for (const word of Object.keys(servingFields)) assert.ok(!digested.includes(`"${word}":`), word);
 });
 
-/** One line, one problem: the marked text, what is said, what is offered. */
+/** Each line causes one problem: its marked text, its message and its suggestion. */
 function check(line: string, mark: string, message: RegExp, hint: RegExp, text = withEdge(line)) {
   test(`rejected with its location: ${line}`, () => {
     const compiled = compile(text);

@@ -24,7 +24,7 @@ for (const name of exampleNames) {
 }
 
 test("every generated topology matches the JSON Schema", () => {
-  // `__proto__` as a header name is lost on its way through toJS, not through ours.
+  // toJS drops a header named `__proto__`, but our decoder does not.
   fc.assert(
     fc.property(topologyArb, (topology) => assert.ok(fits(writeTopology(topology)))),
     { numRuns: 50 },

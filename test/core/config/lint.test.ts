@@ -24,7 +24,7 @@ function findings(text: string, roundTripMs?: number) {
   return found.map(checkJson);
 }
 
-/** After the edits there is a finding of this code and severity whose sentence reads like this. */
+/** Asserts that the edits cause a finding with this code, severity and text. */
 function check(
   name: string,
   text: string,

@@ -14,7 +14,7 @@ interface Place {
 const etcd =
   "{ etcd: { endpoints: ['http://10.0.0.1:2379', 'http://10.0.0.2:2379', 'http://10.0.0.3:2379'] } }";
 
-/** A region with an edge for each place. */
+/** A region with one edge for each address. */
 function topology(store: string, places: readonly Place[]): string {
   const head = (kind: string, name: string) =>
     `apiVersion: holdfast/v1\nkind: ${kind}\nmetadata: { name: ${name} }\nspec:`;
@@ -39,7 +39,7 @@ test("edges on different hosts may use the same addresses and state directory", 
   const hosts = ["10.0.0.1", "10.0.0.2", "db.example"];
   const places = hosts.map((host) => ({ agent: `${host}:7400`, tcp: "127.0.0.1:5433" }));
   assert.deepEqual(messages(etcd, places), []);
-  // The hosts of the edges themselves tell them apart as well.
+  // The edges' own hosts distinguish them too.
   const behind = hosts.map((host) => ({ agent: "10.0.0.1:7400", admin: `${host}:7480` }));
   assert.deepEqual(messages(etcd, behind), [
     "the address 10.0.0.1:7400 is used twice",

@@ -18,7 +18,7 @@ function problemsOf(text: string): readonly Told[] {
     : compiled.problems.map(({ line, message, hint }) => ({ line, message, hint }));
 }
 
-/** One edit of the example; what is told stands in the line that was edited. */
+/** Each case is one edit of the example. The problem must be reported at the edited line. */
 const slips: readonly (readonly [name: string, from: string, to: string, message: RegExp, hint: RegExp])[] = [
   ["quotes as a page's source has them", "mode: auto", "mode: &quot;auto&quot;", /quotes, dashes/, /" or '/],
   [
@@ -295,6 +295,6 @@ test("a file with 20,000 keys and aliases compiles in a few seconds of CPU", () 
   const before = process.cpuUsage();
   assert.equal(Object.keys(topologyOf(text).regions[0]?.failureDomains ?? {}).length, count + 1);
   const { user, system } = process.cpuUsage(before);
-  // 0.5 s; when each key was compared with all before it, 4 s, and each alias looked for from the top, minutes.
+  // This takes 0.5 s. Quadratic key comparison took 4 s, and searching each alias from the top took minutes.
   assert.ok(user + system < 3_000_000, `${(user + system) / 1e6} s of CPU`);
 });

@@ -69,7 +69,7 @@ test("the digest ignores comments, layout, defaults and the file's directory, an
   assert.notEqual(topologyOf(edit(three, "rto: 15s", "rto: 16s")).digest, digest);
 });
 
-/** One edit, one problem: where its mark stands (the marked text), what is said, what is offered. */
+/** Each edit causes one problem: its marked text, its message and its suggestion. */
 function check(
   name: string,
   text: string,
@@ -448,7 +448,7 @@ test("every topology round-trips through writing and compiling", () => {
   fc.assert(
     fc.property(topologyArb, (topology) => {
       const { digest: _, ...compiled } = topologyOf(writeTopology(topology, "a comment\nof two lines"));
-      // Which regions may serve is a set, in the order of the regions.
+      // The allowed regions are a set, in the topology's order.
       assert.deepEqual(compiled, topology);
     }),
     { numRuns: isThorough ? 200 : 50 },

@@ -32,13 +32,13 @@ export function topologyOf(text: string): Topology {
   );
 }
 
-/** Replaces the first `from`, which must be there: an edit that does nothing proves nothing. */
+/** Replaces the first `from`, which must exist: an edit without effect would prove nothing. */
 export function edit(text: string, from: string, to: string): string {
   if (!text.includes(from)) throw new Error(`not in the text: ${from}`);
   return text.replace(from, () => to);
 }
 
-/** Takes out the document that bears this name. */
+/** Removes the document with this name. */
 export function dropDocument(text: string, name: string): string {
   const documents = text.split("---\n");
   const left = documents.filter((document) => !document.includes(`metadata:\n  name: ${name}\n`));

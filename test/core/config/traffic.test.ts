@@ -100,7 +100,7 @@ test("sovereignty limits compile to the regions that may serve the service", () 
     "    limits:",
     ...limits.map((line) => `      ${line}`),
   );
-  // A third endpoint stands where the service may not be.
+  // A third endpoint is in a region that the service may not use.
   const narrowed = edit(
     text,
     '    - { region: eu-north, url: "http://127.0.0.1:8003", healthPath: /healthz }\n',

@@ -65,7 +65,7 @@ function document(kind: KindName, name: string, spec: object): string {
   );
 }
 
-/** `yaml` writes blank lines as a block without a width, in which their spaces are lost. */
+/** `yaml` writes blank lines as a block without an indentation indicator, which loses their spaces. */
 function writtenBody(text: string): string | Scalar {
   if (/\S/.test(text)) return text;
   return Object.assign(new Scalar(text), { type: Scalar.QUOTE_DOUBLE });

@@ -176,7 +176,7 @@ test("a more advanced standby that cannot take over does not block a proof that 
 });
 
 test("PROOF-7: a standby that was rolled back below its flush position is no evidence", () => {
-  // The last write, at 100, was on `a` alone. Then the primary was lost, and `a` came back from a snapshot of its host.
+  // The last write, at 100, was only on `a`. Then the primary was lost, and `a` was restored from a snapshot of its host.
   const standbys = [
     { ...copy("a"), flushed: 95 },
     { ...copy("b"), flushed: 90 },

@@ -24,7 +24,7 @@ const questionArb = fc
   .tuple(nameArb, fc.constantFrom(...Object.values(types)), fc.option(fc.record({ options: bytes(40) })))
   .map(([name, type, edns]) => ask(name === "" ? "com" : name, type, { edns }));
 
-/** Some bytes replaced, cut off, or repeated. */
+/** Replaces, truncates or repeats some bytes. */
 const hostileArb = fc.oneof(
   bytes(80),
   fc
@@ -102,7 +102,7 @@ test("DNS names round-trip through formatting and parsing, and their order is co
     .array(label, { maxLength: 4 })
     .map((labels) => labels.map((each) => String.fromCharCode(each.length) + each.toLowerCase()).join(""))
     .map((labels) => `${labels}\0`)
-    // Of ASCII only letters have a case here.
+    // Only ASCII letters are case-insensitive here.
     .filter((wire) => !/[\xc0-\xff]/.test(wire));
   fc.assert(
     fc.property(name, name, (one, other) => {

@@ -63,7 +63,7 @@ test("a region with an unreachable edge is returned last, but secondaries follow
   const addresses = (served: Served) =>
     told(served, "www.shop.example.com", types.A).answers.map((each) => show(each));
   assert.deepEqual(addresses(shut("west")), ["www.shop.example.com. 2 A 192.0.2.2"]);
-  // A standby that is open comes before an active one that is not.
+  // An undrained standby ranks before a drained active region.
   assert.deepEqual(addresses(shut("west", "central")), ["www.shop.example.com. 2 A 192.0.2.3"]);
   assert.equal(addresses(shut("west", "central", "east")).length, 2);
   // An isolated edge reaches no other region, and has withdrawn its own.
@@ -123,7 +123,7 @@ test("the zone apex points to the service alongside its SOA, NS and MX records",
 test("CNAME chains are followed within the zone, and stop at its boundary or at a loop", () => {
   assert.deepEqual(answersTo("alias", types.A).length, 3);
   assert.deepEqual(answersTo("abroad", types.A), ["abroad.shop.example.com. 3600 CNAME www.example.org."]);
-  // Each once, and the resolver sees the circle.
+  // Each record appears once, so the resolver detects the loop.
   assert.equal(answersTo("circle", types.A).length, 2);
 });
 
@@ -263,7 +263,7 @@ for (const [what, asked, code, hasOpt] of probes)
     assert.equal(answer.code, code);
     assert.equal(answer.opt !== null, hasOpt);
     assert.equal(answer.answers.length, code === rcodes.NOERROR ? 1 : 0);
-    // Unknown flags are not sent back, the version is ours, and the wish for signatures is repeated.
+    // Unknown flags are not echoed, the version is the server's, and the DO bit is copied.
     if (answer.opt) assert.equal(answer.opt.ttl & 0xffffff, (asked.edns?.flags ?? 0) & 0x8000);
   });
 

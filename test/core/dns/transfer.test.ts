@@ -110,7 +110,7 @@ test("TSIG accepts only an unmodified, timely message with the right key", () =>
     assert.ok(reading.kind === "query");
     const proof = verifyQuery(text, reading.query, keys, now, hmac);
     if (proof.kind === "valid") return "valid";
-    // The error stands four bytes before the end, or ten where the server tells its time.
+    // The error code is four bytes before the end, or ten if the server includes its time.
     return read(proof.answer(ask(domain, types.SOA))).additional.length === 1 ? "invalid" : "mute";
   };
   assert.equal(judge(message, [key]), "valid");

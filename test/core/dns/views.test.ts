@@ -41,7 +41,7 @@ test("the client subnet takes precedence over the resolver's address, and the sc
     addresses: ["192.0.2.1"],
     scope: 15,
   });
-  // Whoever hides its clients is answered by its own address, for everybody.
+  // A resolver that hides its clients' subnet is located by its own address, with a global scope.
   assert.deepEqual(addressesFor(served, "10.1.2.3", subnet(0)), { addresses: ["192.0.2.2"], scope: 0 });
 });
 

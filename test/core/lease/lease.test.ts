@@ -37,7 +37,7 @@ test("LEASE-1: whatever the delay and the drift, the fence comes before the firs
       fc.double({ min: 0, max: 60_000, noNaN: true }),
       fc.double({ min: -1, max: 1, noNaN: true }),
       (chosen, sentAt, delayMs, apart) => {
-        // Both run by world time; the observer's clock is faster than the holder's by up to the assumed drift.
+        // Both clocks derive from real time. The observer's is faster than the holder's by up to the assumed drift.
         const rate = 1 + apart * chosen.maxClockDriftRatio;
         const stopAt = holderDeadlines(sentAt, chosen).stopAt;
         const receivedAt = sentAt + delayMs;

@@ -9,7 +9,7 @@ import { compile, facts, topology } from "../traffic/tables.ts";
 
 const west: Drain = { region: "west", service: null, percent: 100, number: 0 };
 
-/** `carries`: requests a second that each region can serve. */
+/** `carries`: the requests per second that each region can serve. */
 function decide(
   carries: number,
   demandRps: number,

@@ -40,7 +40,7 @@ test("an unreachable member's last report does not keep a coupled setting high (
     return minimumSettingsFor("pg-central", reachableReports(context, { ...store, lease }))?.max_connections;
   };
   assert.equal(neededAfter(60_000, "north", "pg-west"), 100);
-  // An agent that is upgraded, and the primary, whose PostgreSQL runs without its agent.
+  // An agent is upgraded, while the primary's PostgreSQL keeps running without it.
   assert.equal(neededAfter(5000, "north", "pg-west"), 300);
   assert.equal(neededAfter(60_000, "north", "pg-north"), 300);
 });

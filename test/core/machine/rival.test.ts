@@ -8,7 +8,7 @@ import {
 import { recordKeys } from "../../../src/core/model/record.ts";
 import { agentRecord } from "../parts/member.ts";
 
-/** What an agent finds in the records of `region` that `boots` have written, one after the other. */
+/** The rivals that an agent detects in the records that `boots` wrote for `region`, in order. */
 function foundBy(boot: string, boots: readonly string[], region = "west"): readonly DuplicateAgent[] {
   const watch = createDuplicateAgentWatch("west", boot);
   return boots.map((writer, index) => watch(recordOf(region, writer, index), boots.length));

@@ -9,7 +9,7 @@ import {
 } from "../../../src/core/model/shutdown-blockers.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 
-/** A primary and its standbys, one a region, and a witness. */
+/** A primary and its standbys, one per region, and a witness. */
 function viewOf(regions: readonly string[], inMaintenance: readonly string[]): StatusView {
   const members = regions.map((region) => ({ name: `pg-${region}`, region, streaming: true }));
   return {

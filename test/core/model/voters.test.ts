@@ -47,7 +47,7 @@ test("a majority is the smallest number above half", () => {
 test("a promise quorum and a vote quorum share a region, even with different topologies", () => {
   fc.assert(
     fc.property(some, some, some, some, (ofHolder, ofClaimer, promising, voting) => {
-      // The holder counts by its own file, and its renewals name those (VOTER-2).
+      // The holder uses the voters of its own file, and its renewals list them (VOTER-2).
       const record = { voters: votersOf(fileOf(ofHolder)) };
       const promised = votersOf(fileOf(ofHolder)).filter((name) => promising.includes(name));
       const voters = votersOn(record, fileOf(ofClaimer)).flat();

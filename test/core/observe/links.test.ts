@@ -12,7 +12,7 @@ import {
 
 const regions = ["west", "central", "north"];
 
-/** `lost`: "west -> north" -> per cent; all else is well. */
+/** `lost`: "west -> north" -> the loss in percent. All other links are healthy. */
 function matrix(lost: Readonly<Record<string, number>>, without: readonly string[] = []) {
   const rows = new Map<string, LinkMeasurements>();
   for (const to of regions)

@@ -11,16 +11,16 @@ import type { VersionInfo } from "../../../src/core/model/version.ts";
 import { plainShape, type Shape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 
 export interface ToldAgent {
-  /** When it was last told something. */
+  /** The time of its last event. */
   readonly at: InstantMs;
   readonly state: AgentState;
-  /** What it waits for, as its status says; empty: nothing. */
+  /** What it waits for, as its status reports it, or empty. */
   readonly holding: string;
-  /** What it orders. */
+  /** The commands that it returned. */
   tell(body: AgentEventBody): readonly Command[];
-  /** Lets time pass. */
+  /** Advances the clock. */
   wait(spanMs: SpanMs): void;
-  /** Tells what a look at `member`, begun five milliseconds before, has found. */
+  /** Delivers an inspection of `member` that began five milliseconds earlier. */
   look(member: MemberName, seen: MemberInspection): readonly Command[];
 }
 

@@ -6,7 +6,7 @@ import { committedLease } from "./lease.ts";
 
 const { epoch } = committedLease;
 
-/** A standby that streams, as its agent sees it. */
+/** An inspection of a streaming standby. */
 export function inspectionOf(incarnation: string, more: Partial<MemberInspection> = {}): MemberInspection {
   return {
     state: "standby",
@@ -27,7 +27,7 @@ export function inspectionOf(incarnation: string, more: Partial<MemberInspection
   };
 }
 
-/** A primary that leads `committedLease`: both standbys stream, and one of them must acknowledge. */
+/** The primary of `committedLease`. Both standbys stream, and commits wait for one of them. */
 export function leadingInspection(more: Partial<MemberInspection> = {}): MemberInspection {
   const standbys = ["pg-central", "pg-east"];
   return inspectionOf("w#1", {
@@ -41,7 +41,7 @@ export function leadingInspection(more: Partial<MemberInspection> = {}): MemberI
   });
 }
 
-/** The same as its agent tells it. */
+/** The same, as its agent reports it. */
 export function reportOn(incarnation: string, more: Partial<MemberReport> = {}): MemberReport {
   return {
     state: "standby",

@@ -28,7 +28,7 @@ import { led, lost, regions, shop, whole } from "./worlds.ts";
 const pager: Notifier = { name: "pager", urgency: "page", to: { kind: "slack", urlFile: "/a" } };
 const chat: Notifier = { ...pager, name: "chat", urgency: "look" };
 
-/** What stands, second by second; every message arrives at once unless `isLost`. */
+/** Plays the conditions second by second. Every notification arrives immediately, unless `isLost`. */
 class World {
   now = 1_000_000;
   record: AlertRecord | null = null;
@@ -36,18 +36,18 @@ class World {
   isLost = false;
   view: StatusView = statusView;
   notifiers: readonly Notifier[] = [pager, chat];
-  /** How long a condition has stood when it becomes worth a message. */
+  /** How long a condition must last before it causes a notification. */
   unchangedMs = 0;
   readonly #since = new Map<string, number>();
 
-  /** Region of a condition that its loss explains. */
+  /** The region whose loss explains the condition. */
   readonly within: Record<string, string> = {};
   says = "is wrong";
 
   tick(standing: Readonly<Record<string, Urgency>>, seconds = 1): void {
     for (let second = 0; second < seconds; second++) {
       this.now += 1000;
-      // Since when it is as urgent as now.
+      // When it reached its current urgency.
       const known = (key: string) => `${key} ${standing[key]}`;
       for (const key of this.#since.keys())
         if (!Object.keys(standing).some((one) => known(one) === key)) this.#since.delete(key);
@@ -189,7 +189,7 @@ test("an acknowledgement covers existing conditions, but not later ones", () => 
   const alerts = world.sent.filter(({ id }) => id.includes("-pager-")).map(({ alert }) => alert);
   assert.deepEqual(alerts, [undefined, undefined, 2]);
 
-  // Seconds after somebody took it on, but customers are hurt by it.
+  // This comes seconds after the acknowledgement, but it affects users.
   acknowledge();
   world.tick({ ...disk, "region-silent/east": "page" });
   world.tick({ ...disk, "region-silent/east": "page", "writes-stopped/orders": "page" }, 5);
@@ -225,7 +225,7 @@ test("a consequence of a lost region sends no second notification", () => {
   world.tick({ "region-silent/west": "page" }, 61);
   world.tick({ "region-silent/west": "page", "unprotected/orders": "page" }, 70);
   assert.deepEqual(world.to("pager"), ["opened"]);
-  // It stays when the region is back: then it is a trouble of its own.
+  // It persists after the region has returned, and then counts as a separate problem.
   delete world.within["unprotected/orders"];
   world.tick({ "unprotected/orders": "page" }, 70);
   world.tick({ "unprotected/orders": "page", "unprotected/users": "page" }, 70);
@@ -257,7 +257,7 @@ test("a consequence of a lost region does not reopen an acknowledged alert", () 
   world.tick({ "region-silent/west": "page", "unprotected/orders": "page" }, 70);
   assert.equal(world.record?.acknowledged?.by, "lead");
   assert.equal(world.sent.at(-1)?.alert, undefined);
-  // The list of conditions of this world's view is empty: customers are served.
+  // This status has no conditions, so users are served.
   assert.match(world.sent.at(-1)?.title ?? "", /^shop: customers are served: unprotected\/orders is wrong/);
 });
 
@@ -433,7 +433,7 @@ test("the summary updates when a nearly full disk becomes full, without paging a
   world.says = "is full";
   world.tick({ "disk/pg-west": "page" }, 70);
   assert.equal(world.record && alertSummaryOf(world.record).text, "disk/pg-west is full");
-  // PagerDuty names the alarm by its first title when somebody acknowledges it there.
+  // An acknowledgement from PagerDuty names the alert by its first title.
   assert.equal(world.record?.conditions["disk/pg-west"]?.text, "disk/pg-west is wrong");
   assert.deepEqual(world.to("pager"), ["opened"]);
 });

@@ -104,7 +104,7 @@ test("an incident's evidence has its objectives, its current findings and its au
 
 test("without a service, the evidence has no RTO objective", () => {
   const entries = audit(["incident/orders-db-2", incident("failover", 2, march)]);
-  // As JSON has it: the strictest of none is infinite.
+  // A JSON round trip, because the strictest of no objectives is infinite.
   const kept = entries.map((one) => ({ ...one, evidence: { ...one.evidence, rtoMs: null as never } }));
   const [first] = evidenceOf(kept, year);
   assert.deepEqual(

@@ -32,7 +32,7 @@ const handedOver = (more = {}) => {
   return { ...whole, dataStores: [{ ...led, members: [...led.members, former] }] };
 };
 
-/** The primary's disk takes nothing any more. `copy`: of the other member. */
+/** The primary's disk is full. `copy`: overrides for the other member. */
 const full = (copy = {}) => ({
   ...led,
   stalled: "the disk of pg-east is full",
@@ -43,7 +43,7 @@ const full = (copy = {}) => ({
   ),
 });
 
-/** Nobody leads, and a service answers in the west, unless `more` says otherwise. */
+/** There is no primary, and a service responds in west, unless `more` overrides that. */
 const reading = (more: Partial<ServiceView> = {}): StatusView => ({
   ...whole,
   dataStores: [unled],
@@ -52,7 +52,7 @@ const reading = (more: Partial<ServiceView> = {}): StatusView => ({
   ],
 });
 
-/** Sentence -> where it is said, and where it would be false. */
+/** Statement -> a status in which it appears, and statuses in which it would be false. */
 const worlds: Readonly<Record<string, readonly [StatusView, ...(readonly StatusView[])]>> = {
   "Customers are served": [
     whole,

@@ -108,7 +108,7 @@ function drill(failure: string, daysAgo: number, outcome: DrillRecord["outcome"]
   };
 }
 
-/** All regions ask for `rps` each and serve themselves. Each has carried half of 210 once, when another one was drained. */
+/** Each region serves its own `rps`. Each has once served half of 210, while another one was drained. */
 function demandOf(rps: number, since = 0): readonly DemandRecord[] {
   return ["west", "central", "east"].map((region) => ({
     schema: 1,
@@ -134,7 +134,7 @@ const archive = {
   proof: { at: now - 2 * dayMs, problem: "" },
 };
 
-/** A chronicle begins half a renewal, 500 ms, before the average fault. */
+/** An incident timeline begins half a renewal, 500 ms, before the average fault. */
 const proven: ReadinessFacts = {
   topology,
   view,
@@ -283,7 +283,7 @@ test("a drill result expires with time, and sooner after a change of version or 
   );
 });
 
-/** A hundred days, of which `dayOf` says what was asked of each region and what west held. */
+/** A hundred days of history. `dayOf` gives each region's demand, and the data size in west. */
 function withDays(
   dayOf: (daysAgo: number) => readonly [rps: number, bytes: number],
 ): readonly DemandRecord[] {

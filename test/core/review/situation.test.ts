@@ -24,7 +24,7 @@ test("a healthy installation needs no action, and computes no loss forecast", ()
 
 test("after a successful failover, the lost host can wait until morning, and the next risk is named", () => {
   const { you, now, byItself, byMorning, until } = about(lost);
-  // That nobody could take over follows from the host.
+  // The lost host explains why no standby could take over.
   assert.deepEqual([you, now, byMorning.length], ["rest", [], 1]);
   assert.deepEqual(byItself, ["west rejoins once its agent runs and is reachable"]);
   assert.match(byMorning[0]?.advice ?? "", /its host, west\.example/);

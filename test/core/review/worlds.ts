@@ -52,13 +52,13 @@ export const store: DataStoreView = {
 export const regions = [region("west"), region("east"), region("north")];
 export const whole = { ...statusView, dataStores: [{ ...store, members: store.members.slice(1) }], regions };
 export const unprotected = { region: null, needs: "repair", text: "no member can take over" } as const;
-/** West is gone, and nobody could take over from east. */
+/** West is lost, and no standby could take over from east. */
 export const lost = {
   ...whole,
   dataStores: whole.dataStores.map((one) => ({ ...one, takeover: unprotected })),
   regions: [region("west", { agentAlive: false, beatMsAgo: 90_000 }), ...regions.slice(1)],
 };
-/** A service that east does not reach in the west. */
+/** A service in west that east cannot reach. */
 export const shop: ServiceView = {
   name: "shop",
   mode: "rw",
@@ -76,5 +76,5 @@ export const outlook = (): OutlookView => ({
   ],
 });
 export const about = (view: StatusView) => summarizeSituation(view, outlook);
-/** The data store while all is well. */
+/** The healthy data store. */
 export const led = whole.dataStores[0] as DataStoreView;

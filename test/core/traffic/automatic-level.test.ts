@@ -27,7 +27,7 @@ const load = (offeredRps: number, capacityShareRps: number | null, rejected = 0)
   rejected,
 });
 
-/** One look a second; the level after each. */
+/** Takes one sample a second, and returns the level after each. */
 function run(
   seconds: number,
   sightAt: (second: number, level: number) => LoadSample,
@@ -89,7 +89,7 @@ test("after an overload, the level falls one step per cooldown", () => {
 });
 
 test("the level does not fall if the load would barely fit the level below", () => {
-  // 1000 needs level 1 of 720; a tenth must stay free before it is given back.
+  // A load of 1000 needs level 1 at a capacity of 720. A tenth must be free before the level drops.
   const taken = run(200, (second) => (second < 2 ? load(1000, 720) : load(700, 720)));
   assert.equal(taken.at(-1), 1);
   assert.equal(run(200, (second) => (second < 2 ? load(1000, 720) : load(640, 720))).at(-1), 0);
@@ -116,12 +116,12 @@ test("DEGRADE-1: the level stays within its limit, and falls one step at a time"
 
 test("DEGRADE-3: under steady load the level settles, even with wrong capacity estimates", () => {
   fc.assert(
-    // `helps`: the level from which on there is room in truth.
+    // `helps`: the lowest level at which the capacity really suffices.
     fc.property(fc.integer({ min: 1, max: 3 }), fc.integer({ min: 20, max: 100 }), (helps, rejected) => {
       const taken = run(7200, (_second, level) => load(100, null, level < helps ? rejected : 0));
       const changesIn = (from: number, to: number) =>
         taken.slice(from, to).filter((level, at, all) => at > 0 && level !== all[at - 1]).length;
-      // One to and fro in the longest calm and the look that finds out.
+      // At most one oscillation per longest calm period, plus the sample that detects it.
       assert.ok(
         changesIn(3600, 7200) <= 2 * Math.ceil(3_600_000 / automaticRules.cooldownMaxMs),
         `${changesIn(3600, 7200)}`,

@@ -31,7 +31,7 @@ const trial = (percent: number, version = "2"): CanaryRelease => ({
 const tableWith = (canaries: readonly CanaryRelease[], more: Partial<RoutingFacts> = {}) =>
   compile({ topology: two, previous: compile({ topology: two }), facts: { ...facts, ...more, canaries } });
 
-/** Of 1000 requests at an edge of `ownRegion`: how many go to each address. */
+/** Sends 1000 requests at an edge of `ownRegion`, and counts them by address. */
 function sharesOf(
   table: RoutingTable,
   {

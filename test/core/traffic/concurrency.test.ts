@@ -12,7 +12,7 @@ import {
 import { serve } from "./pool.ts";
 
 const twentyMs = { workers: 16, serviceMs: () => 20 };
-/** What it takes without a queue: 800 a second. */
+/** Its capacity without queueing: 800 a second. */
 const easy = { fromMs: 0, forMs: 5000, perSecond: 200, priority: "standard" } as const;
 
 test("an idle upstream's limit is unchanged, and a fast, busy upstream's limit grows with demand", () => {
@@ -41,7 +41,7 @@ test("at three times the capacity, higher priorities are admitted and the upstre
   // 0.4 of the capacity critical, 0.4 standard, and 2.2 sheddable.
   const priority = (n: number) => (n % 15 < 2 ? "critical" : n % 15 < 4 ? "standard" : "sheddable");
   const after = serve(before.limit, twentyMs, { fromMs: 5000, forMs: 120_000, perSecond: 2400, priority });
-  // Of what finds no room an edge holds all but the sheddable, for some milliseconds.
+  // At the limit, an edge holds all but sheddable requests for some milliseconds.
   assert.ok(after.refusedBy.critical <= 0.003 * 320 * 120, `critical: ${after.refusedBy.critical}`);
   assert.ok(after.refusedBy.standard <= 0.02 * 320 * 120, `standard: ${after.refusedBy.standard}`);
   assert.ok(0.97 * 800 * 120 <= after.answered, `${after.answered} answers`);
@@ -57,7 +57,7 @@ test("trials correct a baseline that was learned during an overload", () => {
 });
 
 test("a few slow workers keep responding, because no queue outlasts the clients' timeout", () => {
-  // Two sessions to a database whose commits took 5 ms, and take 300.
+  // Two sessions to a database whose commits slow down from 5 ms to 300 ms.
   const quick = { workers: 2, serviceMs: () => 5 };
   const before = serve(initialLimit, quick, { ...easy, perSecond: 40 });
   const slow = { workers: 2, serviceMs: () => 300 };
@@ -73,7 +73,7 @@ test("a few slow workers keep responding, because no queue outlasts the clients'
 test("the limit recovers for a service that became slower without losing concurrency", () => {
   const before = serve(initialLimit, { workers: 1000, serviceMs: () => 20 }, easy);
   const slower = { workers: 1000, serviceMs: () => 200 };
-  // 200 under way at once, all the time.
+  // 200 requests are always in flight.
   const load = { ...easy, fromMs: 5000, perSecond: 1000 };
   const after = serve(before.limit, slower, { ...load, forMs: 30_000 });
   const later = serve(after.limit, slower, { ...load, fromMs: 35_000, forMs: 10_000 });

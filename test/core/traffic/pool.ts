@@ -10,7 +10,7 @@ type Priority = Parameters<typeof isWithinLimit>[2];
 
 export interface Pool {
   readonly workers: number;
-  /** What the n-th request takes of a worker. */
+  /** The worker time that the n-th request needs. */
   readonly serviceMs: (n: number) => number;
 }
 
@@ -19,12 +19,12 @@ export interface Served {
   readonly answered: number;
   readonly refused: number;
   readonly refusedBy: Readonly<Record<Priority, number>>;
-  /** Mean and longest of the last second. */
+  /** The mean and maximum of the last second. */
   readonly meanMs: number;
   readonly longestMs: number;
 }
 
-/** From `fromMs` on, for `forMs`, in a pool that is empty at first. */
+/** Simulates `forMs` from `fromMs` on, starting with an empty pool. */
 export function serve(
   from: ConcurrencyLimit,
   pool: Pool,
@@ -32,9 +32,9 @@ export function serve(
     readonly fromMs: number;
     readonly forMs: number;
     readonly perSecond: number;
-    /** Of the n-th request, or of all. */
+    /** For the n-th request, or for all. */
     readonly priority: Priority | ((n: number) => Priority);
-    /** A try is given up after so long; the worker does it all the same. */
+    /** An attempt times out after this long, but the worker still completes it. */
     readonly patienceMs?: number;
   },
 ): Served {

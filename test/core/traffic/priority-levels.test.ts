@@ -24,7 +24,7 @@ function candidate(
   return { upstream, target, state: "active", hash: hashOf(upstream), isEjected: false, ramp: 1, ...more };
 }
 
-/** Draws at `points` ^ 3 points evenly over [0, 1)^3: who gets which share. */
+/** Draws `points` ^ 3 points evenly over [0, 1)^3, and returns each target's share. */
 function shares(
   candidates: readonly Candidate<string>[],
   rules: RankingRules,
@@ -35,7 +35,7 @@ function shares(
   const got: Record<string, number> = {};
   for (let n = 0; n < points ** 3; n++) {
     const asked = [n % points, Math.floor(n / points) % points, Math.floor(n / points ** 2)];
-    // Of one level only two numbers are asked for, or one: those that vary fastest.
+    // A single level uses only one or two numbers, so those vary fastest.
     const chance = () => ((asked.shift() ?? 0) + 0.5) / points;
     const upstream = cost ? pickCheaperOfTwo(arrangement, chance, cost) : pickByWeight(arrangement, chance);
     if (upstream !== null) got[upstream] = (got[upstream] ?? 0) + 1 / points ** 3;
@@ -95,7 +95,7 @@ test("the local region is preferred by weight, ejected upstreams get nothing, an
   assert.deepEqual(shares([...ill, ...rest], defaultRankingRules), { c: 1 });
   assert.deepEqual(shares([...ill, rest[1]!], defaultRankingRules), { e: 1 });
   assert.deepEqual(shares(ill, defaultRankingRules), { w1: 0.25, w2: 0.75 }, "TABLE-5");
-  // A full region is no reason to try one that is dead.
+  // A full region is no reason to try a dead one.
   assert.deepEqual(rankUpstreams([...ill, ...rest], defaultRankingRules).spill, ["c", "e"]);
   assert.deepEqual(rankUpstreams(ill, defaultRankingRules).spill, ["w1", "w2"]);
   assert.deepEqual(shares([ill[1]!, west[0]!, ...rest], envoy), { w1: 0.35, c: 0.65 }, "a quarter is left");
@@ -151,7 +151,7 @@ test("when a region leaves, only its own keys move, and they return with it", ()
         fleet.map((each) => (each === gone ? { ...each, isEjected: true } : each)),
         envoy,
       );
-      // In another order, as another edge would have it.
+      // Another edge may list them in another order.
       const again = rankUpstreams([...fleet].reverse(), envoy);
       for (const key of keys.map(hashOf)) {
         const owner = pickByHash(before, key, anyone);

@@ -41,7 +41,7 @@ test("canonical JSON is identical for equal values, in any key order", () => {
     fc.property(fc.dictionary(fc.string(), fc.jsonValue()), (value) => {
       const reversed = Object.fromEntries(Object.entries(value).reverse());
       assert.equal(canonicalJson(reversed), canonicalJson(value));
-      // What lies in order takes a shorter way to the same text.
+      // Sorted input takes the fast path to the same text.
       assert.equal(canonicalJson(inCanonicalOrder(value)), canonicalJson(reversed));
       assert.deepEqual(
         JSON.parse(JSON.stringify(inCanonicalOrder(value))),

@@ -41,10 +41,10 @@ test("a header, host, path or network restricts the regions that may serve a req
     [{ client: "10.2.255.1" }, ["west"]],
     [{ client: "::ffff:10.2.0.1" }, ["west"]],
     [{ client: "10.3.0.1" }, null],
-    // Nobody may be where two limits have nothing in common.
+    // If two limits have no region in common, no region is allowed.
     [{ headers: ["x-tenant", "bolt"], host: "eu.example" }, []],
     [{ headers: ["x-tenant", "acme"], client: "10.2.0.1" }, ["west"]],
-    // A second value takes nothing back.
+    // A second value removes no restriction.
     [{ headers: ["x-tenant", "acme", "x-tenant", "other"] }, west],
   ];
   for (const [request, expected] of rows)
@@ -94,7 +94,7 @@ test("adding anything to a request never widens its allowed regions", () => {
       if (before === null) return;
       assert.ok(after !== null);
       for (const region of after) assert.ok(before.has(region));
-      // The same limits give the same set: lanes are kept by it.
+      // The same limits return the same set object, because lanes are cached by it.
       assert.equal(limitOf(request), before);
       const stricter = compileSovereignty({ limits: [...some, ...limits.slice(0, 1)], others: "allow" })(
         request,

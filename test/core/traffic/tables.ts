@@ -65,7 +65,7 @@ export const topology: Topology = {
       dataStores: ["orders-db"],
       allow: ["west", "central", "east"],
       demandRps: 0,
-      // Not in the order of the plan: the table's targets are.
+      // Deliberately not in failover order, which the table's targets must follow.
       endpoints: [endpoint("east", 8003), endpoint("west", 8001), endpoint("central", 8002)],
       journeys: [],
       rules: {
@@ -100,7 +100,7 @@ export function compile(more: Partial<CompileArguments> = {}): RoutingTable {
   });
 }
 
-/** Changed as an attacker or a bug might, but with a digest that fits. */
+/** Modified as by an attacker or a bug, but with a matching digest. */
 export function altered(table: RoutingTable, change: Partial<RoutingTable>): RoutingTable {
   const draft = { ...table, ...change };
   return { ...draft, digest: digestOf(draft, sha256) };

@@ -42,11 +42,11 @@ test("an unresponsive target is abandoned after tryTimeout, and a slow response 
     [{ isPrimaryLost: true, failover: { isInPrimaryRegion: true }, target: "accepts" }, "leave"],
     [{ isPrimaryLost: true, failover: { isInPrimaryRegion: false }, target: "accepts" }, "wait"],
     [{ isPrimaryLost: true, failover: { isInPrimaryRegion: false }, target: "silent" }, "leave"],
-    // Who has one worker answers nobody else meanwhile.
+    // A service with one worker responds to no other request meanwhile.
     [{ target: "accepts", hasOtherTarget: false }, "doubt"],
     [{ target: "accepts", mayRetry: false, quietMs: 59_999 }, "doubt"],
     [{ target: "silent", hasOtherTarget: false }, "leave"],
-    // EXCHANGE-5: nobody else could answer, and perhaps the network was away for a moment.
+    // EXCHANGE-5: there is no other target, and the network may have been down only briefly.
     [{ target: "silent", mayRetry: false }, "doubt"],
     [{ target: "silent", mayRetry: false, quietMs: 10_000, silentMs: 10_000 }, "leave"],
     [{ target: "silent", mayRetry: false, isEjected: true, quietMs: 12_000, silentMs: 1000 }, "doubt"],
@@ -84,7 +84,7 @@ test("PACE-1: requests in a moving queue are not long polls", () => {
   const all = new ResponseTracker();
   const orders = new ResponseTracker();
   orders.inFlight = all.inFlight = 100;
-  // Each is answered 5 s after it came, in order.
+  // Each gets its response 5 s after it arrived, in order.
   for (let now = 5000; now < 10_000; now += 50)
     for (const pace of [orders, all]) pace.record(inTurn(now - 5000, now));
   assert.equal(orders.detectLongPoll(9000, all, true), false);
@@ -132,7 +132,7 @@ test("PACE-4: requests that waited for a service to start count towards the limi
     const pace = new ResponseTracker();
     pace.inFlight = 1000;
     assert.equal(pace.detectLongPoll(0, new ResponseTracker(), true), true);
-    // A thousand that came within a second are answered from the third one on.
+    // A thousand requests that arrived within one second get their responses from the third second on.
     for (let one = 0; one < 1000; one++) pace.record(inTurn(one, 3000 + one * step, true));
     return pace.isLongPoll;
   };

@@ -80,7 +80,7 @@ test("retries never exceed a fifth of the requests plus the floor, in any order 
         for (let n = 0; kind === "ask" && n < count && ledger.mayResend(budget, now); n++, granted++)
           ledger.resent(now);
         const elapsedS = (now - 1e6) / 1000;
-        // 30: three a second, remembered for ten.
+        // 30 is three a second, over a window of ten seconds.
         assert.ok(granted <= 0.2 * requests + 30 + 3 * elapsedS + 1e-6, `${granted} of ${requests}`);
       }
     }),
@@ -155,7 +155,7 @@ test("an attempt's timeout never exceeds the request's remaining time, which is 
 });
 
 test("the streaming percentile estimate converges on the requested percentile", () => {
-  // Evenly from 0 to 1, in a fixed order without runs.
+  // A fixed sequence that covers 0 to 1 evenly, without runs.
   const values = Array.from({ length: 5000 }, (_, n) => (n * 0.618_034) % 1);
   for (const share of [0.5, 0.9]) {
     const estimate = values.reduce((before, value) => updatePercentile(before, value, share), 0);

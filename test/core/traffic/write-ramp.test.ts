@@ -18,7 +18,7 @@ test("the ramp starts at eight writes after a failure, and at four for a new pri
   assert.equal(limitAt(unlimited, 1000), Number.POSITIVE_INFINITY);
 });
 
-/** Each took so long, one after the other; a try may take a second. */
+/** Completes writes with this latency, in sequence. An attempt times out after one second. */
 function afterAll(returning: WriteRamp, tooks: readonly number[], inFlight = 8): WriteRamp {
   let now = returning.since;
   let next = returning;

@@ -15,7 +15,7 @@ async function listening(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** Both ends of a connection; `far` has not been read. */
+/** Both ends of a connection. Nothing has been read from `far`. */
 async function connected(): Promise<{ near: Socket; far: Socket }> {
   const server = createServer({ pauseOnConnect: true });
   const port = await listening(server);
@@ -25,7 +25,7 @@ async function connected(): Promise<{ near: Socket; far: Socket }> {
   return { near, far };
 }
 
-/** What `far` hears: `ECONNRESET`, or `end`. */
+/** The event that `far` gets: `ECONNRESET` or `end`. */
 async function heardBy(far: Socket): Promise<string> {
   const heard = new Promise<string>((resolve) => {
     far.once("end", () => resolve("end")).once("error", ({ message }) => resolve(message));
@@ -49,7 +49,7 @@ for (const [what, before] of [
     await closed;
     await nextTurn();
     const heard = await heardBy(far);
-    // Of what was ended before, the end may be heard first.
+    // If the socket was already half-closed, `end` may arrive first.
     if (!what.includes("ended in")) assert.match(heard, /ECONNRESET/);
     far.destroy();
   });
@@ -77,7 +77,7 @@ test("after a connect timeout the edge redials the gate, and the client gets its
     "orders-db": { epoch: 1, writer: { member: "pg-west", region: "west", gate }, changing: false },
   };
   await edge.apply(signed(table(1, { epoch: 1, services, stores })));
-  // The edge waits 500 ms for a connection. This thread stands still for longer, as soon as it asks for one: once.
+  // The edge waits 500 ms for a connection. This thread stalls for longer, once, when the edge begins to connect.
   let sockets = 0;
   const begun = channel("net.client.socket");
   const stand = (): void => {
@@ -91,7 +91,7 @@ test("after a connect timeout the edge redials the gate, and the client gets its
   start.writeUInt32BE(start.length);
   client.write(start);
   try {
-    // It waits for a writer for 5 s, and then ends the client.
+    // The edge waits 5 s for a primary, and then closes the client's connection.
     const [first] = await once(client, "data", { signal: AbortSignal.timeout(3000) });
     assert.deepEqual(first, letIn);
     assert.equal(sockets, 2, "this client's, and the edge's first");

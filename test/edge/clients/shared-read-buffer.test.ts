@@ -12,10 +12,10 @@ import { startOrigin } from "../parts/origins.ts";
 import { rules, service, signed, table, target } from "../parts/tables.ts";
 
 const clients = 24;
-/** Of a PostgreSQL client: length, version 3.0, a user. */
+/** A PostgreSQL startup packet: length, version 3.0 and a user. */
 const startUp = Buffer.from("\0\0\0\x12\0\x03\0\0user\0app\0\0", "latin1");
 
-/** In pieces of every size, one a turn, so that the pieces of all clients come in between one another. */
+/** Sends chunks of every size, one per event loop turn, so that the chunks of all clients interleave. */
 async function sendInPieces(socket: Writable, bytes: Buffer, turn: number): Promise<void> {
   for (let at = 0, size = 1 + turn; at < bytes.length; at += size, size = 1 + ((size * 7) % 9973)) {
     if (!socket.write(bytes.subarray(at, at + size))) await once(socket, "drain");
@@ -37,7 +37,7 @@ test("HTTP: fragmented bodies of many concurrent clients arrive intact", async (
     const chunks: Buffer[] = [];
     for await (const chunk of asked) chunks.push(chunk as Buffer);
     const body = Buffer.concat(chunks);
-    // Half of them without a length, in pieces.
+    // Half of them are chunked.
     if (body.length % 2 === 0) response.setHeader("content-length", body.length);
     for (let at = 0; at < body.length; at += 5000) response.write(body.subarray(at, at + 5000));
     response.end();
@@ -100,7 +100,7 @@ test("TCP: data between many clients and a slow server arrives intact", async ()
         const socket = connect(edge.tcp["orders-db"]?.port ?? 0, "127.0.0.1");
         await once(socket, "connect");
         const sent = randomBytes(300_000 + n);
-        // The edge adds to the start-up packet, which says how long it is; all else goes on as it came.
+        // The edge extends the startup packet, which states its length. All other bytes are forwarded unchanged.
         const opening = (all: Buffer) => "hello".length + (all.length < 9 ? 0 : all.readUInt32BE(5));
         const back = receive(socket, (all) => all.length === opening(all) + sent.length);
         await sendInPieces(socket, Buffer.concat([startUp, sent]), n);

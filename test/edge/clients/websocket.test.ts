@@ -30,7 +30,7 @@ test("a WebSocket forwards any bytes in both directions, and closing one side cl
   using state = folder();
   await using echo = await startEcho();
   await using edge = await startWith(state.path, echo);
-  // Sent ahead of the 101, and looking like a request: it belongs to the WebSocket.
+  // Sent before the 101. It looks like a request, but belongs to the WebSocket.
   using client = askForWebSocket(
     edge.http,
     `${requestWith(soundFields)}GET /smuggled HTTP/1.1\r\nHost: a\r\n\r\n`,

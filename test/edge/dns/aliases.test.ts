@@ -31,7 +31,7 @@ test("an address family keeps its addresses after a timeout, and loses them afte
     old = () => Promise.resolve(["192.0.2.3"]);
     young = () => failing("ENODATA");
     assert.deepEqual(await shown(), ["192.0.2.3"]);
-    // A name without any address would be an empty answer.
+    // A name without any address would give an empty response.
     old = () => failing("ENOTFOUND");
     assert.deepEqual(await shown(), ["192.0.2.3"]);
   } finally {

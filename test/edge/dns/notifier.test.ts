@@ -17,7 +17,7 @@ const zone = compileZone(
 for (const [from, expected] of [
   ["127.0.0.2", "127.0.0.2"],
   ["0.0.0.0", "127.0.0.1"],
-  // None of this host, such as one behind a redirect.
+  // An address that this host does not have, as behind a port redirect.
   ["192.0.2.1", "127.0.0.1"],
   ["::1", "127.0.0.1"],
 ] as const)

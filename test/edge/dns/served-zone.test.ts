@@ -31,7 +31,7 @@ function edge(more: Partial<ZoneConfig> = {}, startedAt = now): ServedZone {
   return new ServedZone({ ...zoneConfig, file, secondaries, ...more }, startedAt, () => undefined);
 }
 
-/** What copies get. */
+/** What secondaries receive. */
 function publish(zone: ServedZone, generation: number, at: number): Zone {
   zone.rebuild(tableOf(generation, "west"), new Set(), at);
   assert.ok(zone.history.newest);
@@ -46,7 +46,7 @@ test("a changed zone file gets a higher serial within five minutes, the same at 
   const before = publish(one, 1, now);
   writeFileSync(file, "mail A 192.0.2.2\n");
   one.readFiles(now + 1);
-  // A copy that has this number would not look again.
+  // A secondary with this serial would not transfer the zone again.
   assert.deepEqual([serialOf(publish(one, 1, now + 1)), hasMail(before)], [serialOf(before), false]);
   assert.equal(hasMail(publish(one, 1, now + 1)), false);
   assert.ok(one.needsNewSerial(now + 300) && !one.needsNewSerial(now + 299));

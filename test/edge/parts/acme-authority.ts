@@ -12,7 +12,7 @@ import { until } from "./edges.ts";
 const port = 14_000;
 const directory = `https://localhost:${port}/acme/local/directory`;
 
-/** Only root may listen on port 80, and tell one process alone where names lead. */
+/** Only root can listen on port 80, and override name resolution for a single process. */
 export const whyNoAuthority: string | false =
   process.getuid?.() !== 0
     ? "only root may listen on port 80"
@@ -25,7 +25,7 @@ export interface AcmeAuthority extends AsyncDisposable {
   end(): Promise<void>;
 }
 
-/** `hosts`: name -> address, for this authority alone. */
+/** `hosts`: name -> address, only for this CA. */
 export async function startAuthority(
   folder: string,
   hosts: Readonly<Record<string, string>>,

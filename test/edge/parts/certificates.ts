@@ -9,7 +9,7 @@ export interface MadeCertificate {
   readonly pem: string;
 }
 
-/** `names`: the first is its subject too. Files of the same `as` are replaced. */
+/** The first of `names` is also the subject. Files with the same `as` are replaced. */
 export function makeCertificate(
   folder: string,
   as: string,

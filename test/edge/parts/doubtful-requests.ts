@@ -12,7 +12,7 @@ const post = (fields: string, body = "", path = "/x") =>
 const get = (fields: string) => `GET /x HTTP/1.1\r\nHost: a\r\n${fields}\r\n\r\n`;
 const chunked = (body: string) => post("Transfer-Encoding: chunked", body);
 
-/** Spellings of `Transfer-Encoding: chunked` that some reader takes for it and another does not. */
+/** Spellings of `Transfer-Encoding: chunked` that some parsers accept and others do not. */
 const codings = [
   "Transfer-Encoding : chunked",
   "Transfer-Encoding\t: chunked",
@@ -60,7 +60,7 @@ const codings = [
   "Transfer-Encoding: \u0085chunked",
 ];
 
-/** Lengths that some reader takes for another number, or for none. */
+/** Lengths that some parsers read as another number, or reject. */
 const lengths = [
   "+5",
   "-5",

@@ -91,7 +91,7 @@ export interface EdgeProcess extends TestEdge {
 
 const main = fileURLToPath(new URL("../../../src/edge/main.ts", import.meta.url));
 
-/** Ended with SIGKILL when disposed of, also when it is stopped. */
+/** Disposal sends SIGKILL, which also works on a frozen process. */
 export async function startProcess(
   config: EdgeConfig,
   errors: "inherit" | "pipe" = "inherit",
@@ -140,16 +140,16 @@ function clientOf(edge: Omit<RunningEdge, "close" | "reload">): Omit<TestEdge, t
   };
 }
 
-/** Asks for `path` until the edge knows that such requests are answered at once. If they are not later, the service is full or hangs. */
+/** Requests `path` until the edge has learned that it is fast. Later silence then means that the service is full or hung. */
 export async function accustom(http: string, path: string): Promise<void> {
   for (let asked = 0; asked < 100; asked++) await (await fetch(http + path)).text();
 }
 
-/** Polls until it holds, or fails with what was expected. */
+/** Polls until the condition holds, or fails with its description. */
 export async function until(
   holds: () => boolean | Promise<boolean>,
   what: string,
-  // On a quiet machine most of it takes milliseconds.
+  // On an idle machine, most conditions hold within milliseconds.
   timeoutMs = 30_000,
 ): Promise<void> {
   const deadline = performance.now() + timeoutMs;

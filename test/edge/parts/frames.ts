@@ -13,18 +13,18 @@ const endHeaders = 4;
 export interface Frames extends AsyncDisposable {
   readonly isClosed: boolean;
   readonly closed: Promise<unknown>;
-  /** Of all frames that came, in order. */
+  /** The types of all received frames, in order. */
   readonly types: readonly string[];
-  /** Of all answers that came. */
+  /** The statuses of all received responses. */
   readonly statuses: readonly string[];
   write(...frames: readonly Buffer[]): boolean;
   drained(): Promise<unknown>;
   stopReading(): void;
-  /** `fields` instead of a plain GET: names and values as they are, without HPACK's tables. */
+  /** `fields` replaces a plain GET. Names and values are sent literally, without HPACK's tables. */
   headers(stream: number, how: { end?: boolean; more?: boolean; fields?: readonly Field[] }): Buffer;
   continuation(stream: number): Buffer;
   data(stream: number, body: string, end?: boolean): Buffer;
-  /** `code`: CANCEL unless it says otherwise. */
+  /** `code` defaults to CANCEL. */
   reset(stream: number, code?: number): Buffer;
   settings(): Buffer;
   ping(): Buffer;
@@ -102,7 +102,7 @@ function block(fields: readonly Field[]): Buffer {
   return Buffer.concat(fields.flatMap(([name, value]) => [Buffer.from([0]), literal(name), literal(value)]));
 }
 
-/** RFC 7541 appendix A: 8 to 14 of the static table are `:status`, and it comes first; others are no success. */
+/** RFC 7541 appendix A: entries 8 to 14 of the static table are `:status`, which comes first. Anything else is not a success. */
 function statusOf(payload: Buffer): string {
   const named = ["200", "204", "206", "304", "400", "404", "500"];
   return named[(payload[0] as number) - 0x88] ?? "another";

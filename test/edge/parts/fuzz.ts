@@ -2,18 +2,18 @@
 import { connect } from "node:net";
 import { Chance, type Malice, nextMalice } from "./malformed.ts";
 
-/** An edge that waits for the rest of what was cut off gets this long, and until it has served a later request: then the client goes away. */
+/** How long the client stays while an edge waits for the rest of a truncated request. It also stays until the edge has served a later request. */
 const waitMs = 100;
-/** After an answer: what comes of the requests behind it. */
+/** After the first response, the wait for responses to pipelined requests. */
 const afterAnswerMs = 20;
 
 export interface FuzzOrder {
   readonly port: number;
   readonly seed: number;
   readonly requests: number;
-  /** Clients at once. */
+  /** The number of concurrent clients. */
   readonly clients: number;
-  /** Then it ends, however many are left. */
+  /** The run stops at this time, even if requests are left. */
   readonly forMs: number;
   readonly everyRequests: number;
   onProgress(sent: number): Promise<void> | void;
@@ -22,7 +22,7 @@ export interface FuzzOrder {
 export interface Fuzzed {
   readonly requests: number;
   readonly connections: number;
-  /** First status of each connection; `none`: no answer. */
+  /** The first status of each connection, or `none` without a response. */
   readonly answers: Readonly<Record<string, number>>;
 }
 
@@ -56,7 +56,7 @@ export async function fuzz(order: FuzzOrder): Promise<Fuzzed> {
   return { requests, connections, answers };
 }
 
-/** Resolves with the first status, when the connection is over. */
+/** Resolves with the first status, when the connection has closed. */
 function commit(port: number, { pieces, end }: Malice, hasCaughtUp: () => Promise<unknown>): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect({ host: "127.0.0.1", port, noDelay: true });

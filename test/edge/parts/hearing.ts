@@ -29,7 +29,7 @@ export async function startHearing(): Promise<HearingOrigin> {
   };
 }
 
-/** Exactly one request, by the one framing that the edge itself writes. */
+/** Whether the bytes are exactly one request, in the only framing that the edge writes. */
 export function isWhole(raw: string): boolean {
   const end = raw.indexOf("\r\n\r\n");
   if (end < 0) return false;

@@ -5,14 +5,14 @@ import { corpus } from "./doubtful-requests.ts";
 
 /** What one client does on one connection. */
 export interface Malice {
-  /** Sent piece by piece. */
+  /** Sent chunk by chunk. */
   readonly pieces: readonly Buffer[];
-  /** `wait`: for an answer or the end; `reset`: goes away at once; `half`: says that nothing more comes. */
+  /** `wait`: waits for a response or a close. `reset`: disconnects immediately. `half`: half-closes the connection. */
   readonly end: "wait" | "reset" | "half";
   readonly requests: number;
 }
 
-/** xorshift32 (Marsaglia 2003): the same malice from the same seed on every machine. */
+/** xorshift32 (Marsaglia 2003): a seed gives the same requests on every machine. */
 export class Chance {
   #state: number;
 
@@ -20,7 +20,7 @@ export class Chance {
     this.#state = (seed | 0) === 0 ? 1 : seed | 0;
   }
 
-  /** A whole number from 0 to `below` - 1. */
+  /** An integer from 0 to `below` - 1. */
   below(below: number): number {
     this.#state ^= this.#state << 13;
     this.#state ^= this.#state >>> 17;
@@ -56,7 +56,7 @@ const bits = [
 export function nextMalice(chance: Chance): Malice {
   const requests = 1 + (chance.below(4) === 0 ? chance.below(4) : 0);
   let text = "";
-  // Sound ones first, so that the broken one lies behind what a proxy keeps its connection for.
+  // Valid requests come first, so that the malformed one arrives on a kept-alive connection.
   for (let n = 1; n < requests; n++) text += chance.of(sound);
   text += chance.below(8) === 0 ? (chance.of(corpus)[1] as string) : broken(chance);
   const bytes = Buffer.from(text, "latin1");

@@ -37,7 +37,7 @@ export interface OriginProcess extends Origin {
 
 const program = fileURLToPath(new URL("./origin-process.ts", import.meta.url));
 
-/** Answers every request with its name. `port` 0: any free one. */
+/** Responds to every request with its name. With `port` 0, it picks a free one. */
 export async function startOriginProcess(name: string, port = 0): Promise<OriginProcess> {
   const child = spawn(process.execPath, [program, name, String(port)], {
     stdio: ["ignore", "pipe", "inherit"],

@@ -15,10 +15,10 @@ export interface Postgres extends AsyncDisposable {
   readonly port: number;
 }
 
-/** The password of its only role, `test`, where one is asked for. */
+/** The password of its only role, `test`, if the server requires one. */
 export const password = "secret";
 
-/** `asksPassword`: by SCRAM; else everybody is let in. `major`: of the newest that is installed, if not said. */
+/** `asksPassword`: requires SCRAM instead of trusting every client. `major` defaults to the newest installed version. */
 export async function startPostgres({
   asksPassword = false,
   major,
@@ -27,7 +27,7 @@ export async function startPostgres({
 }: {
   readonly asksPassword?: boolean;
   readonly major?: number;
-  /** All of its `pg_hba.conf`. */
+  /** The whole `pg_hba.conf`. */
   readonly hba?: string;
   /** Settings, each as `name=value`. */
   readonly more?: readonly string[];
@@ -41,7 +41,7 @@ export async function startPostgres({
   const passwordFile = join(folder, "password");
   writeFileSync(passwordFile, password);
   const method = ["-A", asksPassword ? "scram-sha-256" : "trust", `--pwfile=${passwordFile}`];
-  // The same order of letters for each version, whatever libraries it was built with.
+  // The same collation in every version, whatever libraries it was built with.
   const options = ["-D", data, "-U", "test", ...method, "--no-sync", "--locale=C", "-E", "UTF8"];
   execFileSync(initdb, options, { ...identity, stdio: "ignore" });
   if (hba !== undefined) writeFileSync(join(data, "pg_hba.conf"), hba);
@@ -58,7 +58,7 @@ export async function startPostgres({
   });
   const stop = async (): Promise<void> => {
     const gone = once(child, "exit");
-    // Immediate shutdown: the postmaster ends its children before it goes.
+    // Immediate shutdown: the postmaster stops its children before it exits.
     child.kill("SIGQUIT");
     await gone;
     rmSync(folder, { recursive: true, force: true });
@@ -83,7 +83,7 @@ export function clientOf(port: number, more: ClientConfig = {}): Client {
     query_timeout: 5000,
     ...more,
   });
-  // A session that is cut off is what these tests are about.
+  // These tests disconnect sessions on purpose.
   client.on("error", () => undefined);
   return client;
 }

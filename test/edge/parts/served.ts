@@ -26,7 +26,7 @@ export async function startServed(
   };
 }
 
-/** Under which whoever is slow or silent is ended while a test waits for it. */
+/** Limits that are short enough for a test to wait until a slow or silent client is disconnected. */
 export const shortLimits: EdgeConfig["limits"] = {
   headWithinMs: 300,
   bodyWithinMs: 300,
@@ -35,7 +35,7 @@ export const shortLimits: EdgeConfig["limits"] = {
   quietForMs: 60_000,
 };
 
-/** Never answers, and sees who goes away. */
+/** Never responds, and records which clients disconnect. */
 export function silentService() {
   const seen = { isAsked: false, isGone: false };
   const listener: Listener = (request) => {
@@ -47,7 +47,7 @@ export function silentService() {
   return { listener, seen };
 }
 
-/** Answers 500 MB, as fast as it is read. */
+/** Responds with 500 MB, as fast as the client reads. */
 export function endlessService() {
   const seen = { written: 0 };
   const listener: Listener = (_request, response) => {

@@ -30,7 +30,7 @@ await once(pauses, "connect");
 while (accepted.length < 2) await pause(10);
 const [first, second] = accepted;
 second?.write(Buffer.alloc(64 * 1024 * 1024));
-// Four probes of an empty window take 3 s; each is answered.
+// Four zero-window probes take 3 s, and each gets a response.
 await pause(5000);
 const livesWhilePaused = second?.destroyed === false;
 loopback("down");

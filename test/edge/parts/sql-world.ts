@@ -21,7 +21,7 @@ export interface WorldOptions {
 const anyPort = { host: "127.0.0.1", port: 0 };
 const members = ["one", "two"] as const;
 
-/** Two members of a data store behind an edge, whose primary changes when the test says so. */
+/** Two members of a data store behind an edge. The test controls the changes of primary. */
 export class SqlWorld {
   readonly #state: Folder = folder();
   #generation = 0;
@@ -32,7 +32,7 @@ export class SqlWorld {
   gate!: RepeatingGate;
   observer!: Client;
 
-  /** `behind`: what stands between the gates and PostgreSQL, given its port. */
+  /** `behind`: starts a proxy between the gates and PostgreSQL, given PostgreSQL's port. */
   async start({ major, processes = 1, tcpTls, behind }: WorldOptions = {}): Promise<void> {
     this.postgres = await startPostgres({ asksPassword: true, ...(major !== undefined && { major }) });
     const to = { host: "127.0.0.1", port: (await behind?.(this.postgres.port)) ?? this.postgres.port };
@@ -77,31 +77,31 @@ export class SqlWorld {
     assert.equal((await this.edge.post("/v1/roles", { dataStore: "orders-db", ...terms })).status, 200);
   }
 
-  /** The next epoch's member leads. */
+  /** Makes the next epoch's member primary. */
   async open(): Promise<void> {
     this.#epoch++;
     await this.#order("open");
     await this.#tell(false);
   }
 
-  /** How many times gates have found out what a session holds. */
+  /** How many times the gates have queried a session's state. */
   async countAsked(): Promise<number> {
     const counts = (await this.edge.metrics()).matchAll(/sessions_asked_total\{[^}]*\} (\d+)/g);
     return [...counts].reduce((sum, [, count]) => sum + Number(count), 0);
   }
 
-  /** What an agent does first in a planned change: sessions log in at the next member, while this one serves. `at`: instead of its gate. */
+  /** The first step of a switchover: sessions log in at the next member, while this one serves. `at` replaces that member's gate. */
   async prepare(at?: Address): Promise<void> {
     const member = members[(this.#epoch + 1) % 2] as string;
     const next = { member, region: "west", gate: at ?? this.edge.gates[member] ?? anyPort };
     await this.gate.prepareMoves(this.#member, next, AbortSignal.timeout(10_000));
   }
 
-  /** What an agent does in a planned change. Nobody leads afterwards. */
+  /** Drains the primary, as an agent does in a switchover. There is no primary afterwards. */
   async drain(andCloses = true): Promise<void> {
     await this.#tell(true);
     const within = AbortSignal.timeout(10_000);
-    // On a busy machine this process itself may take longer than an agent waits for an answer.
+    // On a busy machine, this process may take longer than an agent waits for a response.
     const drained = () => this.gate.drain(this.#member, within).catch(() => Number.NaN);
     let open = await drained();
     while (Number.isNaN(open) && !within.aborted) open = await drained();
@@ -109,7 +109,7 @@ export class SqlWorld {
     if (andCloses) await this.#order("closed");
   }
 
-  /** The member that was drained leads on. */
+  /** The drained member stays primary. */
   async cancel(): Promise<void> {
     await this.#order("open");
     await this.#tell(false);
@@ -182,7 +182,7 @@ export class SqlWorld {
   }
 }
 
-/** As a driver does whose time is up, or psql upon Ctrl-C. Like libpq, it waits until the server closes the connection. */
+/** Cancels like a driver after a timeout, or psql at Ctrl-C. Like libpq, it waits until the server closes the connection. */
 export async function sendCancel({ edge }: SqlWorld, client: Client): Promise<void> {
   const socket = connect(edge.tcp["orders-db"]?.port ?? 0, "127.0.0.1").on("error", () => undefined);
   socket.write(cancelRequestOf(client));

@@ -9,7 +9,7 @@ export async function startStrictService() {
     request.resume().on("end", () => response.end("ok"));
   });
   server.on("clientError", (error: NodeJS.ErrnoException & { rawPacket?: Buffer }, socket) => {
-    // A client that goes away in mid-body takes the connection along: that is no broken request.
+    // A client that disconnects within a body closes this connection too, which is not a malformed request.
     if (error.code !== "ECONNRESET" && error.code !== "HPE_INVALID_EOF_STATE")
       malformed.push(`${error.code}: ${JSON.stringify(error.rawPacket?.toString("latin1").slice(0, 300))}`);
     socket.destroy();

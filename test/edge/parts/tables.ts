@@ -24,7 +24,7 @@ export const rules: ServiceRoute["rules"] = {
   ttlMs: 5000,
 };
 
-/** Where no try is meant to take too long: a busy machine needs seconds for what takes a moment. */
+/** For tests in which no attempt should time out, even on a busy machine. */
 export const patient: ServiceRoute["rules"] = { ...rules, tryTimeoutMs: 30_000 };
 
 export function target(region: string, port: number, weight = 1): Target {
@@ -65,7 +65,7 @@ export function table(
   return { ...draft, digest: digestOf(draft, sha256) };
 }
 
-/** What agents tell of certificates and tokens. */
+/** The agents' notice of certificates and tokens. */
 export function sign(trust: string): SignedTrust {
   return { trust, keyId, signature: signBytes(null, Buffer.from(trust), privatePem).toString("base64") };
 }

@@ -9,7 +9,7 @@ export const webSocketKey = "dGhlIHNhbXBsZSBub25jZQ==";
 
 export interface Echo extends AsyncDisposable {
   readonly port: number;
-  /** Heads of requests that were no upgrade, and how many that were. */
+  /** The heads of ordinary requests, and the number of upgrades. */
   readonly plain: string[];
   readonly open: Set<Socket>;
 }
@@ -18,7 +18,7 @@ export function acceptOf(key: string): string {
   return createHash("sha1").update(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest("base64");
 }
 
-/** Takes upgrades and gives every byte back; answers anything else with 200. `accept`: what it says of the key. */
+/** Accepts upgrades and echoes every byte. Other requests get 200. `accept` computes the response to the key. */
 export async function startEcho(accept = acceptOf): Promise<Echo> {
   const plain: string[] = [];
   const open = new Set<Socket>();

@@ -18,7 +18,7 @@ export const query = (sql: string) => message("Q", `${sql}\0`);
 export const chainedCommit = Buffer.concat([done("COMMIT"), ready("T")]);
 export const sslRequest = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f]);
 
-/** Of process 1 with the key 2. */
+/** A cancel request for process 1 with the key 2. */
 export const cancelRequest = Buffer.from([0, 0, 0, 16, 0x04, 0xd2, 0x16, 0x2e, 0, 0, 0, 1, 0, 0, 0, 2]);
 
 export function startup(): Buffer {
@@ -30,16 +30,16 @@ export function startup(): Buffer {
 
 export interface WireServer extends AsyncDisposable {
   readonly port: number;
-  /** Queries in the order in which they came, each with the socket to answer on. */
+  /** Queries in order of arrival, each with the socket for its response. */
   readonly queries: { readonly sql: string; readonly socket: Socket }[];
   readonly sockets: Set<Socket>;
-  /** What clients said when they were asked who they are. */
+  /** The clients' responses to the authentication request. */
   readonly passwords: string[];
-  /** Requests to cancel, so far. */
+  /** The cancel requests so far. */
   cancelled(): number;
-  /** So far, whoever came and whatever for. */
+  /** All connections so far, whatever their purpose. */
   connections(): number;
-  /** The most who were connected at once without having been let in. */
+  /** The highest number of concurrent connections that had not logged in yet. */
   mostStarting(): number;
 }
 
@@ -131,7 +131,7 @@ export interface WireClient extends Disposable {
   readonly isClosed: boolean;
 }
 
-/** Connects and says who it is; `received()` tells what came back. */
+/** Connects and sends a startup packet. `received()` returns the server's response. */
 export function startWireClient(port: number, first: Buffer = startup()): WireClient {
   const socket = connect({ host: "127.0.0.1", port });
   let text = "";

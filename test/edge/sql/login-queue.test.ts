@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { LoginQueue, type QueuedLogin } from "../../../src/edge/sql/gate/login-queue.ts";
 
-/** A gate that opens at 0, and clients who ask as soon as they are released; `inside` are those who may connect. */
+/** A gate that opens at 0, and clients that log in as soon as they are released. `inside` lists those that may connect. */
 function crowd(t: TestContext, size: number, near: readonly number[] = []) {
   t.mock.timers.enable({ apis: ["setTimeout"] });
   const entry = new LoginQueue();

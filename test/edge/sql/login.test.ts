@@ -22,7 +22,7 @@ const firstMessage = (text: string) => {
   return message("p", Buffer.concat([Buffer.from("SCRAM-SHA-256\0"), length, Buffer.from(text)]));
 };
 
-/** A client that knows its password logs in, and is watched. `header`: `n` cannot bind to a channel, `y` could. */
+/** Records the login of a client with the right password. `header`: `n` does not support channel binding, and `y` does. */
 function watch(password: string, header = "n"): LoginRecorder {
   const witness = new LoginRecorder();
   const bare = "n=app,r=client";

@@ -14,7 +14,7 @@ test("requests after an accepted move request are not executed here, even if the
   using client = await gate.connect();
   assert.equal(await gate.side.drain(5000), 0);
   await until(() => client.received().includes(isTold), "its edge is told");
-  // It was on its way when the move request came, and the edge says it again in another session.
+  // It was in flight when the move request arrived, so the edge sends it again in the next session.
   client.socket.write(query("insert"));
   await until(() => client.socket.bytesWritten > 0 && client.socket.writableLength === 0, "it went out");
   await new Promise((resolve) => setTimeout(resolve, 100));
@@ -64,7 +64,7 @@ test("asynchronous messages during a state query are forwarded whole, before the
   assert.ok(first && second);
   socket.write(first);
   await new Promise((resolve) => setTimeout(resolve, 50));
-  // The answer ends in the same packet as half of what follows it.
+  // The response ends in the same packet as the first half of the next message.
   socket.write(Buffer.concat([nothing, second.subarray(0, 9)]));
   await new Promise((resolve) => setTimeout(resolve, 50));
   socket.write(second.subarray(9));
@@ -101,7 +101,7 @@ test("a session moves after a large parameter, with the setting that followed it
   const [socket = assert.fail()] = gate.postgres.sockets;
   const before = socket.bytesRead;
   const insert = Buffer.from("\0insert into files values ($1)\0\0\0");
-  // As drivers send a statement with parameters: its text and a value of 1 MB in one go.
+  // As drivers send a statement with parameters: its text and a 1 MB value in one write.
   const said = [
     message("P", insert),
     message("B", Buffer.alloc(1_000_000, "set ")),

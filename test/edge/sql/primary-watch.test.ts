@@ -22,7 +22,7 @@ async function gateThat(t: TestContext, does: (client: Socket) => unknown): Prom
   return server;
 }
 
-/** A table whose writer is behind this gate; null: it has none. */
+/** A table whose primary is behind this gate, or with null a table without a primary. */
 function named(server: Server | null): RoutingTable {
   const { port } = (server?.address() ?? { port: 0 }) as { port: number };
   const writer = server && { member: `pg-${port}`, region: "west", gate: { host: "127.0.0.1", port } };
@@ -34,7 +34,7 @@ test("probes of an unresponsive primary stop when the table names another", {
 }, async (t) => {
   const mute = await gateThat(t, () => undefined);
   let current = named(mute);
-  // Who waited for the old one would wait for the whole test.
+  // A request that waited for the old primary would outlast the test.
   const watch = new PrimaryWatch(
     () => current,
     () => assert.fail("the old writer never came back"),
@@ -47,7 +47,7 @@ test("probes of an unresponsive primary stop when the table names another", {
   const left = once(socket.resume(), "close");
   watch.tableChanged();
   assert.deepEqual(watch.failing, orders);
-  // None is no other: there is nobody to write to yet.
+  // A table without a primary is not a change of primary: there is nowhere to write yet.
   current = named(null);
   watch.tableChanged();
   await left;
@@ -81,7 +81,7 @@ test("a suspected primary counts as failing only from a failed probe until a suc
   assert.equal(questions, 1);
   isMute = true;
   assert.equal(watch.isFailing(orders), false);
-  // The first answer was "open": the next suspicion is a question of its own.
+  // The first response was "open", so the next suspicion needs its own probe.
   await until(() => {
     watch.suspect(orders);
     return watch.isFailing(orders);
@@ -94,7 +94,7 @@ test("a suspected primary counts as failing only from a failed probe until a suc
 
 test("the probe's timeout grows for a slow primary", { timeout: 60_000 }, async (t) => {
   let questions = 0;
-  // Each question is a process of PostgreSQL: a crowd of them would keep it as slow as it is.
+  // Each probe costs PostgreSQL a process, so many of them would keep it slow.
   const gate = await gateThat(t, (client) => {
     questions++;
     client.resume();

@@ -20,7 +20,7 @@ const asSocket = (stream: Duplex) =>
 
 const value = message("V", "\0\0\0\x06notice");
 
-/** PostgreSQL has answered a write whose client asked to cancel it, and the gate has asked its first question. */
+/** PostgreSQL has responded to a write that its client tried to cancel, and the gate has sent its first query. */
 async function beginProof(t: TestContext) {
   const [toPostgres, postgres] = duplexPair();
   t.mock.method(net, "connect", ({ onread }: { onread: OnReadOpts & { buffer: Buffer } }) =>

@@ -23,7 +23,7 @@ import {
 
 const takenAfterMs = 50;
 
-/** What is written goes out at once; the writer hears of it later. */
+/** Writes are sent immediately, but their callbacks run later. */
 function withSlowWrites(socket: Socket): Socket {
   const slow = new Duplex({
     read: () => socket.resume(),
@@ -40,7 +40,7 @@ function withSlowWrites(socket: Socket): Socket {
   return Object.assign(slow, { setKeepAlive: () => slow }) as unknown as Socket;
 }
 
-/** A row as `state-query.ts` asks for it. */
+/** A row in the format of `state-query.ts`. */
 export function row(...[what, name, value]: readonly [string, string, string?]): string {
   const texts = [what, name, value, undefined];
   return texts.map((text) => (text === undefined ? "-" : Buffer.from(text).toString("hex"))).join(",");
@@ -51,21 +51,21 @@ export function answerOf(...rows: readonly string[]): Buffer {
   return Buffer.concat([message("V", Buffer.concat([int32(held.length), Buffer.from(held)])), ready("I")]);
 }
 
-/** What a session answers that holds nothing. */
+/** The response of a session without state. */
 export const nothing = answerOf(row("user", "test"));
 
 export interface QueriedGate extends AsyncDisposable {
   readonly side: SessionGroup;
   readonly port: number;
   readonly postgres: WireServer;
-  /** Questions so far. */
+  /** The state queries so far. */
   readonly asked: readonly string[];
   order(mode: "open" | "hold" | "closed"): void;
-  /** As an edge comes for its client. Resolves once that is let in. With a key, the session has moved. */
+  /** Connects as an edge does for its client, and resolves after the login. A key marks a session that has moved. */
   connect(clientCancelKey?: Buffer): Promise<WireClient>;
 }
 
-/** `answer`: to each question about a session; null: the test answers itself. `hasSlowWrites`: as over TLS on a busy host. */
+/** `answer`: the response to each state query, or null if the test responds itself. `hasSlowWrites`: as over TLS on a busy host. */
 export async function startQueriedGate({
   isForReaders = false,
   hasSlowWrites = false,

@@ -42,7 +42,7 @@ async function logIn(edge: TestEdge): Promise<WireClient> {
   return client;
 }
 
-/** Sends `sql`, and lets the server answer that the session is in `status` afterwards. */
+/** Sends `sql`, and makes the server report the transaction status `status`. */
 async function run(client: WireClient, postgres: WireServer, sql: string, status: "I" | "T"): Promise<void> {
   const before = postgres.queries.length;
   client.socket.write(query(sql));

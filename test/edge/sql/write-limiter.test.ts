@@ -11,7 +11,7 @@ test("writes that hang at the old primary do not block the first write to the ne
   writes.primaryChanged();
   assert.equal(writes.hasCapacity, true);
 
-  // As many as time alone ever lets in.
+  // The most that the limit reaches by time alone.
   for (let count = 0; count < 8; count++) writes.began();
   assert.equal(writes.hasCapacity, false);
   writes.ended(hanging);

@@ -25,7 +25,7 @@ test("a table with a forged signature, or by an unknown key, changes nothing and
   const tampered = { ...signed(plain), table: { ...plain, generation: 9 } };
   assert.match((await edge.apply(tampered)).because ?? "", /does not match the table/);
   assert.match(await edge.metrics(), /tables_total\{outcome="refused",reason="signature"\} 3/);
-  // The disk takes a table while it is looked at: of one that is refused nothing stays there.
+  // A table is written to disk while it is verified, so a rejected one must leave no file.
   assert.deepEqual(readdirSync(join(state.path, "tables")), []);
   assert.equal((await edge.apply(signed(plain))).kind, "applied");
   assert.equal((await edge.apply(signed(plain))).kind, "unchanged");
@@ -78,7 +78,7 @@ test("a table from a newer version is accepted: unknown fields are kept, and unk
     } as unknown as Parameters<typeof table>[1]),
   );
   assert.deepEqual(await edge.apply(newer), { kind: "applied", generation: 1 });
-  // Nothing is sent to a region in a state that is not known, and nothing written to a service in such a mode.
+  // A region in an unknown state gets no requests, and a service in an unknown mode gets no writes.
   assert.equal(await (await fetch(`${edge.http}/orders/`)).text(), "central");
   assert.equal((await fetch(`${edge.http}/rests/`, { method: "POST" })).status, 503);
   const headers = { authorization: `Bearer ${adminToken}` };
@@ -191,7 +191,7 @@ test("a port in use is reported, and the process exits with 1", async () => {
   const { spawnSync } = await import("node:child_process");
   const config = edgeConfig(state.path, { http: { host: "127.0.0.1", port: taken.port } });
   writeFileSync(join(state.path, "edge.json"), JSON.stringify(config));
-  // Not blocking the server: nobody asks it anything.
+  // This does not block a server, because no client calls it.
   const run = spawnSync(process.execPath, ["src/edge/main.ts", "--config", join(state.path, "edge.json")], {
     encoding: "utf8",
   });

@@ -29,14 +29,14 @@ async function read(reading: TableLoader, text: string): Promise<LoadedTable> {
   return outcome;
 }
 
-/** Nor do fields of a service that changed, where they did not. */
+/** Unchanged fields of a changed service keep their identity too. */
 function assertKeepsFields(route: ServiceRoute, before: ServiceRoute | undefined): void {
   for (const [key, field] of Object.entries(before ?? {}))
     if (JSON.stringify(field) === JSON.stringify(route[key as keyof ServiceRoute]))
       assert.equal(route[key as keyof ServiceRoute], field, key);
 }
 
-/** It has gone by a big table, and its thread is there. */
+/** It has applied a large table, and its thread is running. */
 async function withThread(): Promise<TableLoader> {
   const reading = new TableLoader(keys);
   (

@@ -24,13 +24,13 @@ test("the table of any topology passes the edge's schema", () => {
       const services = JSON.parse(JSON.stringify(table.services)) as Record<string, { traffic?: unknown }>;
       for (const service of topology.services) {
         const route = services[service.name];
-        // Also read it is what it was: nothing is taken for something else.
+        // Parsing returns the same table: no value is reinterpreted.
         assert.deepEqual(readRoute(service.name, route), { kind: "parsed", route });
         if (topology.mode === "observe") {
           assert.equal(table.services[service.name]?.traffic?.failover?.enabled, false);
           continue;
         }
-        // Absent and not empty where nothing is asked for: a table costs what it says.
+        // Unused fields are absent instead of empty, which keeps the table small.
         assert.deepEqual(route?.traffic, service.traffic);
         assert.equal(Object.hasOwn(route ?? {}, "traffic"), service.traffic !== undefined);
         if (service.traffic) withRules++;

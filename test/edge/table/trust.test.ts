@@ -49,7 +49,7 @@ test("a rotation accepts old and new tokens, then only the new one, even after a
   const both = noticeBy(old, 1, ["the token of before", "the new token"], [old, next]);
   assert.equal(await trust.applyUpdate(both), "");
   assert.deepEqual(isIn(trust), [true, true, false]);
-  // TRUST-1: the new one may sign what ends the old one.
+  // TRUST-1: the new key may sign the notice that retires the old one.
   assert.equal(await trust.applyUpdate(noticeBy(next, 3, ["the new token"], [next])), "");
   assert.deepEqual([isIn(trust), Object.keys(trust.keys)], [[false, true, false], ["next"]]);
 
@@ -74,7 +74,7 @@ test("TRUST-1: an update without a trusted signature cannot add a signing key", 
 test("TRUST-3: a revocation applies at once on a failing disk, and survives a restart once it is saved", async () => {
   const folder = join(root, "full");
   const trust = await Trust.open(folder, given);
-  // No file can take its place.
+  // This prevents the file from being replaced.
   const file = join(folder, "trust.json");
   mkdirSync(file, { recursive: true });
   const answer = trust.applyUpdate(noticeBy(old, 1, ["the new token"], [next]));

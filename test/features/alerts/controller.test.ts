@@ -27,17 +27,17 @@ const topology: Topology = {
 class Agents {
   now = 1_000_000;
   readonly sent: NotificationMessage[] = [];
-  /** Region -> since when. */
+  /** Region -> since when it has been silent. */
   readonly silent = new Map<string, number>();
   answer: SendOutcome = { kind: "sent" };
   isStoreLost = false;
-  /** Regions that hear neither the store nor the others. */
+  /** Regions that reach neither the store nor other agents. */
   readonly cutOff = new Set<string>();
   /** Regions that reach no receiver. */
   readonly barred = new Set<string>();
-  /** Region -> what it still believes of the time when it was cut off. */
+  /** Region -> its outdated view from when it was cut off. */
   readonly believes = new Map<string, string>();
-  /** The store answers, and is full. */
+  /** The store responds, but is full. */
   isFull = false;
   readonly #timers = new Set<() => void>();
   #record: StoredRecord | null = null;
@@ -90,7 +90,7 @@ class Agents {
                 },
               },
             ],
-            // It never answers, and holds up nobody.
+            // This receiver never responds, and must delay no other.
             ["alerts", { kind: "alerts", sink: { post: () => new Promise(() => undefined) } }],
           ]),
         },
@@ -109,13 +109,13 @@ class Agents {
       for (const [region, agent] of this.#agents) {
         if (this.silent.has(region)) continue;
         await agent.look();
-        // What was sent is marked in turns of its own.
+        // Sent notifications are recorded in later event loop turns.
         for (let turn = 0; turn < 20; turn++) await Promise.resolve();
       }
     }
   }
 
-  /** Ends the pauses before the next attempts to send. */
+  /** Skips the backoff before the next attempts to send. */
   async retry(): Promise<void> {
     for (const act of [...this.#timers]) if (this.#timers.delete(act)) act();
     await new Promise(setImmediate);
@@ -127,7 +127,7 @@ class Agents {
     return found;
   }
 
-  /** What another version has written. */
+  /** A record from another version. */
   put(value: string): void {
     this.#record = { key: "alarm", value, revision: (this.#record?.revision ?? 0) + 1 };
     this.#tell();
@@ -152,7 +152,7 @@ class Agents {
       sees: {},
     }));
     const isCutOff = this.cutOff.has(region);
-    // Half of the packets of the last ten seconds have come from a region that was lost a moment ago.
+    // The region was lost a moment ago, so half of its packets of the last ten seconds have arrived.
     const heard = plan.filter((from) => from !== region && !this.silent.has(from));
     const links = heard.map((from) => ({ from, to: region, lostPercent: 0, roundTripMs: 1, isBad: false }));
     return { ...statusView, region, regions, links, isStoreLost: this.isStoreLost || isCutOff };

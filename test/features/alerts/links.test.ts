@@ -47,7 +47,7 @@ writeFileSync(webhookSecretFile, "of west\nof central\n");
 const pager = { kind: "pagerduty", keyFile: "", url: "", webhookSecretFile } as const;
 const channels = new Map([["on-call", openChannel(pager)]]);
 
-/** Another agent than the one that made the link. */
+/** Not the agent that created the link. */
 function agentOf(tokens: readonly string[], alarm: AlertRecord | null = open) {
   let last = alarm;
   const noted: unknown[] = [];
@@ -116,7 +116,7 @@ test("a region that does not know an alert does not report it as closed", async 
   assert.equal(await headingFor({ ...open, closedAt: 3 }), "This alert is closed");
 });
 
-/** As PagerDuty documents its webhooks (v3): signed with each secret that a subscription has at the moment. */
+/** As PagerDuty documents its v3 webhooks: signed with every current secret of the subscription. */
 function fromPagerduty(secrets: readonly string[], data: object, event = {}): Request {
   const agent = { id: "P1", summary: "Lead", type: "user_reference" };
   const about = { event_type: "incident.acknowledged", occurred_at: new Date(60_000).toISOString(), agent };
@@ -156,7 +156,7 @@ test("an unsigned PagerDuty webhook is rejected, and one for another incident ch
   const unsigned = new Request("http://north:7070/alarm/on-call", { method: "POST", body: "{}" });
   assert.equal(await statusOf(unsigned), 403);
   const signed = (data: object, event = {}) => statusOf(fromPagerduty(["of west"], data, event));
-  // Three answers of another kind, and PagerDuty posts nothing for a day.
+  // After three other responses, PagerDuty disables the webhook for a day.
   assert.equal(
     await signed({ incident_key: "holdfast-shop-alarm-1", title: "shop: cards are refused" }),
     204,

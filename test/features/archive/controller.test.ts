@@ -128,7 +128,7 @@ test("a destination whose address changes starts a new archive", async (t) => {
     };
     agent.records.set(key, stored);
     agent.archiving.hear({ key, ...stored });
-    // A round may be put off by some milliseconds, to end together with others.
+    // A round may be delayed by some milliseconds, to share a timer with others.
     t.mock.timers.tick(5100);
     t.mock.timers.reset();
     const record = await agent.end();

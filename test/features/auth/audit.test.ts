@@ -76,7 +76,7 @@ test("concurrent agents build one chain that contains each action once", async (
         Promise.all([
           west.audit.note(act(`west-${n}`)),
           central.audit.note(act(`central-${n}`)),
-          // Both saw it: TRAIL-2.
+          // TRAIL-2: both agents observed it.
           west.audit.note(act("both", { id: `seen-${n}` })),
           central.audit.note(act("both", { id: `seen-${n}` })),
         ]),
@@ -208,7 +208,7 @@ test("an action that could not be written to disk is saved once the disk is writ
   const silent = { ...store, watch: async function* () {} } as unknown as typeof store;
   const west = await start("west", silent);
   const file = join(west.folder, "audit-waiting.json");
-  // No file can take its place.
+  // This prevents the file from being replaced.
   mkdirSync(join(file, "full"), { recursive: true });
   await west.audit.note(act("orders-db", { id: "kept" }));
   assert.ok(west.log.some((line) => line.includes("not on disk")));

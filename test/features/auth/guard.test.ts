@@ -31,7 +31,7 @@ const guardrail: Guardrail = {
 const guarded = { ...topology, guardrails: [guardrail] };
 const facts = { topology: guarded, view: seen({}), past: {}, whyNoDrain: () => "" };
 const handed = { state: "done", by: "east/1", tries: 1, at: 1, because: "" } as const;
-/** It has handed the data over, and its last step failed. */
+/** The run has switched the primary over, and its last step failed. */
 const open: Run = {
   schema: 1,
   id: "west.1",
@@ -127,7 +127,7 @@ test("a guarded change needs an admin, a plan is checked by its steps, and break
 const said = { by: "x", why: "a test" };
 const submitted = (kind: string) =>
   ["POST", "/v1/requests", { ...said, kind, dataStore: storeName, toRegion: "central" }] as const;
-/** Each guarded act as a client asks for it. */
+/** The request for each guarded action. */
 const asked: Readonly<Record<GuardedAction, readonly [method: string, path: string, body: object]>> = {
   switchover: submitted("switchover"),
   failback: submitted("failback"),
@@ -154,7 +154,7 @@ const asked: Readonly<Record<GuardedAction, readonly [method: string, path: stri
     },
   ],
 };
-/** What ends an outage, or another act. */
+/** Actions that resolve an outage, or undo another action. */
 const free = [
   submitted("approve"),
   ["POST", "/v1/faults/stop", { by: "x" }],

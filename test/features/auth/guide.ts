@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 
 const page = new URL("../../../docs/reference/permissions.md", import.meta.url);
 
-/** `name`: of the comments around the table. */
+/** `name` identifies the comments around the table. */
 export function compareTable(name: string, rows: readonly (readonly string[])[]): void {
   const [head = [], ...rest] = rows;
   const table = [head, head.map(() => "---"), ...rest].map((row) => `| ${row.join(" | ")} |`);

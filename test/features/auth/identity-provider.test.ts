@@ -29,7 +29,7 @@ test("an unresponsive identity provider is reported before the CLI times out", a
   assert.deepEqual([waits.length, (waits[0] ?? 3000) < 3000], [1, true]);
 });
 
-/** `userinfo`: its answer, signed if it is a function; null: status 403. */
+/** `userinfo`: that endpoint's response, signed if it is a function. With null, it returns status 403. */
 async function claimsFrom(told: JWTPayload, userinfo: JWTPayload | null, isSigned = false) {
   const { publicKey, privateKey } = await generateKeyPair("ES256");
   const keys = [{ ...(await exportJWK(publicKey)), alg: "ES256", use: "sig" }];

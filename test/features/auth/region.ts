@@ -37,7 +37,7 @@ export interface Answer {
   };
 }
 
-/** `name`: west, central or north. Its files outlive it: open it again with the same folder. */
+/** `name`: west, central or north. Its files persist, so it can be reopened with the same directory. */
 export async function openRegion(root: string, name: string, store: Store, guard?: Guard) {
   const folder = join(root, name);
   const secretsDir = join(folder, "secrets");
@@ -110,7 +110,7 @@ export async function openRegion(root: string, name: string, store: Store, guard
     const isJson = response.headers.get("content-type")?.includes("json") ?? false;
     return { status: response.status, json: isJson ? JSON.parse(text) : {} };
   };
-  /** The head of the answer, and the body of a problem: events never end. */
+  /** The response's head, and the body only of an error, because event streams never finish. */
   const look: typeof ask = async (token, method, path, body) => {
     const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
     const init = { method, headers, ...(body !== undefined && { body: JSON.stringify(body) }) };
@@ -160,7 +160,7 @@ export async function openRegion(root: string, name: string, store: Store, guard
     look,
     send,
     others,
-    /** From now on nothing reaches the audit by the watch. */
+    /** From now on, the watch delivers nothing to the audit log. */
     deafen() {
       isDeaf = true;
     },

@@ -12,7 +12,7 @@ import { openRegion, openSharedStore } from "./region.ts";
 
 const request = { dataStore: "orders-db", toRegion: "west", ifEpoch: 7, by: "x", why: "a test" };
 const question = { from: "central", dataStore: "orders-db", epoch: 7, revision: 1 };
-/** Operation -> act -> a body that is this act. One without a body needs none. */
+/** Operation -> action -> a body that requests this action. Operations without a body need no entry. */
 const bodies: Readonly<Record<string, Readonly<Partial<Record<Action, object>>>>> = {
   submit: Object.fromEntries(
     ["switchover", "failback", "approve", "allow-data-loss", "reseed", "restart", "restore"].map((kind) => [
@@ -78,7 +78,7 @@ const bodies: Readonly<Record<string, Readonly<Partial<Record<Action, object>>>>
   seal: { process: {} },
 };
 
-/** They let everybody try, and refuse with the same status who cannot show who they are. */
+/** These routes are open to all, and reject a failed login with the same status. */
 const logins: ReadonlySet<string> = new Set(["login", "beginLogin", "endLogin"]);
 
 interface Operation {
@@ -132,7 +132,7 @@ test("every route admits exactly the roles that the guide lists", async () => {
       }
     };
     await ask([...tokens], true);
-    // What the other way round would take a restart of every agent: the record as the store would bring it.
+    // Delivers the record as the store would, because undoing this through the API would need a restart of every agent.
     const closed = { ...west.people.record, number: 1000, sharedToken: "processes" };
     west.people.hear({ key: "people", value: JSON.stringify(closed), revision: 1000 });
     await ask([["processes", west.secrets.token]], false);

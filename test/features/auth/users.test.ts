@@ -142,7 +142,7 @@ test("an admin alone can neither add a potential second user nor create a token 
   for (const role of ["operator", "approver", "admin"] as const)
     assert.equal((await west.change(lead, { ...add, role })).json.code, "HOLDFAST_REQUEST_NEEDS_SECOND");
   assert.equal((await west.change(lead, { ...add, role: "viewer" })).status, 200);
-  // Nor by way of a viewer.
+  // Promoting a viewer does not bypass this.
   assert.equal(
     (await west.change(lead, { ...add, role: "admin" })).json.code,
     "HOLDFAST_REQUEST_NEEDS_SECOND",
@@ -225,7 +225,7 @@ test("break-glass access needs neither store nor identity provider, is shown in 
 test("the shared token can be restricted to processes", async (t) => {
   const { west } = await scene(t);
   const shared = west.secrets.token;
-  // Only while every agent knows people: this one cannot tell.
+  // This needs every agent to support accounts, which this agent cannot verify.
   const early = await west.change(shared, { act: "shared-token", for: "processes" });
   assert.match(early.json.detail, /its version does not support user accounts/);
   const closed = JSON.stringify({ ...west.people.record, number: 5, sharedToken: "processes" });

@@ -22,7 +22,7 @@ class World {
     this.watch = createLossWatch(of, { now: () => this.now, wall: () => this.now });
   }
 
-  /** `silentMs`: the store was not heard for so long. */
+  /** `silentMs`: how long the store has been silent. */
   look(primary: { member: string; epoch: number; asked?: true }, silentMs = 0) {
     const [dataStore] = planned.dataStores;
     const lease = { record: { primary } };

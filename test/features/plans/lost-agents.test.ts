@@ -48,7 +48,7 @@ class World {
   readonly agents: Record<string, { record: { boot: string }; seenAt: number }> = {};
   #revision = 0;
 
-  /** `silentMs`: as in the profile `cautious`. `marks`: of a host that has a disk of its own. */
+  /** `silentMs`: as in the profile `cautious`. `marks`: for a host with its own disk. */
   agent(region: string, due: readonly DuePlan[] = [], marks = this.marks): Agent {
     const state = () => ({
       topology: { regions: [] },
@@ -172,7 +172,7 @@ test("agents that see the loss of different data stores start one run, and never
   await new Promise((resolve) => setImmediate(resolve));
   await central.look();
   assert.deepEqual(world.happened, ["stop"]);
-  // So many that the first one is forgotten.
+  // Enough runs to evict the first one.
   for (let count = 0; count < 55; count++) {
     world.now += 1000;
     world.beat("central");
@@ -215,7 +215,7 @@ test("of two simultaneous starts of one plan on two agents, one is rejected as a
     ["taken", "taken"],
     "a request that is repeated at another agent is the same run",
   );
-  // It ends, and the plan can be started again.
+  // The run finishes, and the plan can be started again.
   world.beat("central");
   for (let looks = 0; looks < 3; looks++) {
     await agents[0]?.look();

@@ -16,7 +16,7 @@ import { type Seen, seen } from "./decisions/seen.ts";
 
 const topology = threeRegions();
 const [service = ""] = topology.services.map(({ name }) => name);
-/** It orders something. */
+/** A topology whose synthetic check places an order. */
 const writing: Topology = {
   ...topology,
   services: topology.services.map((one) => ({
@@ -34,7 +34,7 @@ class World {
   now = 0;
   counts = { west: { answered: 0, failed: 0 }, central: { answered: 0, failed: 0 } };
   late = 0;
-  /** In west, with their answers. */
+  /** Requests in west, with their responses. */
   versions: readonly VersionCounts[] = [];
   journey = "";
   journeys = 0;
@@ -84,7 +84,7 @@ class World {
     return { ...view, regions: view.regions.map((one) => (one.name === "west" ? { ...one, drains } : one)) };
   }
 
-  /** One look a second, as agents have it. */
+  /** One sample a second, as in an agent. */
   async after(
     seconds: number,
     condition: Condition,
@@ -174,7 +174,7 @@ test("a new version passes with enough good responses, and fails early if its er
   assert.equal(bad.measurements.isUnattainable(sound("west"), 12_000), true);
   assert.equal(good.measurements.isUnattainable(sound("west"), 12_000), false);
 
-  // The same step of the next run, with a version that was mended.
+  // The same step of the next run, with a fixed version.
   assert.equal(bad.measurements.isUnattainable(sound("west"), 0), false);
   const begun = bad.now;
   const look = () => bad.measurements.whyNot(sound("west"), bad.now - begun);
@@ -192,7 +192,7 @@ test("counts from an abandoned measurement do not affect a later one", async () 
   const served: Condition = { kind: "served" };
   const world = new World();
   await world.after(2, served);
-  // Another agent has ended that run. A day later, every request fails.
+  // Another agent has finished that run. A day later, every request fails.
   world.now += 86_400_000;
   world.counts.west = { answered: 1_000_000, failed: 0 };
   const fail = () => {
@@ -213,7 +213,7 @@ test("a new version is compared with the old one in its region, by errors and by
     worseBy: 0.01,
     forMs: 5000,
   };
-  /** `slow`: of 100 answers, how many take longer than the usual 50 ms. */
+  /** `slow`: the percentage of responses that take longer than the usual 50 ms. */
   const runOf = async (failed: number, slow: number) => {
     const world = new World();
     let seconds = 0;

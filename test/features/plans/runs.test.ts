@@ -51,7 +51,7 @@ const plan: ExpandedPlan = {
 
 const noMarks = { read: () => ({}), keep: async () => undefined };
 
-/** What agents share besides the store: the installation that their acts change. */
+/** The installation that the agents' actions change, which they share like the store. */
 class World {
   sights: Seen = {};
   readonly boots: Record<string, number> = { west: 1, central: 1, east: 1 };
@@ -60,7 +60,7 @@ class World {
   readonly happened: string[] = [];
   due: readonly DuePlan[] = [];
   readonly agents = new Map<string, { readonly runs: Runs; readonly end: () => void }>();
-  /** Called when a step has its effect; the agent that does it may die of it. */
+  /** Called when a step takes effect. It may kill the agent that runs the step. */
   onEffect: (region: string, what: string) => void = () => undefined;
 
   start(region: string): void {
@@ -69,7 +69,7 @@ class World {
     const boot = String(this.boots[region]);
     const life = new AbortController();
     const isDead = () => life.signal.aborted;
-    /** Who dies never hears the outcome. */
+    /** A dead agent never receives the outcome. */
     const effect = async <T>(what: string, change: () => void, outcome: T): Promise<T> => {
       await new Promise((resolve) => setTimeout(resolve, 20));
       if (!isDead()) {
@@ -220,7 +220,7 @@ test("a plan that follows a failover starts once per loss, however many agents s
     plan: plan.name,
     region: "west",
     incident,
-    // The runs of the tests before are not for this loss.
+    // Runs of earlier tests do not belong to this failover.
     since: Date.now(),
   }));
   try {

@@ -49,8 +49,8 @@ interface Leads {
 }
 
 /**
- * The agent of west, which runs the old topology. `number`: of the rollout that brought it. `leads`: the lease of pg-west. Absent: there is
- * none.
+ * The agent of west, which runs the old topology. `number`: the rollout
+ * that installed that topology. `leads`: the lease of pg-west, if there is one.
  */
 function agentOf(
   number: number,
@@ -268,7 +268,7 @@ test("an added region whose host never joined does not block the next topology",
     return outcome.kind === "refused" ? outcome.problem.detail : outcome.view.rollout?.regions;
   };
   assert.deepEqual(await apply(1, ["west", "central"]), ["central", "west"]);
-  // Of the hosts of a file nobody knows which version they run.
+  // The versions of hosts that are only declared in a file are unknown.
   assert.match(String(await apply(0, ["west", "central"])), /^an agent has never reported/);
 });
 

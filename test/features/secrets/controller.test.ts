@@ -48,7 +48,7 @@ function keeperOf(name: string, parts: AgentParts) {
   return { ...keeper, hear: runtime.hear, look: runtime.look };
 }
 
-/** `refuses`: what its edge says to every notice. */
+/** `refuses`: its edge's response to every notice. */
 function region(name: string, from?: SecretsDirectory) {
   const folder = join(root, name);
   if (from) cpSync(from.directory, folder, { recursive: true });

@@ -13,7 +13,7 @@ const first: SecretsContents = {
   rotation: firstRotation,
 };
 
-/** One command after the other; each makes passwords that name it. */
+/** Runs the commands in sequence. Each generates passwords that identify it. */
 function after(
   ...steps: readonly [SecretsBody["act"], SecretsBody["name"], isFirst?: true][]
 ): SecretsContents {

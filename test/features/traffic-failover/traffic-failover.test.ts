@@ -59,7 +59,7 @@ function topologyWith(fields: string, mode = "auto") {
   return compiled.topology;
 }
 
-/** What the edge of a region reports that fails all its requests, while `other` serves them. */
+/** The report of an edge whose region fails all requests, while `other` serves them. */
 function failingIn(region: string, other: string): ServiceTraffic {
   const samples = Array.from({ length: 60 }, (_, n): RequestSample => {
     const common = { ageMs: n * 100, route: n % 3, client: n, isRandomized: true, tookMs: 5 };
@@ -175,7 +175,7 @@ async function deployment(fields = "", mode = "auto") {
     table: () => state.routing.signed?.table,
     drains: () => drainsOf(state).map(({ region, percent }) => `${region} ${percent}`),
     targets: () => state.routing.signed?.table.services.web?.targets.map(({ region }) => region),
-    /** As the agent of north, which is never the one at fault, sees them. */
+    /** As seen by the agent of north, which never has the fault. */
     brakes: () => all[2]?.view(names)?.held.map(({ brake }) => brake),
     alerts: () =>
       trafficConditions({ ...viewOf("north"), traffic: all[2]?.view(names) } as StatusView)

@@ -34,7 +34,7 @@ const body: DrainBody = {
 const soon = () => AbortSignal.timeout(5000);
 const [first = ""] = threeRegions().regions.map(({ name }) => name);
 
-/** An agent that has read the store. `reads`: what all agents say that they read. */
+/** An agent that has read the store. `reads`: the formats that all agents support. */
 function stateWith(records: readonly DrainRecord[] = [], reads = Object.keys(formats)): AgentState {
   const topology = threeRegions();
   const state = initialState({ self: first, boot: "b", topology, at: 0 });
@@ -159,7 +159,7 @@ test("maintenance must be finished explicitly, and keeps its list of primaries w
   }
 });
 
-/** One agent, which remembers since when it has seen each order. */
+/** One agent, which remembers when it first saw each order. */
 function watchOrders({ clock, store }: StorePorts, log: Log, seen: OrderTimes = new Map()) {
   return { look: (orders: StoredOrders) => expireOrders({ clock, store, log }, seen, orders) };
 }

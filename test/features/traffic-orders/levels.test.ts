@@ -50,7 +50,7 @@ async function stands(store: Store): Promise<{ readonly record: LevelRecord; rea
   return { record: JSON.parse(found.value) as LevelRecord, revision: found.revision };
 }
 
-/** As the agent's machine tells it: what the store holds now. */
+/** Delivers the store's current contents, as the agent's state machine does. */
 async function look(orders: ReturnType<typeof watchOrders>, store: Store): Promise<number> {
   await orders.look({ "level/orders": await stands(store) });
   return requestedLevel((await stands(store)).record);
@@ -146,7 +146,7 @@ test("ORDER-2: an order expires by the observer's monotonic clock, regardless of
   assert.equal(await look(orders, place.store), 0);
   const { record } = await stands(place.store);
   assert.equal(record.order.ended?.because, "the order expired");
-  // Once it is ended nobody writes again.
+  // Once the order has expired, no agent writes again.
   const { revision } = await stands(place.store);
   place.clock.at = 5000;
   await look(orders, place.store);
@@ -163,7 +163,7 @@ test("ORDER-1: the expiry of an old order does not cancel its successor", async 
   place.clock.at = 1500;
   await orders.look({ "level/orders": old });
   assert.equal(requestedLevel((await stands(place.store)).record), 1);
-  // And the new one is counted from when it was seen.
+  // The new order is timed from when it was first seen.
   assert.equal(await look(orders, place.store), 1);
   place.clock.at = 2500;
   assert.equal(await look(orders, place.store), 0);
@@ -194,7 +194,7 @@ test("an order without a duration never expires, and an unreadable record is rep
   assert.equal(await look(orders, place.store), 1);
 });
 
-/** One agent, which remembers since when it has seen each order. */
+/** One agent, which remembers when it first saw each order. */
 function watchOrders({ clock, store }: StorePorts, log: Log, seen: OrderTimes = new Map()) {
   return { look: (orders: StoredOrders) => expireOrders({ clock, store, log }, seen, orders) };
 }

@@ -40,7 +40,7 @@ test("an invalid number or a missing file is reported with its flag", () => {
     assert.equal(status, 2, stderr);
     assert.ok(stderr.includes(`--runs takes a whole number from 1, not "${text}"`), stderr);
   }
-  // Before anything is started that would be left behind.
+  // This must fail before any process starts, which would otherwise be left behind.
   for (const [name, flag] of [
     ["fuzz", "minutes"],
     ["footprint", "seconds"],

@@ -30,7 +30,7 @@ before(async () => {
 });
 after(() => rmSync(root, { recursive: true, force: true }));
 
-/** A backup that was described and tested so, at the time that its name tells. */
+/** Creates a backup with this description and test result, at the time in its name. */
 function lay(shelf: string, agoMs: number, test: object | null, record: object | null = {}): string {
   const takenAt = Date.now() - agoMs;
   const name = `${new Date(takenAt).toISOString().slice(0, 19).replaceAll(/[-:]/g, "")}Z`;

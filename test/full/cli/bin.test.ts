@@ -23,7 +23,7 @@ test("the launcher caches compiled sources in its user's cache, and runs without
     assert.notDeepEqual(readdirSync(join(home, ".cache", "holdfast")), []);
     assert.equal(versionWith({ HOME: "/dev/null" }), manifest.version);
     assert.equal(versionWith({}), manifest.version);
-    // Another user could put there what this one would run.
+    // Another user could plant code there that this user would run.
     rmSync(join(home, ".cache"), { recursive: true });
     const isRoot = process.getuid?.() === 0;
     if (isRoot) chownSync(home, 1, 1);
@@ -38,6 +38,6 @@ test("the launcher caches compiled sources in its user's cache, and runs without
 test("an old Node can parse the launcher, and so report what is missing", async () => {
   const text = readFileSync(program, "utf8");
   const written = async (target: string) => (await transform(text, { target })).code;
-  // Nothing in it has to be written otherwise for Node 12.
+  // Its syntax must be valid in Node 12.
   assert.equal(await written("node12.22"), await written("esnext"));
 });

@@ -19,7 +19,7 @@ test("an agent with a dead disk starts without its member, and opens it once the
 }, async (context) => {
   if (isLeftOut(context)) return;
   const root = mkdtempSync(join(tmpdir(), "holdfast-dead-disk-"));
-  // PostgreSQL's user has to get through.
+  // PostgreSQL's user must be able to enter the directory.
   chmodSync(root, 0o755);
   const layout = await layOut({ root, profile: "fast", witness: true, store: "embedded", rtoMs: 5000 });
   const [region] = layout.regions;

@@ -32,7 +32,7 @@ function build(folder: string): string {
   return globSync(join(folder, "*.deb"))[0] ?? "";
 }
 
-/** As root types it there. */
+/** Runs a command as root in that root file system. */
 function on(command: string): string {
   const env = ["env", "-i", "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "LC_ALL=C"];
   const shell = [...env, "sh", "-c", `exec 2>&1; ${command}`];
@@ -48,7 +48,7 @@ before(() => {
   const layers = `lowerdir=/,upperdir=${home}/changes,workdir=${home}/scratch`;
   execFileSync("mount", ["-t", "overlay", "overlay", "-o", layers, disk]);
   execFileSync("mount", ["-t", "proc", "proc", join(disk, "proc")]);
-  // Not what is mounted below it: its end would be that of this machine's.
+  // Without submounts, because unmounting those would affect this machine.
   execFileSync("mount", ["--bind", "/dev", join(disk, "dev")]);
 });
 
@@ -79,7 +79,7 @@ test("a host is set up, removed and purged, and its database stays", { skip }, (
   on(
     "cd /var/lib/holdfast && mkdir pg-west pg-west.holdfast && echo 15 > pg-west/PG_VERSION && touch mine journal.jsonl",
   );
-  // Its program is its own, whatever Node the host has.
+  // The package uses its own Node, whichever one the host has.
   assert.match(
     on("cat /etc/systemd/system/holdfast-agent.service"),
     /^ExecStart=\/usr\/lib\/holdfast\/bin\/node (--\S+ )*\/usr\/lib\/holdfast\/bin\/holdfast\.mjs agent /m,

@@ -35,7 +35,7 @@ test("a directory or state file that the demo did not create is rejected and lef
 
 test("a second demo in a folder names the first one, and leaves its state file alone", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-demo-"));
-  // All that a demo is to another one: a process of this name, and its state file.
+  // A demo recognizes another by a process of this name, and its state file.
   const first = spawn(process.execPath, ["-e", "setInterval(() => undefined, 1000)", "demo"], {
     stdio: "ignore",
   });

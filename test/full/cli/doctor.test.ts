@@ -70,7 +70,7 @@ test("with etcd, doctor measures each endpoint, commits, the leader and election
   assert.ok((commits.numbers.samples ?? 0) > 1 && commits.numbers.limitMs === 276, JSON.stringify(commits));
   assert.match(line("lease profile").measured, /^fast; the shortest profile with a 50 % safety margin is/);
   assert.match(line("etcd: elections").measured, new RegExp(`led by ${(await cluster.leader()).url}.*3\\.`));
-  // Two seconds of election do not fit into fast, whatever was measured.
+  // An election of two seconds does not fit the profile `fast`, whatever was measured.
   assert.equal(line("etcd: an election").fit, "warning");
 
   await cluster.members[0]?.kill();
@@ -99,7 +99,7 @@ test("on one machine, doctor measures the store file, disks, agents and clocks, 
   mkdirSync(join(layout.root, "control"), { recursive: true });
   const open = () => openSqliteStore({ path: layout.storeFile, topology: "orders-demo" });
   await (await open()).close();
-  // An agent whose clock is 90 s ahead, and one whose clock runs half as fast again.
+  // One agent's clock is 90 s ahead, and the other's runs 50 % too fast.
   const startedAt = Date.now();
   const clocks = [() => Date.now() + 90_000, () => Date.now() + (Date.now() - startedAt) / 2];
   const servers = await Promise.all(
@@ -108,7 +108,7 @@ test("on one machine, doctor measures the store file, disks, agents and clocks, 
   try {
     const run = await doctor(file, "--region", "eu-west", "--for", "10s");
     const line = linesOf(run);
-    // How many there are is a matter of the machine's other work.
+    // The count depends on the machine's load.
     assert.ok((line("store: commits").numbers.samples ?? 0) > 1);
     assert.match(line("disk: pg-west").measured, /fsync in .*pg-west\/data: median/);
     assert.throws(() => line("disk: pg-central"));
@@ -121,7 +121,7 @@ test("on one machine, doctor measures the store file, disks, agents and clocks, 
     assert.ok(Math.abs((fast.numbers.driftRatio ?? 0) - 0.5) < 0.25, fast.measured);
     assert.match(line("agent: eu-north").measured, /no answer at/);
     assert.equal(line("parts: PostgreSQL").numbers.major !== undefined, true);
-    // A clock that runs apart is a problem.
+    // A drifting clock is a problem.
     assert.equal(run.code, 7);
     const store = await open();
     assert.deepEqual(await contents(store), {});
@@ -142,7 +142,7 @@ test("a store that does not exist yet is not a problem, and doctor does not crea
   const { layout, file } = await newFile("embedded");
   const run = await holdfast(["doctor", file, "--for", "3s"]);
   assert.match(run.stdout, /warning +control store +.* does not exist yet/);
-  // A disk and a processor that other work keeps busy are problems of the machine, and are to be told.
+  // A busy disk or CPU is a real problem of the machine, which the command must report.
   const problems = run.stdout.match(/^problem .*$/gm) ?? [];
   for (const problem of problems) assert.match(problem, /^problem +(disk|host): /);
   assert.match(run.stdout, new RegExp(`\\d+ ok, \\d+ warnings?, ${problems.length} problems?\n`));

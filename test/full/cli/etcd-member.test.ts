@@ -30,7 +30,7 @@ test("the first member starts again with its data, and never as an empty control
   assert.ok(client && peer);
   const own = { name: "west", client, peer };
   const dataDir = join(host.stateDir, "etcd");
-  /** Whether it answers; it is killed then. */
+  /** Returns whether etcd responds, and then kills it. */
   const starts = async () => {
     const child = spawn("setpriv", ["--pdeathsig", "KILL", "etcd", "--data-dir", dataDir], {
       stdio: "ignore",

@@ -40,10 +40,10 @@ import { until } from "../../edge/parts/edges.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
-/** Linux has all addresses of 127.0.0.0/8 on its loopback interface, so each can be a host. */
+/** Linux routes all of 127.0.0.0/8 to its loopback interface, so each address can be a host. */
 const [inviter, guest] = ["127.0.23.1", "127.0.23.3"];
 
-/** What becomes known of the guest's progress elsewhere, in this order. */
+/** The steps of the joining host that other hosts can observe, in order. */
 const steps = ["taken", "before add", "after add", "before promote", "after promote"] as const;
 
 test("a join that is killed at any step is completed by the next one", {
@@ -59,7 +59,7 @@ test("a join that is killed at any step is completed by the next one", {
   await using etcd = await startCluster({ size: 1 });
   await etcd.ready();
 
-  /** true: the host that asks has been killed. */
+  /** Returns true if the joining host has been killed. */
   let reached: (step: string) => boolean = () => false;
   const pass = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const what = basename(request.url ?? "");
@@ -71,7 +71,7 @@ test("a join that is killed at any step is completed by the next one", {
     response.writeHead(answer.status).end(said);
   };
   const relay = createServer((request, response) => {
-    // Who asked may be gone.
+    // The client may have disconnected.
     pass(request, response).catch(() => response.destroy());
   });
   relay.listen(0, inviter);
@@ -145,7 +145,7 @@ test("a join that is killed at any step is completed by the next one", {
     for (const step of steps) {
       await joinUntil(step);
       assert.ok(isBound() || !(await hasVote()), `killed at "${step}", etcd could start without its data`);
-      // As a container does, whose command is "holdfast run".
+      // Like a container whose command is "holdfast server run".
       if (step === "after add") runInBackground(host);
     }
     assert.ok(await hasVote());

@@ -89,7 +89,7 @@ test("probe tries every entry point, and its exit code shows whether all of them
     ["up", "up"],
     stdout,
   );
-  // There is no PostgreSQL: whether its clients are let wait is the edge's affair.
+  // PostgreSQL is not running, so only the edge decides whether its clients wait.
   assert.deepEqual([code, isCutOff], [sights.get("edge-west orders-db") === "up" ? 0 : 1, false], stdout);
 });
 

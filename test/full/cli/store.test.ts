@@ -30,7 +30,7 @@ let places = 0;
 
 before(async () => {
   root = mkdtempSync(join(tmpdir(), "holdfast-store-"));
-  // PostgreSQL runs as another user when we are root.
+  // PostgreSQL runs as another user when the test runs as root.
   chmodSync(root, 0o755);
   if (!hasEtcd) return;
   cluster = await startCluster({ size: 3 });
@@ -42,7 +42,7 @@ after(async () => {
   rmSync(root, { recursive: true, force: true });
 });
 
-/** Topology files of one topology on SQLite and on the cluster, and its records in the first. */
+/** Writes one topology for SQLite and for etcd, with its records in SQLite. */
 async function newPlace(endpoints: readonly string[]) {
   places += 1;
   const folder = join(root, String(places));
@@ -127,7 +127,7 @@ test("a migration killed at any moment can be resumed without loss", {
 }, async (context) => {
   if (!cluster) return leaveOut(context);
   const { files, records, move, read } = await newPlace(cluster.endpoints);
-  // Ends of its own: what it says just before the step that is cut.
+  // The last line that the command prints before each interrupted step.
   const moments = [/copying/, /copied 100/, /removed from the old store/, /written to the new store/];
   let [from, to] = [files.sqlite, files.etcd];
   for (const moment of moments) {
@@ -197,7 +197,7 @@ test("an installation restarted after a migration to etcd keeps every row, in a 
   });
   const second = await runUntil(world, signal, async () => {
     assert.equal(moved.code, 0, moved.stderr);
-    // The move changes neither the epoch nor who holds it.
+    // The migration changes neither the epoch nor the holder.
     assert.deepEqual(JSON.parse(moved.stdout).leases, [
       { dataStore: dataStoreName, epoch: first.epoch, phase: "committed", holder: first.holder },
     ]);
@@ -207,11 +207,11 @@ test("an installation restarted after a migration to etcd keeps every row, in a 
     });
   });
   context.diagnostic(`epoch ${first.epoch} of ${first.holder} -> epoch ${second.epoch} of ${second.holder}`);
-  // All processes had ended: nobody leads again without a fresh epoch (SAFE-11).
+  // All processes had stopped, so a new primary needs a new epoch (SAFE-11).
   assert.ok(first.epoch < second.epoch);
 });
 
-/** Started, redundant, acted upon, ended; yields the lease that it ended with. */
+/** Starts a deployment, waits for redundancy, runs the action, and stops it. Returns the final lease. */
 async function runUntil(
   world: World,
   signal: AbortSignal,
@@ -251,7 +251,7 @@ async function withRows(world: World, act: (client: pg.Client) => Promise<void>)
   }
 }
 
-/** The three members of etcd need a moment to find one another. */
+/** The three etcd members need a moment to form a cluster. */
 async function untilAnswered(run: () => ReturnType<typeof holdfast>): ReturnType<typeof holdfast> {
   for (let tries = 1; ; tries += 1) {
     const ended = await run();

@@ -126,7 +126,7 @@ test("a user who cannot read the token is told to use sudo or log in", onlyRoot,
   );
 });
 
-/** What `holdfast status` tells a user whom the system has no name for. */
+/** The output of `holdfast status` for a user without a passwd entry. */
 async function statusAsNobody(cwd: string, tokenFile: string): Promise<string> {
   const child = spawn(process.execPath, [cli, "status", "--token-file", tokenFile], {
     cwd,

@@ -126,7 +126,7 @@ test("validate warns of questionable settings and rejects unworkable ones, as ch
     swapped.stderr,
     /^error: the edge cannot use .*own.crt.*\n.*tls.yaml:121:[\s\S]*the two may have been swapped/,
   );
-  // Whoever runs with the file already is not stopped by it.
+  // An agent that already runs with this file still starts.
   assert.equal((await holdfast(["diff", vain, doubtful], inFolder)).code, exit.ok);
 });
 

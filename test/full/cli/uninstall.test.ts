@@ -32,7 +32,7 @@ test("a purge keeps databases, backups and foreign files, even inside the topolo
   const init = ["init", "--name", "shop", ...regions, "--here", "west", "--no-start", ...place, ...user];
   const made = await runHere(init);
   assert.equal(made.code, exit.ok, made.stderr);
-  // An edge with a folder that others use too, and a database with a name of ours.
+  // An edge with a shared directory, and a database with one of Holdfast's names.
   const file = join(config, "holdfast.yaml");
   const archive = JSON.stringify({ region: "west", path: join(state, "past") });
   const text = readFileSync(file, "utf8")
@@ -50,7 +50,7 @@ test("a purge keeps databases, backups and foreign files, even inside the topolo
     join(home, "backups", "shop-db", "journal.jsonl"),
     join(shared, "photos"),
     join(config, "notes"),
-    // A key of a person's, a tablespace and backups, below names of ours.
+    // A user's key, a tablespace and backups, inside Holdfast's directories.
     join(config, "secrets", "dns.pem"),
     join(state, "evacuate", "notes"),
     join(state, "invitations", "PG_15_202209061", "5", "1"),
@@ -68,7 +68,7 @@ test("a purge keeps databases, backups and foreign files, even inside the topolo
     mkdirSync(join(path, ".."), { recursive: true });
     writeFileSync(path, "");
   }
-  // A link leads to a database, and in a circle.
+  // One link points to a database, and one forms a loop.
   symlinkSync(state, join(state, "evacuate", "up"));
   // What "restore --end" leaves.
   const emptied = join(state, "restored", "other-db");
@@ -111,9 +111,9 @@ test("a host with a primary that no other region can take over is uninstalled on
     ...user,
   ]);
   assert.equal(made.code, exit.ok, made.stderr);
-  // Its agent, as it speaks before hosts have certificates: the others are gone.
+  // Its agent, without TLS. The other agents are gone.
   rmSync(join(home, "last-etc/secrets/trust"), { recursive: true, force: true });
-  // The witness has left a moment ago: its last heartbeat is still fresh.
+  // The witness has just left, so its last heartbeat is still fresh.
   const agentAlive = (name: string) => ({ name, agentAlive: name !== "east" });
   const view = {
     regions: ["west", "east", "north"].map(agentAlive),
@@ -136,7 +136,7 @@ test("a host with a primary that no other region can take over is uninstalled on
   assert.equal(forced.code, exit.ok, forced.stderr);
   assert.match(forced.stdout, /This was the last host of last that ran/);
   assert.doesNotMatch(forced.stdout, /waits? for west/);
-  // The package manager asks again afterwards, and the agent of another host answers.
+  // The package manager runs the command again afterwards, and another host's agent responds.
   await new Promise((closed) => agent.close(closed));
   await once(agent.listen(7400, "127.0.25.5"), "listening");
   const again = await runHere(["uninstall", "--purge-list", list, ...folders], { HOME: home });

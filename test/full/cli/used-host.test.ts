@@ -58,7 +58,7 @@ test("a state directory from another host's disk is given to the local service u
   const journal = join(state, "journal.jsonl");
   mkdirSync(state, { recursive: true });
   writeFileSync(journal, "");
-  // There the number was that of PostgreSQL's user; here it is that of "daemon".
+  // This ID belonged to PostgreSQL's user on the old host, and belongs to "daemon" here.
   for (const path of [state, journal]) chownSync(path, 1, 1);
   const regions = ["--region=west=127.0.23.1", "--region=east=127.0.23.2", "--witness=north=127.0.23.3"];
   const folders = ["--config-dir", config, "--state-dir", state, "--no-start"];
@@ -125,7 +125,7 @@ test("a cluster created by its package counts as unused until an object is creat
 });
 
 test("init installs missing packages on request, and otherwise prints how to", async () => {
-  // The distribution's part is played: what counts is what the command makes of it.
+  // The distribution's tools are mocked: the test checks how the command uses their results.
   const programs = join(home, "programs");
   mkdirSync(programs);
   const install = `#!/bin/sh\necho "$@" >> ${programs}/asked\n[ $1 = update ] || /bin/ln -s /bin/true ${programs}/etcd\n`;

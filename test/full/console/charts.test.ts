@@ -13,7 +13,7 @@ import { told } from "../../console/told.ts";
 
 const at = Date.UTC(2026, 11, 22, 3);
 const minuteMs = 60_000;
-/** Both receive at once. A reader holds up the replay of one from minute 10 to 20; the other is cut off at minute 15. */
+/** Both standbys receive WAL immediately. A reader blocks the replay of one from minute 10 to 20, and the other is cut off at minute 15. */
 const samples: RecentView["samples"] = Array.from({ length: 30 }, (_, minute) => {
   const heldMs = 10 <= minute && minute < 20 ? (minute - 9) * minuteMs : 0;
   const behind = {

@@ -71,7 +71,7 @@ after(async () => {
   rmSync(home, { recursive: true, force: true });
 });
 
-/** Until the browser is back at the console. */
+/** Waits until the browser has returned to the console. */
 async function logIn(context: BrowserContext, who: string): Promise<Page> {
   const page = await context.newPage();
   page.setDefaultTimeout(slowMs);
@@ -113,7 +113,7 @@ test("a login's session is exposed to no script, URL or log, and actions carry t
   await dialog.getByRole("button", { name: "Close" }).click();
   await page.getByText(/ordered by sre@example.com/).waitFor();
 
-  // Another program on this host is the same site to a browser, which sends the cookie with its requests too.
+  // A browser treats another program on this host as the same site, and sends it the cookie too.
   const level = { level: 0, by: "x" };
   const askFrom = async (origin: string) => {
     const headers = { cookie: `${session?.name}=${value}`, origin, "content-type": "application/json" };

@@ -49,7 +49,7 @@ const status = (): StatusView => ({
     },
   ],
 });
-/** Of a silence that is over: it did not begin the one of now. */
+/** An earlier silence has finished, and is not the start of the current one. */
 const change = (kind: "began" | "ended", secondsAgo: number) => ({
   kind,
   key: "region-silent/eu-north",
@@ -57,7 +57,7 @@ const change = (kind: "began" | "ended", secondsAgo: number) => ({
   text: "eu-north was silent",
   at: Date.now() + 3_600_000 - 1000 * secondsAgo,
 });
-/** Told after what ended later, and wider than a phone. */
+/** Reported after an event that finished later, and wider than a phone's screen. */
 const lasting = { key: "disk/pg-west", text: `full: /${"folder".repeat(12)}` };
 const api = createApi({
   clock: systemClock,
@@ -109,7 +109,7 @@ test("the console loads in three files, offers data loss only if advised, and no
   await approve.click();
   const dialog = page.getByRole("dialog");
   await dialog.getByRole("button", { name: "Approve" }).waitFor();
-  // The keyboard is where something is to be typed, in the first dialog too.
+  // The input field has the focus, in the first dialog too.
   assert.equal(await dialog.getByLabel("Reason").evaluate((field) => field.matches(":focus")), true);
   primary = { member: "pg-north", region: "eu-north" };
   await dialog.getByText("Nothing was sent: eu-north now has the primary of orders").waitFor();
@@ -135,7 +135,7 @@ test("the console loads in three files, offers data loss only if advised, and no
   await dialog.getByRole("button", { name: "Close" }).click();
   acknowledgedBy = null;
   isPast = true;
-  // Not while writes are not served again.
+  // Not before writes are served again.
   await page
     .locator("section", { hasText: "Open the incident" })
     .waitFor({ state: "hidden", timeout: 10_000 });
@@ -143,7 +143,7 @@ test("the console loads in three files, offers data loss only if advised, and no
   [primary, regions] = [{ member: "pg-central", region: "eu-central" }, []];
   await page.getByText("Resolved: the alert").waitFor();
   assert.equal(await acknowledge.count(), 0);
-  // Without the control store nobody here knows whether it is calm.
+  // Without the control store, this agent cannot know whether the system is healthy.
   isStoreLost = true;
   await page.getByText("Resolved: the alert").waitFor({ state: "hidden", timeout: 10_000 });
   [primary, regions] = [null, known];
@@ -151,7 +151,7 @@ test("the console loads in three files, offers data loss only if advised, and no
   isPast = false;
   await acknowledge.waitFor();
 
-  // What no button does has to be said.
+  // The page must explain the actions that have no button.
   asks = undefined;
   regions = ["eu-west", "eu-central", "eu-north"].map((name) => ({
     name,
@@ -166,7 +166,7 @@ test("the console loads in three files, offers data loss only if advised, and no
   asks = { kind: "loss", awaits: ["eu-north"] };
   await lose.waitFor();
 
-  // Silent, although its lease has not ended yet.
+  // The agent is silent, but its lease has not expired yet.
   regions = regions.map((one) => ({
     ...one,
     agentAlive: true,
@@ -178,7 +178,7 @@ test("the console loads in three files, offers data loss only if advised, and no
   await dialog.getByText("takes over, without what eu-north committed last.").waitFor();
   await dialog.getByRole("button", { name: "Cancel" }).click();
 
-  // A loss is on the pages of the data and of incidents too, until it is settled.
+  // Lost writes also appear on the pages for data and incidents, until they are settled.
   losses = [{ id: "7-a", epoch: 7, member: "pg-north", region: "eu-north", text: "28 transactions lost" }];
   const settle = page.getByRole("button", { name: "Settle\u2026" });
   for (const name of ["Data", "Incidents"]) {
@@ -186,7 +186,7 @@ test("the console loads in three files, offers data loss only if advised, and no
     await page.getByRole("link", { name: "Deal with it" }).click();
     await settle.waitFor();
   }
-  // The reason of a second person would be kept nowhere.
+  // The second user's reason would not be stored anywhere.
   await settle.click();
   losses = [];
   await dialog.getByText("Nothing was sent: this loss was settled").waitFor();
@@ -212,7 +212,7 @@ test("the console loads in three files, offers data loss only if advised, and no
     );
     assert.deepEqual(covering, [a]);
   }
-  // Whom the agent cannot hear may lead by now.
+  // A member that this agent cannot reach may be primary by now.
   regions = three.map((one) => ({ ...one, isHidden: one.name === "eu-north" }));
   await page.getByRole("img", { name: "eu-north: not known" }).waitFor();
   regions = three;

@@ -42,7 +42,7 @@ async function done(...args: readonly string[]): Promise<string> {
 before(
   async () => {
     chmodSync(folder, 0o777);
-    // Fails when it is tried for the first time.
+    // Its first attempt fails.
     const script = join(folder, "scale.sh");
     const tried = join(folder, "tried");
     writeFileSync(
@@ -111,7 +111,7 @@ test("an operator starts a plan, completes a manual step, retries a failed one, 
   await page.getByText("what we do when a region is lost").waitFor();
   await say("Start this plan", "Start");
 
-  // Whoever opens the first page is led to it.
+  // The first page links to it.
   await page.getByText("waits for an operator: call the provider").first().waitFor();
   await page.getByRole("navigation").getByRole("link", { name: "Now" }).click();
   await page.getByRole("region", { name: "Decisions" }).getByRole("link", { name: "Open the plan" }).click();

@@ -15,7 +15,7 @@ const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 
 test("with one region lost and another hung, an operator approves the failover and sees their response times", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-practice-"));
-  // PostgreSQL runs as another user when we are root.
+  // PostgreSQL runs as another user when the test runs as root.
   chmodSync(folder, 0o755);
   const practice = spawn(process.execPath, [cli, "practice", "2", "--json", "practice.json"], {
     cwd: folder,

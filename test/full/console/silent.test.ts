@@ -36,7 +36,7 @@ const talking = createApi({
     },
   }),
 });
-/** What it is asked beside the page stays without an answer. */
+/** The agent serves the page, but responds to no API request. */
 const silent = createServer((request, answer) => void serve(request, answer));
 const browser = await chromium.launch({
   executablePath: "/usr/bin/chromium",

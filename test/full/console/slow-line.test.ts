@@ -23,7 +23,7 @@ const api = createApi({
   handlers: fakeHandlers({
     async *events(signal): AsyncGenerator<ApiEvent> {
       connections += 1;
-      // What waits on the line: each status arrives in good time after the last, and is older.
+      // A backlog on the link: each status arrives soon after the previous one, but is more outdated.
       let queued: StatusView | null = null;
       for (let id = 1; !signal.aborted; id++) {
         queued = isSlow && queued ? queued : { ...status, saidAt: Date.now() + clockAheadMs };
@@ -56,11 +56,11 @@ test("a status delayed by a slow link is not shown as live, and a new one is fet
   status = { ...whole, dataStores: [{ ...led, primary: null, asks: { kind: "approval", awaits: [] } }] };
   await page.getByText(/slow connection: \d+ s old/).waitFor();
   await page.getByRole("heading", { name: "Writes to orders are not served" }).waitFor();
-  // The agent answers, so a person can act.
+  // The agent responds, so an operator can act.
   await page.getByRole("button", { name: "Approve the failover" }).waitFor();
   assert.ok(1 < connections);
 
-  // A clock that is set back looks the same, and must not make the page old for as long.
+  // A clock that is set back looks the same, and must not mark the page as outdated for that long.
   isSlow = false;
   clockAheadMs = -3_600_000;
   status = whole;

@@ -17,7 +17,7 @@ import { reviewMarkdown } from "../../../src/core/review/review.ts";
 import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";
 import { told } from "../../console/told.ts";
 
-/** What was given, each time with the place where it stands. */
+/** Each occurrence of the input, with its location on the page. */
 const given = new Set<string>();
 function hostile(place: string): string {
   const text = `<img src=x onerror=alert(1)>'"&amp;${place}`;
@@ -312,7 +312,7 @@ test("every text from an agent is shown literally, and none becomes markup", {
       .getByText(/^(Measuring request rates)?\u2026$/)
       .first()
       .waitFor({ state: "detached" });
-    // The review comes with an answer of its own.
+    // The review arrives in a separate response.
     if (place === "incidents/alarm-1") await page.getByRole("heading", { name: "Actions" }).waitFor();
     seen += await page.evaluate("document.body.textContent");
     assert.equal(await page.locator("img").count(), 0, place);

@@ -13,7 +13,7 @@ import { service, signed, table, target } from "../../edge/parts/tables.ts";
 const limit = 20;
 const bulkhead: TrafficRules = { bulkhead: { connections: limit, pending: 64, requests: limit } };
 
-/** Counts what it is offered, all in all and at once, before it does anything else. */
+/** Counts the total and concurrent requests before it handles them. */
 function counted(listener: Listener): {
   readonly listener: Listener;
   readonly seen: { all: number; most: number };
@@ -31,7 +31,7 @@ function counted(listener: Listener): {
   };
 }
 
-/** `clients` at once, one GET after the other, `total` in all: statuses, and tries that answers tell of. */
+/** Sends `total` GETs from `clients` concurrent clients. Returns the statuses, and the attempts that the responses report. */
 async function load(
   base: string,
   clients: number,
@@ -59,10 +59,10 @@ async function load(
   return { statuses, tries };
 }
 
-/** Three a second, remembered for ten: what may be sent again beside a fifth of the requests, see `RetryCounter`. */
+/** Three a second over ten seconds: the retries allowed in addition to a fifth of the requests (see `RetryCounter`). */
 const floor = 30;
 
-/** Both regions serve, and after a quarter of 4000 requests `west` gets the signal. Then: what came of them. */
+/** Both regions serve, and `west` gets the signal after a quarter of 4000 requests. Returns the outcomes. */
 async function loseUnderLoad(signal: NodeJS.Signals, central: Listener) {
   using state = folder();
   await using west = await startOriginProcess("west");
@@ -97,7 +97,7 @@ test("when a region stops responding under load, no request fails and attempts s
 
 test("regions that refuse at once get at most 1.2 attempts per request, even with closed circuit breakers", async () => {
   using state = folder();
-  // Two bad answers, then a good one: never three failures in a row.
+  // Two errors, then a success, so there are never three consecutive failures.
   const grey = (): ReturnType<typeof counted> => {
     let n = 0;
     return counted((_request, response) => {

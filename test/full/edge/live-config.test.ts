@@ -115,7 +115,7 @@ for (const processes of [1, 2])
     await until(isTold(/cannot listen on .* for data store billing-db: another process/), "it is told");
     assert.deepEqual((await viewOf(edge)).needsRestart, ["webSocketsMax"]);
     if (processes === 2) {
-      // Its successor can begin, and opens the port as the others do.
+      // Its replacement can start, and opens the port like the others.
       const [pid = 0] = (await edge.state()).processes as number[];
       process.kill(pid, "SIGKILL");
       const isReplaced = async () => {

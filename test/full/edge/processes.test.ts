@@ -36,11 +36,11 @@ interface Answer {
   readonly status: number;
   readonly text: string;
   readonly generation: number;
-  /** Which process it came through: ids that it makes begin alike. */
+  /** Identifies the worker by the prefix of its request IDs. */
   readonly through: string;
 }
 
-/** On a connection of its own, so that the kernel chooses a process anew. */
+/** Uses a new connection, so that the kernel picks a worker again. */
 function get(edge: EdgeProcess, path = "/", method = "GET"): Promise<Answer> {
   return new Promise((resolve, reject) => {
     const asked = request(`${edge.http}${path}`, { method, agent: new Agent() }, (response) => {
@@ -58,7 +58,7 @@ function get(edge: EdgeProcess, path = "/", method = "GET"): Promise<Answer> {
 
 const pidsOf = async (edge: EdgeProcess) => (await edge.state()).processes as readonly number[];
 
-/** A zombie has ended: who should take note of it may be gone too. */
+/** A zombie counts as exited, because its parent may be gone too. */
 function isAlive(pid: number): boolean {
   try {
     return !/\) Z /.test(readFileSync(`/proc/${pid}/stat`, "utf8"));
@@ -67,7 +67,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** Answered by the edge, in all its processes. */
+/** The number of requests that the edge has responded to, in all its processes. */
 async function requestsIn(edge: EdgeProcess): Promise<number> {
   const lines = (await edge.metrics())
     .split("\n")
@@ -75,7 +75,7 @@ async function requestsIn(edge: EdgeProcess): Promise<number> {
   return lines.reduce((sum, line) => sum + Number(line.split(" ").pop()), 0);
 }
 
-/** Asks until the answers came through so many processes; returns how many were asked. */
+/** Sends requests until this many workers have responded, and returns the number of requests. */
 async function askThrough(edge: EdgeProcess, processes: number): Promise<number> {
   const through = new Set<string>();
   let asked = 0;
@@ -127,7 +127,7 @@ test("a killed worker is replaced without losing new clients or counters", async
   edge.child.stderr?.on("data", (chunk) => (said += chunk));
   await edge.apply(signed(table(4, { services: orders(origin.port) })));
   const before = await askThrough(edge, 2);
-  // What is told once every two seconds: until then a killed process takes its last counts along.
+  // Workers report every two seconds, so a killed worker loses its latest counts.
   await until(async () => (await requestsIn(edge)) === before, "all is counted");
   const [killed = 0] = await pidsOf(edge);
   process.kill(killed, "SIGKILL");
@@ -159,7 +159,7 @@ test("tables sent while workers are killed are not lost, and no worker uses one 
   for (let generation = 1; killed < 3; generation++) {
     const offered = signed(table(generation, { services: orders(origin.port) }));
     const [pid = 0, another] = await pidsOf(edge);
-    // With none left connections are refused, as when an edge of one process ends.
+    // Without any worker, connections are refused, as when a single-process edge exits.
     if (another !== undefined) killed += Number(process.kill(pid, "SIGKILL"));
     const { kind } = await edge.apply(offered);
     assert.equal(kind, "applied");
@@ -369,7 +369,7 @@ test("starting workers listen together, and only after they have the current sta
 test("a failed fork is retried, however the system reports the error", async (t) => {
   const { complaints: told } = hearLog();
   const [first, unborn, last] = [fakeWorker(1), fakeWorker(), fakeWorker(2)];
-  // EAGAIN is told later, ENOMEM is thrown.
+  // EAGAIN is emitted later, and ENOMEM is thrown.
   const outcomes = [first, unborn, null, last];
   const fork = t.mock.method(cluster, "fork", () => {
     const next = outcomes.shift();
@@ -457,7 +457,7 @@ test("a write through one worker invalidates the caches of the others", async ()
 });
 
 test("SIGTERM lets requests in flight finish, and leaves no process behind", async () => {
-  // The first is under way; one of those that ask whether anybody is still taken may get through, too.
+  // The first request is in flight. One of the probes for open listeners may get through too.
   const unfinished: (() => void)[] = [];
   let isLate = false;
   await using origin = await startOrigin((_request, response) => {
@@ -575,7 +575,7 @@ test("requests held during a change of primary resume in every worker with the n
       changing,
     },
   });
-  // Which process takes a connection is the kernel's choice: on a busy machine all of one round may go to one of them.
+  // The kernel picks the worker, so on a busy machine one of them may get a whole round.
   const through = new Set<string>();
   for (let epoch = 1; through.size < 2 && epoch <= 20; epoch++) {
     await edge.apply(signed(table(2 * epoch - 1, { epoch, services, stores: stores(epoch, true) })));
@@ -753,21 +753,21 @@ test("the load of other workers counts towards a worker's degradation level", as
     capacity: [{ region: "west", rps: 60, edges: 1 }],
   });
   await edge.apply(signed(table(1, { services: { orders: route } })));
-  // 100 a second altogether, some 50 for each: only the sum is beyond what the region can carry.
+  // 100 requests a second, about 50 per worker: only the sum exceeds the region's capacity.
   const deadline = performance.now() + 30_000;
   let level = 0;
   let due = 10;
   while (level === 0 && performance.now() < deadline) {
     const from = performance.now();
     await Promise.all([...Array.from({ length: due }, () => get(edge)), pause(100)]);
-    // A round that took longer on a busy machine is made up for.
+    // Catch up after a round that took longer on a busy machine.
     due = Math.ceil((performance.now() - from) / 10);
     level = ((await edge.state()).services as { automatic: number }[])[0]?.automatic ?? 0;
   }
   assert.equal(level, 1);
 });
 
-/** With a folder of its own. */
+/** With its own directory. */
 async function startedWith(more: Partial<EdgeConfig>) {
   const place = folder();
   const edge = await start(place.path, more);

@@ -86,14 +86,14 @@ test("orders that wait for a session are batched into one commit", async () => {
   });
   await until("it is ready", async () => (await narrow.get("/readyz")).status === 200);
   const keys = Array.from({ length: 20 }, (_, n) => `together-${n}`);
-  // Long enough for all of them to come, also where the machine is busy.
+  // Long enough for all requests to arrive, even on a busy machine.
   const lock = "DO $$ BEGIN LOCK TABLE order_keys; PERFORM pg_sleep(2); END $$";
   const unlocked = postgres.sql(lock);
   const isThere = async (what: string) => (await postgres.sql(`SELECT 1 FROM ${what}`)).length > 0;
   await until("it is locked", () => isThere("pg_stat_activity WHERE wait_event = 'PgSleep'"));
   const first = narrow.post(tea, { "idempotency-key": "alone" });
   await until("it waits", () => isThere("pg_locks WHERE NOT granted"));
-  // One without a key, and one key twice: its repetition finds it.
+  // One order without a key, and one key twice: the retry finds the first.
   const others = [...keys, ...keys.slice(0, 1)].map((key) => narrow.post(tea, { "idempotency-key": key }));
   const unguarded = narrow.post({ item: "unguarded", quantity: 3 });
   for (const answer of [await first, ...(await Promise.all(others)), await unguarded])
@@ -114,7 +114,7 @@ test("a session that opens too late for one query serves the next, without a sec
   const port = Number(url.port);
   const writer = Promise.withResolvers<void>();
   let asked = 0;
-  // As an edge does: a client that comes while nobody leads is kept, and heard when somebody does.
+  // Like an edge: holds a client while there is no primary, and forwards it once there is one.
   const edge = createServer((client) => {
     asked++;
     client.on("error", () => undefined);
@@ -170,7 +170,7 @@ test("a queued request whose client has left is not executed", async () => {
     body: JSON.stringify(tea),
     signal: given.signal,
   });
-  // Connections are taken in their order, so that the second waits when this is answered.
+  // Connections are accepted in order, so the second is waiting when this one gets its response.
   assert.equal((await narrow.get("/healthz")).status, 200);
   given.abort();
   await assert.rejects(second);
@@ -278,7 +278,7 @@ test("a cancelled wait for a standby is never a success, although PostgreSQL rep
     QUERY_TIMEOUT_MS: "60000",
   });
   await waitForNobody("nobody");
-  // The setting reaches the server's processes when it does: orders until one waits.
+  // The server's processes apply the setting asynchronously, so send orders until one waits.
   let last: { key: string; answer: Promise<Response> };
   let waiting = false;
   for (let n = 0; ; n++) {
@@ -308,7 +308,7 @@ test("a cancelled wait for a standby is never a success, although PostgreSQL rep
   const { applied, because } = (await response.json()) as { applied: string; because: string };
   assert.equal(applied, "unknown");
   assert.match(because, /canceling wait for synchronous replication/);
-  // PostgreSQL kept the row all the same; asking again under the key resolves it, once.
+  // PostgreSQL kept the row anyway. A retry with the same key returns it without a duplicate.
   await until(
     "resolved",
     async () => (await patient.post(tea, { "idempotency-key": last.key })).status === 201,
@@ -336,7 +336,7 @@ test("a frozen primary causes a timely 503, and the retry succeeds once it resum
 
 test("a write on a standby gets a 503 that marks it as not applied", async () => {
   await postgres.sql("ALTER DATABASE postgres SET default_transaction_read_only = on");
-  // Sessions that are open keep what they have: new ones are wanted. Until the old are gone the answer is "unknown".
+  // Open sessions keep their old settings. Until they are replaced, the outcome is "unknown".
   await endSessions();
   await until("refused for sure", async () => {
     const response = await service.post(tea, { "idempotency-key": "read-only" });
@@ -348,7 +348,7 @@ test("a write on a standby gets a 503 that marks it as not applied", async () =>
     );
     return applied === "no";
   });
-  // In a session that allows writing again, whatever the default of the database.
+  // Uses a session that can write, whatever the database's default.
   await postgres.sql("BEGIN READ WRITE; ALTER DATABASE postgres RESET default_transaction_read_only; COMMIT");
   await endSessions();
   await until(
@@ -452,7 +452,7 @@ test("without a database the service starts, returns 503 where it needs one, and
   assert.ok(performance.now() - began < 6_000, "5 s at most, and then some for a busy machine");
 });
 
-/** Rows under a key in orders and in order_keys. */
+/** Counts the rows with a key in orders and in order_keys. */
 async function rowsOf(key: string): Promise<readonly unknown[]> {
   const [row] = await postgres.sql(
     "SELECT (SELECT count(*)::int FROM orders WHERE key = $1) AS o, (SELECT count(*)::int FROM order_keys WHERE key = $1) AS k",
@@ -461,7 +461,7 @@ async function rowsOf(key: string): Promise<readonly unknown[]> {
   return [row?.o, row?.k];
 }
 
-/** A standby that nobody is: from then on no commit is acknowledged. null: nobody is waited for. */
+/** Names a standby that does not exist, so that no commit is acknowledged. With null, commits wait for none. */
 async function waitForNobody(standby: "nobody" | null): Promise<void> {
   await postgres.sql(
     standby === null

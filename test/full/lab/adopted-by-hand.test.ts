@@ -46,7 +46,7 @@ test("--cancel and a failing --stop-command leave the old primary running, and a
   assert.match(failed.stderr, /is still the primary: .* exited with 3/);
   assert.equal(await rowsAt(old.port, from.user), 102);
 
-  // Like ssh, whose connection ends with the host: it fails although it has done its work.
+  // Like ssh when its host shuts down: it fails although it has done its work.
   const stop = join(old.root, "stop.sh");
   writeFileSync(stop, `kill -INT "$(head -n 1 ${join(old.dataDir, "postmaster.pid")})"; sleep 1; exit 255`);
   done(await regions.adopt("--finish", "--stop-command", `sh ${stop}`));

@@ -34,7 +34,7 @@ test("holdfast adopt --from copies a primary elsewhere, and --finish hands its w
   const client = await connect(regions.port, from.user);
   assert.deepEqual(await missingOf(writer, client), []);
   await client.end();
-  // Whoever starts the old primary again finds a standby.
+  // If the old primary is started again, it runs as a standby.
   old.start();
   const again = await connect(old.port, from.user);
   await assert.rejects(again.query("insert into kept (note) values ('after')"), /read-only transaction/);
@@ -42,7 +42,7 @@ test("holdfast adopt --from copies a primary elsewhere, and --finish hands its w
   await eventually("status names it", 30_000, async () =>
     /the old primary 127\.0\.0\.1:\d+ accepts writes again/.test((await regions.status()).stdout),
   );
-  // Each member that has copied it watches it.
+  // Each member that has cloned it monitors it.
   for (const member of ["pg-west", "pg-central"]) done(await regions.adopt("--cancel", "--member", member));
   await eventually(
     "it is no longer monitored",

@@ -26,7 +26,7 @@ import { DemoProcess } from "../../lab/demo-process.ts";
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "holdfast-apply-"));
 const file = join(folder, "next.yaml");
-/** Lines of the file behind which a test puts its own. */
+/** Lines of the file after which a test inserts its own. */
 const [endpoint, dataStore] = ["healthPath: /healthz\n", "  name: orders-db\nspec:\n"];
 const settings = "  settings:\n";
 let demo: DemoProcess;
@@ -50,7 +50,7 @@ after(
 test("a topology whose endpoints are all wrong reaches one region, and is rolled back within 30 s", {
   timeout: 90_000,
 }, async () => {
-  // They answer, and never with 200.
+  // They respond, but never with 200.
   const wrong = [0, 1, 2].map(() => createServer((_, response) => response.writeHead(503).end()));
   await Promise.all(wrong.map((server) => once(server.listen(0, "127.0.0.1"), "listening")));
   const ports = wrong.map((server) => (server.address() as AddressInfo).port);
@@ -135,7 +135,7 @@ test("another lease profile, a setting, a weight, a service and a SQL port are a
       ),
   );
   let run = await command("apply", file, "--confirm-within", "60s");
-  // On a busy machine a service may be silent for seconds, which is a reason to take it back, and no reason for a request to fail.
+  // On a busy machine a service may be silent for seconds. That may cause a rollback, but must fail no request.
   if (run.code === 1) run = await command("apply", file, "--confirm-within", "60s");
   assert.match(run.stdout, /Confirm it within 60 s/, run.stdout + run.stderr);
   run = await command("apply", "--confirm");

@@ -69,7 +69,7 @@ after(
 
 test("processes switch to new certificates, and to a new CA", { timeout: 200_000 }, async () => {
   const before = await shown();
-  // Of those that were issued so long ago the next one is due.
+  // Certificates of this age are due for renewal.
   for (const { name } of demo.state.regions) await give(agentOf(topology, name), 30 * 86_400_000, -25);
   for (const { name, region } of demo.state.members)
     await give({ topology, region, role: "member", name }, 30 * 86_400_000, -25);
@@ -101,7 +101,7 @@ test("an expired certificate of the primary's agent is reported only as a certif
     ).exec(text);
     return Number(endsAt?.[1]) * 1000 < Date.now();
   };
-  // Nobody can renew it.
+  // No process can renew it.
   renameSync(join(trust, "authority.key"), join(folder, "authority.key"));
   try {
     await give(agentOf(topology, region), 4000, 0);
@@ -115,7 +115,7 @@ test("an expired certificate of the primary's agent is reported only as a certif
     const log = join(dirname(dirname(demo.state.tokenFile)), `${others[0]?.name}/logs/agent.log`);
     const words = `the certificate of agent ${region} has expired: the process is running`;
     await eventually("and in its log", 20_000, async () => readFileSync(log, "utf8").includes(words));
-    // Some leases long.
+    // Several leases long.
     await new Promise((done) => setTimeout(done, 8000));
   } finally {
     renameSync(join(folder, "authority.key"), join(trust, "authority.key"));
@@ -133,7 +133,7 @@ test("no request failed and no primary changed during the rotations", {
   context.diagnostic(JSON.stringify(requests));
   assert.deepEqual({ violations, problems }, { violations: [], problems: [] });
   assert.equal(requests.safeFailed, 0, JSON.stringify(requests.failures));
-  // What cannot be repeated ends when the service needs longer than its second, as on a busy machine.
+  // A non-idempotent request fails if the service needs more than a second, as on a busy machine.
   const cut = history.requests.filter(
     ({ failure, lastTryAt, doneAt }) => failure !== "" && doneAt - lastTryAt < 1000,
   );
@@ -165,7 +165,7 @@ test("every port refuses a process without a valid certificate, and gives the re
     revoked: /its certificate was revoked/,
     foreign: /signed by a CA that is not trusted here/,
   };
-  // Such as PostgreSQL's OpenSSL has it.
+  // In the form that PostgreSQL's OpenSSL reports.
   const alerts = {
     plain: /pg_hba.conf rejects .*no encryption/,
     none: /requires a valid client certificate/,
@@ -299,7 +299,7 @@ test("tampering with one region's audit log is detected from another", { timeout
   assert.deepEqual(await verify(), [0, ""]);
 });
 
-/** Puts a certificate into the folder of all hosts, issued `agoDays` days from now. */
+/** Puts a certificate into the directory of all hosts, issued `agoDays` days from now. */
 async function give(identity: Identity, forMs: number, agoDays: number): Promise<void> {
   const authority = readCa(trust) ?? {
     certificate: readFileSync(join(trust, "authority.pem"), "utf8"),

@@ -33,7 +33,7 @@ test("the standby takes over with the writes that no other region had, and no ev
         if (status === 204) followed.set(subject, Math.max(followed.get(subject) ?? 0, data.quantity));
         response.writeHead(status).end();
       },
-      // Its sender was killed.
+      // The sender was killed.
       () => undefined,
     );
   }).listen(0, "127.0.0.1");
@@ -102,7 +102,7 @@ test("the standby takes over with the writes that no other region had, and no ev
   for (const region of ["eu-north", "eu-central"]) await answers(region, cart, "oolong 2");
   await eventually("events come", 60_000, async () => followed.get("oolong") === 2);
 
-  // Nobody else hears of the next writes: neither the other region nor the receiver of events.
+  // Neither the other region nor the event receiver gets the next writes.
   status = 503;
   const away = await inject(world, "region-kill", "eu-central", 30_000);
   await untilProtected();

@@ -26,7 +26,7 @@ import { newWorld } from "../../lab/world.ts";
 const root = mkdtempSync(join(tmpdir(), "hf-"));
 let layout: LabLayout;
 let world: World;
-/** Follows the table: product -> quantity. */
+/** Mirrors the table: product -> quantity. */
 const followed = new Map<string, number>();
 const follower = createServer((request, response) => {
   void json(request).then((event) => {
@@ -36,7 +36,7 @@ const follower = createServer((request, response) => {
   });
 });
 
-/** As a service of the region writes: through its edge, in a session of its own. */
+/** Writes like a service of the region: through its edge, in its own session. */
 async function ask(region: string, text: string): Promise<readonly Record<string, unknown>[]> {
   const { ports } = world.region(region);
   const client = new Client({ connectionString: world.databaseUrl(ports.edgeTcp), query_timeout: 15_000 });
@@ -87,7 +87,7 @@ before(
     world = newWorld(layout);
     await world.start(AbortSignal.timeout(120_000));
     for (const { name } of layout.regions) {
-      // Not those of another one, which takes them meanwhile.
+      // Wait for the region's own member, because another region accepts its writes meanwhile.
       await eventually(`${name} takes writes`, 60_000, async () => {
         const rows = await ask(name, where).catch(() => []);
         return rows[0]?.name === world.region(name).member?.name;
@@ -140,7 +140,7 @@ test("each region writes to its own PostgreSQL, and every region gets all rows",
 test("a version that lost a conflict is restored in the console, and applies in all regions", {
   timeout: 120_000,
 }, async () => {
-  // While this transaction has the row, the note of the other region waits.
+  // While this transaction locks the row, the other region's note waits.
   const { ports } = world.region("eu-west");
   const gift = new Client({ connectionString: world.databaseUrl(ports.edgeTcp) });
   await gift.connect();

@@ -65,7 +65,7 @@ test("a month after the last change, the primary moves away and back in the quie
   await letTimePass();
   const text = await done("apply", "--print");
   const next = join(folder, "next.yaml");
-  // All regions take the topology, and all must be well for a minute, before that hour is over.
+  // Before that hour is over, all regions must apply the topology, and be healthy for a minute.
   const hour = new Date(Date.now() + 240_000).getUTCHours();
   writeFileSync(next, text.replace(/^( *)leaseProfile:/m, `$1rehearse: { hour: ${hour} }\n$&`));
   await done("apply", next, "--yes");

@@ -21,11 +21,11 @@ after(() => rmSync(folder, { recursive: true, force: true }));
 interface FakeEdge extends AsyncDisposable {
   readonly url: string;
   readonly server: Server;
-  /** Idempotency-Key of each POST that came in; empty: none. */
+  /** The Idempotency-Key of each received POST, or empty if it had none. */
   readonly keys: string[];
 }
 
-/** Answers as orders behind an edge would, unless `misbehave` deals with the request. */
+/** Responds like the orders service behind an edge, unless `misbehave` handles the request. */
 async function startEdge(misbehave: (...args: Parameters<RequestListener>) => boolean): Promise<FakeEdge> {
   const keys: string[] = [];
   const server = createServer((request, response) => {
@@ -170,7 +170,7 @@ test("each attempt's timeout is twice the previous one", async () => {
     request([silent.url], { unsafeShare: 0, attemptTimeoutMs: 100, deadlineMs: 1_500, avoidMs: 0 }),
   );
   const requests = await runUntil(load, 20);
-  // 100, 200, 400 ms, and what is left of the deadline; ten without it, and fewer on a busy machine.
+  // Backoffs of 100, 200 and 400 ms, and the rest of the deadline. Without backoff there would be ten attempts.
   for (const { failure, tries } of requests) {
     assert.equal(failure, "timeout");
     assert.ok(tries <= 5, `${tries}`);

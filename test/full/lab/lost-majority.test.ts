@@ -17,7 +17,7 @@ import { holdfast } from "../../cli/run.ts";
 import { eventually } from "../../eventually.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
-/** The first two have data, the others vote. */
+/** The first two have data, and the others only vote. */
 const names = ["west", "central", "north", "east", "south"] as const;
 type Region = (typeof names)[number];
 const isOfData = (region: Region) => region === "west" || region === "central";
@@ -63,7 +63,7 @@ function start(region: Region): void {
   const secrets = ["--secrets-dir", join(root, "secrets")];
   mkdirSync(stateOf(region), { recursive: true });
   const own = ["--topology", "holdfast.yaml", "--region", region, "--state-dir", stateOf(region)];
-  // What is killed would leave its segments in /dev/shm.
+  // A killed server would leave its segments in /dev/shm.
   const agent = ["agent", ...secrets, "--pg-setting", "dynamic_shared_memory_type=mmap"];
   const all = [...(isOfData(region) ? [["fencer"], ["edge", "run", ...secrets]] : []), agent];
   running.set(
@@ -142,7 +142,7 @@ test("without a majority the offline plan gives the next step, and the plan then
   });
   assert.notEqual((await status())?.dataStores[0]?.primary?.region, "central", "two of five decide nothing");
 
-  // As the page says.
+  // As in the guide.
   start("north");
   const run = JSON.parse(
     await done("plan", "run", "lose-region", "west", "--reason", "fire", "--no-wait", "--json"),

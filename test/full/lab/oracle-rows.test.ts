@@ -66,7 +66,7 @@ test("after kill -9 of the database under load the oracle finds nothing lost or 
        SELECT gen_random_uuid(), key, item, quantity, epoch, member, region FROM orders WHERE key IS NOT NULL LIMIT 3`,
     );
     const lied = await judge();
-    // A row whose answer got lost in the kill may be among the two: then it counts as absent instead.
+    // A row whose response was lost in the kill may be one of the two, and then counts as absent instead.
     assert.ok(lied.orders.lost >= 1);
     assert.equal(lied.orders.doubled, 3);
   } finally {

@@ -11,7 +11,7 @@ import { holdfast } from "../../cli/run.ts";
 import { eventually } from "../../eventually.ts";
 import { DemoProcess } from "../../lab/demo-process.ts";
 
-/** Nobody listens there. */
+/** Nothing listens there. */
 const nowhere = "http://127.0.0.1:9";
 const topologyParts = `  tracing: { collector: ${nowhere}, share: 100% }
   metrics: { collector: ${nowhere}, every: 1s }
@@ -32,7 +32,7 @@ let demo: DemoProcess;
 
 before(
   async () => {
-    // An agent that starts again must not lose its lease, also on a busy machine.
+    // A restarting agent must not lose its lease, even on a busy machine.
     demo = await DemoProcess.start(["--no-load", "--profile", "cautious"]);
   },
   { timeout: 150_000 },
@@ -49,7 +49,7 @@ test("the file reaches the primary and one standby first, and all have the new s
     topologyFile,
     text.replace("    shared_buffers: 32MB\n", "    shared_buffers: 48MB\n    max_connections: 130\n"),
   );
-  // The last region's agent goes on with the old file.
+  // The last region's agent keeps the old file.
   for (const region of regions.slice(0, 2)) await startAgentAgain(region);
 
   const run = await holdfast(["restart", "orders-db", "--rolling", "--state", demo.stateFile], {
@@ -60,7 +60,7 @@ test("the file reaches the primary and one standby first, and all have the new s
     const all = await Promise.all(members.map(({ direct }) => settingOf(direct, "max_connections")));
     return all.every((value) => value === "130");
   });
-  // A standby needs no more of it than its own file says.
+  // A standby's `shared_buffers` need not match its primary's, so it follows its own file.
   const buffers = await Promise.all(members.map(({ direct }) => settingOf(direct, "shared_buffers")));
   assert.deepEqual(buffers, ["48MB", "48MB", "32MB"]);
   assert.deepEqual(
@@ -94,13 +94,13 @@ spec: { urgency: note, to: { ${to} } }
   assert.equal(valid.code, 0, valid.stdout + valid.stderr);
 
   const started = await startAgentAgain(region);
-  // Each part has had its turn by then, some several times.
+  // Every loop has run at least once by then.
   await new Promise((done) => setTimeout(done, 8000));
   assert.equal((await holdfast(["status", "--agent", region, "--state", demo.stateFile], {})).code, 0);
   assert.equal(agentOf(region), started, "the agent ended, and was started again");
 });
 
-/** Resolves with its process id when it answers. */
+/** Resolves with its process ID once it responds. */
 async function startAgentAgain(region: string): Promise<number> {
   const before = agentOf(region);
   assert.ok(before);
@@ -129,7 +129,7 @@ async function settingOf(url: string, name: string): Promise<string> {
   }
 }
 
-/** What PostgreSQL logs when a standby has less than its primary. */
+/** PostgreSQL's message when a standby has a lower setting than its primary. */
 function pausesIn(name: string, dataDir: string): readonly string[] {
   return readFileSync(`${dataDir}.holdfast/postgresql.log`, "utf8")
     .split("\n")

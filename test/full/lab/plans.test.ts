@@ -21,7 +21,7 @@ const folder = mkdtempSync(join(tmpdir(), "holdfast-runs-"));
 const doneFile = join(folder, "done");
 let demo: DemoProcess;
 let provider: Server;
-/** Idempotency keys, each as often as it came. */
+/** Every received idempotency key, including duplicates. */
 const keys: string[] = [];
 
 const plan = (port: number) => `---
@@ -98,14 +98,14 @@ async function runOf(id: string): Promise<RunView | undefined> {
 
 const doneTimes = () => (existsSync(doneFile) ? readFileSync(doneFile, "utf8").trim().split("\n") : []);
 
-/** The demo starts them again, as systemd would. `roles` empty: all of the region. */
+/** The demo restarts them, as systemd would. Empty `roles` means the whole region. */
 function kill(region: string, roles: readonly string[]): void {
   for (const process_ of demo.state.processes)
     if (process_.region === region && (roles.length === 0 || roles.includes(process_.role)))
       process.kill(process_.pid, "SIGKILL");
 }
 
-/** Kills the agent, or the region, that does a step, once for each of `steps`. Answers as a person would who looks. */
+/** For each of `steps`, kills the agent or the region that runs it. Responds as an operator would after checking the result. */
 async function carryOut(
   args: readonly string[],
   roles: readonly string[],
@@ -121,7 +121,7 @@ async function carryOut(
       const isUnderWay = step.state === "begun" || step.state === "ordered";
       if (isUnderWay && left.delete(step.id)) kill(step.region, roles);
       if (step.answers.length === 0) continue;
-      // Whoever is asked whether it was done looks.
+      // An operator who is asked whether the step ran checks first.
       const isDone = step.id !== "stop-import" || doneTimes().some((line) => line.includes(id));
       const answer = step.answers.find((one) => one === (isDone ? "done" : "again")) ?? "again";
       await command("plan", "answer", id, answer, "--step", step.id);
@@ -135,7 +135,7 @@ async function carryOut(
 const planOf = async (...name: readonly string[]) =>
   JSON.parse(await done("plan", ...name, "--json")) as PlanView;
 
-/** Types each command as it stands on the page. */
+/** Runs each command exactly as the page shows it. */
 async function follow(...name: readonly string[]): Promise<void> {
   const { now, steps } = await planOf(...name);
   for (const { id, command, only = now } of steps) {
@@ -218,7 +218,7 @@ test("after a region and then the one running its plan die, the run finishes onc
   assert.deepEqual([run.now, run.ended?.how], ["unplanned", "done"], JSON.stringify(run.ended));
   assert.equal(new Set(keys.filter((key) => key.includes(run.id))).size, 1);
   const all = JSON.parse(await done("incidents", "--json")) as readonly { id: string; beganAt: string }[];
-  // The newest change of primary before the run had ended is a failover of this test.
+  // The last change of primary before the run finished is a failover that this test caused.
   const [failover] = all
     .filter(({ id, beganAt }) => id.startsWith("orders-db-") && Date.parse(beganAt) <= (run.ended?.at ?? 0))
     .toSorted((a, b) => b.beganAt.localeCompare(a.beganAt));
@@ -228,7 +228,7 @@ test("after a region and then the one running its plan die, the run finishes onc
   await done("plan", "run", "return", "eu-west");
 });
 
-/** So many comparisons of a sound version in a row: `HOLDFAST_BAKES=50` takes some minutes. */
+/** The number of consecutive comparisons of a healthy version. `HOLDFAST_BAKES=50` takes some minutes. */
 const bakes = Number(process.env.HOLDFAST_BAKES ?? 1);
 
 const deployPlan = (name: string, sound: string, more = "", count = 1) => `---
@@ -253,13 +253,13 @@ const deploy = [
   deployPlan("deploy-slowly", "requests: 5, during: 5m"),
 ].join("");
 
-/** A service of which eu-west has two versions, and clients at the edge there. */
+/** A service with two versions in eu-west, and clients at that region's edge. */
 class TwoVersions implements AsyncDisposable {
-  /** Of the new version: every so many requests fail. */
+  /** Every n-th request to the new version fails. */
   failEvery = Number.POSITIVE_INFINITY;
   asked = 0;
   failed = 0;
-  /** Requests since somebody got the new version. */
+  /** Requests since the new version first served one. */
   inRow = 0;
   readonly #servers: Server[] = [];
   readonly #stopping = new AbortController();
@@ -364,7 +364,7 @@ test("when a region dies during a bake, the canary gets no requests and the run 
   await eventually("some get the new version", 60_000, () => versions.asked > 5);
   const beganAt = performance.now();
   await done("drill", "run", "region-kill", "--region", "eu-north", "--for", "60s", "--no-wait");
-  // By chance, one of 38,000 times.
+  // This fails by chance once in 38,000 runs.
   await eventually("of a hundred requests none gets it", 60_000, () => versions.inRow >= 100);
   t.diagnostic(
     `a hundred in a row got the old one ${Math.round(performance.now() - beganAt)} ms after the order to kill the region`,

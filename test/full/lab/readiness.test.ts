@@ -73,7 +73,7 @@ test("a drill proves a computed forecast, and a missing region lowers the grade 
   await eventually("the missing region lowers it", 60_000, async () => {
     const { grade, findings } = await readiness();
     const missing = findings.find(({ key }) => key === "region-silent/eu-north");
-    // On a busy machine services are down as well.
+    // On a busy machine, services may be down too.
     return (grade === "weak" || grade === "down") && missing !== undefined && missing.advice !== "";
   });
   assert.equal((await lost).code, 0);
@@ -93,7 +93,7 @@ test("a doubled load is unproven until a drain shows that the other regions can 
   const central = async () => of(await readiness(), "region/eu-central");
   const counted = (what: string, holds: (rps: number, load: number) => boolean) =>
     eventually(what, 120_000, async () => {
-      // Agents count every ten seconds, and each look is a process.
+      // Agents count every ten seconds, and each poll starts a process.
       await sleep(3000);
       const { loadRps, load } = await central();
       return load !== null && holds(loadRps ?? 0, load);

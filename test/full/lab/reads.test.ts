@@ -34,7 +34,7 @@ async function connect(port: number, more: object = {}): Promise<Client> {
   return client;
 }
 
-/** The data folder's name tells which member it is. */
+/** The data directory's name identifies the member. */
 const member = async (client: Client): Promise<string> => {
   const { rows } = await client.query(
     "select current_setting('cluster_name') as name, pg_is_in_recovery() as copy",
@@ -44,7 +44,7 @@ const member = async (client: Client): Promise<string> => {
 
 before(
   async () => {
-    // PostgreSQL runs as another user when we are root.
+    // PostgreSQL runs as another user when the test runs as root.
     chmodSync(root, 0o755);
     const options = { root, profile: "balanced", witness: false, store: "embedded", rtoMs: 10_000 } as const;
     const layout = await layOut({ ...options, readLagMaxMs });
@@ -82,8 +82,8 @@ async function untilReadAt(region: RegionLayout, name: string): Promise<Client> 
   return client;
 }
 
-/** As its agent is: the superuser. */
-/** A standby that is being started again has no socket for a moment. */
+/** Connects as the superuser, like its agent. */
+/** A restarting standby briefly has no socket. */
 async function asAdmin(region: RegionLayout, does: string, triesLeft = 100): Promise<void> {
   const { dataDir = "" } = region.member ?? {};
   const { postgres } = loadOrMakeSecrets(world.layout.secretsDir);
@@ -157,7 +157,7 @@ test("a client that names the position of its write reads it, at each standby", 
 test("a write that ends at a WAL page boundary is readable immediately", async () => {
   const near = await untilReadAt(central, "pg-central, a standby");
   let at = await positionNow();
-  // What a commit takes beside its message is the same each time, within a page.
+  // A commit's overhead beside its message is constant, within a page.
   for (let beside = 0; parseLsn(at) % pageBytes !== 24; ) {
     const room = pageBytes - (parseLsn(at) % pageBytes);
     const length = 0 < beside && beside < room ? room - beside : 800;
@@ -183,7 +183,7 @@ test("when replay stops, clients move to another standby before their reads beco
   await near.query(`set holdfast.after = '${await positionNow()}'`);
   await asAdmin(central, "select pg_wal_replay_pause()");
   await writer.query("insert into seen values (1000)");
-  // Its own write is not there, and will not be: another standby has it.
+  // This standby will never get the write, but another one has it.
   await patient.query(`set holdfast.after = '${await positionNow()}'`);
   assert.equal((await patient.query("select max(n) as n from seen")).rows[0].n, 1000);
   assert.equal(await member(patient), "pg-north, a standby");
@@ -199,7 +199,7 @@ test("when replay stops, clients move to another standby before their reads beco
   }
   assert.equal(await member(near), "pg-north, a standby");
   assert.equal((await near.query("select current_setting('app.tenant') as it")).rows[0].it, "7");
-  // A second more: how long a record is on its way (COPYLAG-2).
+  // One more second for the record to arrive (COPYLAG-2).
   assert.ok(oldestMs < readLagMaxMs + 1000, `it read what was ${Math.round(oldestMs)} ms old`);
 
   await asAdmin(central, "select pg_wal_replay_resume()");
@@ -233,7 +233,7 @@ test("before a standby is promoted, its readers move elsewhere without an error"
     why: "a test",
     at: Date.now(),
   });
-  // There is no service whose journeys could pass, so the request itself stays open.
+  // There is no service whose synthetic checks could pass, so the request stays open.
   await eventually("the change", 40_000, () => {
     const lease = observer.seen.leases.get("orders-db");
     return lease?.phase === "committed" && lease.holder === "pg-central";

@@ -30,7 +30,7 @@ test("a store restored within an epoch promotes no member on an outdated publica
   timeout: 300_000,
 }, async () => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-restored-"));
-  // PostgreSQL runs as another user when we are root.
+  // PostgreSQL runs as another user when the test runs as root.
   chmodSync(root, 0o755);
   const layout = await layOut({
     root,
@@ -52,7 +52,7 @@ test("a store restored within an epoch promotes no member on an outdated publica
     const before = observer.seen.leases.get(dataStoreName);
     assert.equal(before?.holder, "pg-west");
 
-    // The promise of a moment: what is acknowledged is on pg-central, which waits for nobody else.
+    // At this moment, the lease promises that every acknowledged write is on pg-central.
     await end(world, north);
     await observer.until(
       "pg-central alone",
@@ -65,7 +65,7 @@ test("a store restored within an epoch promotes no member on an outdated publica
     store.exec(`VACUUM INTO '${backup}'`);
     store.close();
 
-    // What is acknowledged from here on may be on pg-north alone.
+    // Writes that are acknowledged from now on may be only on pg-north.
     await world.returnRegion(north, signal);
     await untilRedundant(observer, topology, 120_000, signal);
     const { epoch, durable } = observer.seen.leases.get(dataStoreName) ?? {};

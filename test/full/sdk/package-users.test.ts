@@ -18,7 +18,7 @@ import { freePort, startPostgres, type TestPostgres } from "../../examples/postg
 const run = promisify(execFile);
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const sources = join(root, "test/sdk/users");
-/** Kept from run to run: what is in it has exact versions. */
+/** Cached between runs, which is safe because all its packages have exact versions. */
 const project = join(
   root,
   "node_modules/.cache/sdk-users",
@@ -48,7 +48,7 @@ after(async () => {
   await postgres?.[Symbol.asyncDispose]();
 });
 
-/** The oldest Node that services have, and the one that runs this. */
+/** The oldest Node that the SDK supports, and the current one. */
 const nodes = { "Node 18": join(project, "node_modules/node-18/bin/node"), "this Node": process.execPath };
 
 async function linesOf<Line>(node: string, program: string): Promise<readonly Line[]> {
@@ -89,7 +89,7 @@ for (const [name, node] of Object.entries(nodes))
       );
   });
 
-/** Each way in which TypeScript finds a package, and with which kind of module. */
+/** Each of TypeScript's module resolution modes, with its module kind. */
 const settings = {
   node10: { module: "commonjs", moduleResolution: "node10", esModuleInterop: true },
   "node16, CommonJS": { module: "node16", moduleResolution: "node16", esModuleInterop: true },
@@ -181,7 +181,7 @@ test("the examples of the guide compile together, and each does what the guide s
 });
 
 test("unit tests keep keys in memory, with Jest and with Vitest", async () => {
-  // Jest passes over everything below a folder of that name, and this project is in one.
+  // Jest ignores everything below a directory of that name, and this project is in one.
   const inModules = ["--haste", '{"retainAllFiles":true}', "--testPathIgnorePatterns", "none"];
   const jest = [
     "node_modules/jest/bin/jest.js",

@@ -63,7 +63,7 @@ test("the package gives the SDK as JavaScript, with types, and needs no type str
   const project = join(folder, "project");
   const installed = join(project, "node_modules", "holdfast");
   mkdirSync(installed, { recursive: true });
-  // As npm unpacks it; its dependencies are the command line's, and the SDK needs none of them.
+  // Unpacks it as npm does. Its dependencies are only for the CLI, and the SDK needs none of them.
   await run("tar", ["-xzf", tarball, "--strip-components=1", "-C", installed]);
   writeFileSync(join(project, "package.json"), JSON.stringify({ name: "shop", type: "module" }));
 
@@ -82,13 +82,13 @@ test("the package gives the SDK as JavaScript, with types, and needs no type str
     .filter((name) => name !== "" && !name.startsWith("type "));
   assert.deepEqual((JSON.parse(said.stdout) as string[]).sort(), values.sort());
 
-  // As CommonJS asks for it.
+  // Loads it with `require`.
   const required =
     "console.log(typeof require('holdfast/sdk').createIdempotency, require('holdfast/package.json').name)";
   const asked = await run(process.execPath, ["-e", required], { cwd: project });
   assert.equal(asked.stdout.trim(), "function holdfast");
 
-  // Types are checked in full, those of the package too, by a project with settings of its own.
+  // A project with its own settings checks all types, including the package's.
   for (const name of ["pg", "pg-types", "pg-protocol", "express", "@types", "undici-types"])
     symlinkSync(join(root, "node_modules", name), join(project, "node_modules", name));
   writeFileSync(join(project, "shop.ts"), consumer);
@@ -110,7 +110,7 @@ test("the package gives the SDK as JavaScript, with types, and needs no type str
   assert.equal(checked.stdout, "");
 });
 
-/** As whoever installs it has it: with the Node of this machine, not with the one that runs a checkout. */
+/** Runs it as an installing user would: with this machine's Node instead of the checkout's. */
 const ownPath = (process.env.PATH ?? "").split(delimiter).filter((entry) => !entry.includes("node_modules"));
 
 test("the package installed into an empty directory runs, is small, and does not replace that project's Node", async (t) => {
@@ -144,7 +144,7 @@ test("the package installed into an empty directory runs, is small, and does not
   const here = ["--topology", "holdfast.yaml", "--region", "west"];
   const places = ["--secrets-dir", "secrets", "--state-dir", "state"];
   const asked = ["--topology", "holdfast.yaml", "--token-file", "secrets/token"];
-  // The store's thread and the edge's program are files that are named at run time.
+  // The store's thread and the edge's program are located at run time.
   for (const command of [["agent"], ["edge", "run"]]) {
     const child = spawn(holdfast, [...command, ...here, ...places], {
       cwd: project,

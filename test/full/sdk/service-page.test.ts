@@ -33,14 +33,14 @@ after(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Of Debian's Go packages. */
+/** The path of Debian's Go packages. */
 const goPath = "/usr/share/gocode";
-/** Debian's, which has Debian's packages: another one may come first on the path. */
+/** Debian's interpreter, which has Debian's packages. Another one may come first on the PATH. */
 const python = "/usr/bin/python3";
 const hasPython = spawnSync(python, ["-c", "import psycopg2"]).status === 0;
 const hasGo = spawnSync("go", ["version"]).status === 0 && existsSync(join(goPath, "src/github.com/lib/pq"));
 
-/** The language of the block on the page -> what is missing here, and how its file becomes a command. */
+/** The language of a code block -> its missing requirements, and how to run its file. */
 const languages = {
   ts: {
     skip: false,

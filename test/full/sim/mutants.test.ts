@@ -9,7 +9,7 @@ import { hunt, whyStale, withMutant } from "../../sim/mutate.ts";
 const known = JSON.parse(
   readFileSync(new URL("../../sim/mutants.seeds.json", import.meta.url), "utf8"),
 ) as Readonly<Record<string, number>>;
-/** Seeds that each may take, when the one that found it last does so no more; then the scan. */
+/** The seeds that a mutant may use if its known seed no longer finds it. The scan follows. */
 const budget = 3000;
 
 test("there are at least 40 mutants, and the ten traps are ten of them", () => {

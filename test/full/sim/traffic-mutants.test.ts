@@ -10,7 +10,7 @@ import { type Modules, play } from "../../core/traffic/failover/world.ts";
 
 const core = fileURLToPath(new URL("../../../src/core", import.meta.url));
 
-/** File, text, its replacement, and the beginning of the name of the scenario that notices. */
+/** The file, the text, its replacement, and the start of the name of the scenario that detects it. */
 const mutants: readonly (readonly [string, string, string, string])[] = [
   ["compare", "evidence: 10", "evidence: 0", "a bad release"],
   ["compare", "lastsMs: 4000", "lastsMs: 0", "a freeze"],

@@ -82,7 +82,7 @@ test("both data planes apply each table, and one that is down is reported and re
   const make = (generation: number, regions = {}): SignedTable =>
     signed(table(generation, { services: { orders: service(targets) }, ...regions }));
   const states = async () => (await planes.view(soon())).planes.map(({ state }) => state).join();
-  // A busy machine may need longer than a look is given: the state is waited for, not hit upon.
+  // A check can time out on a busy machine, so poll for the state.
   const becomes = (expected: string) =>
     until(async () => (await states()) === expected, `the planes are ${expected}`, 30_000);
   const applied = (next: SignedTable) =>
@@ -95,7 +95,7 @@ test("both data planes apply each table, and one that is down is reported and re
     await becomes("current,current");
     assert.deepEqual(await answers(), ["west", "west"]);
 
-    // Somebody's hand.
+    // A manual change.
     const socket = new RuntimeSocket(socketPathOf(layout));
     await socket.order("set server service-orders/west-1 state maint", soon());
     await becomes("current,drifted");
@@ -111,7 +111,7 @@ test("both data planes apply each table, and one that is down is reported and re
     );
     assert.equal(mended?.mendedLast, "service-orders/west-1 is not ready");
 
-    // Gone: the other takes the table, and who did not is said, once.
+    // One data plane is down. The other applies the table, and the failure is reported once.
     await haproxy[Symbol.asyncDispose]();
     assert.equal(await planes.apply(make(2, { regions: drained }), soon()), false);
     assert.equal(await planes.apply(make(2, { regions: drained }), soon()), false);
@@ -119,7 +119,7 @@ test("both data planes apply each table, and one that is down is reported and re
     const named = log.filter((line) => line.includes("haproxy-west") && line.includes("may or may not use"));
     assert.equal(named.length, 1, log.join("\n"));
 
-    // Back, by an older table that lies on its disk.
+    // It returns with an older table from its disk.
     haproxy = await startHaproxy(layout);
     await until(
       async () => {
@@ -321,7 +321,7 @@ test("an edge without an agent gets each table from its publisher or at the next
       apply: ({ table: { generation } }) => {
         taken.push(generation);
         has = generation;
-        // It never says so.
+        // It never confirms the table.
         return new Promise((resolve) => setTimeout(resolve, 20, { kind: "unknown", because: "no answer" }));
       },
       current: () => Promise.resolve(null),

@@ -22,11 +22,11 @@ interface Place {
   agent(...more: readonly string[]): Promise<Run>;
 }
 
-/** A topology of one region that nobody runs, in a folder of its own. */
+/** A topology of one region that is not running, in its own directory. */
 async function place(t: TestContext, name = "shop"): Promise<Place> {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-bad-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
-  // PostgreSQL is looked at as another user when we are root.
+  // PostgreSQL is checked as another user when the test runs as root.
   chmodSync(folder, 0o755);
   const [agentPort, port, gatePort, httpPort, adminPort, tcpPort, servicePort] = (await findFreePorts(7)) as [
     number,
@@ -70,7 +70,7 @@ async function place(t: TestContext, name = "shop"): Promise<Place> {
     agentPort,
     edgePort: httpPort,
     dataDir,
-    // Of two that are the same the last one counts.
+    // If an option is repeated, the last value applies.
     agent: (...more) => {
       const region = more.includes("--region") ? [] : ["--region", "one"];
       return holdfast(["agent", "--topology", topologyFile, ...region, ...folders, ...more]);

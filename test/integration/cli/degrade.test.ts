@@ -19,7 +19,7 @@ const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 test("an ordered level reaches services, clients and the status, until it expires or is cancelled", async () => {
   const told: string[] = [];
   await using origin = await startOrigin((request, response) => {
-    // The agent's probes come beside the edge.
+    // The agent's probes bypass the edge.
     if (request.url === "/")
       told.push(`${request.headers["x-holdfast-level"]} ${request.headers["x-holdfast-flags"]}`);
     response.end("served");

@@ -20,7 +20,7 @@ import { folder } from "../../edge/parts/edges.ts";
 
 const cli = join(import.meta.dirname, "../../../src/cli/cli.ts");
 const host = "127.0.23.1";
-/** Numbers need no entry in /etc/passwd. */
+/** Numeric IDs need no entry in /etc/passwd. */
 const owner: ServiceUser = { uid: 61_001, gid: 61_001 };
 const account: ServiceUser = { uid: 61_002, gid: 61_002 };
 const skip =

@@ -36,7 +36,7 @@ test("an edge of a topology serves clients as its clients file specifies", async
   await writeTopology(home.path);
   const { certFile, keyFile, pem } = makeCertificate(home.path, "a", ["localhost"]);
   const listen = { host: "127.0.0.1", port: 0 };
-  // What the topology says is the topology's.
+  // A setting in the topology cannot be overridden here.
   const clients = { name: "another", tls: { listen, certificates: [{ certFile, keyFile }] } };
   writeFileSync(join(home.path, "clients.json"), JSON.stringify(clients));
   const child = spawn(process.execPath, [cli, ...args], {

@@ -158,7 +158,7 @@ test("a host that disconnects during link measurement does not crash the invitin
   const body = JSON.stringify({ secret, guest, step: "load", version: "0.5.0" });
   const headers = { "content-type": "application/json", "content-length": body.length };
   const sent = request({ ...address, method: "POST", headers, rejectUnauthorized: false });
-  // It stops reading first, so that the other side waits for it.
+  // It stops reading first, so that the other side blocks.
   sent.on("response", (response) => response.once("readable", () => setTimeout(() => sent.destroy(), 100)));
   sent.on("error", () => undefined).end(body);
   await until(async () => logged.includes("could not respond to a joining host"), "it has noticed", 20_000);
@@ -171,7 +171,7 @@ test("a truncated token is rejected, and a token's secret is stored in no file",
   assert.deepEqual(readToken(` ${text}\n`), token);
   for (let at = 0; at < text.length; at++) {
     const typed = text[at] === "A" ? "B" : "A";
-    // The last letter has bits that mean nothing.
+    // The last character has unused bits.
     if (at < text.length - 1)
       assert.equal(readToken(text.slice(0, at) + typed + text.slice(at + 1)), null, text);
     assert.equal(readToken(text.slice(0, at)), null);

@@ -40,7 +40,7 @@ test("init on one host and join on two others protect a database", { skip }, asy
   assert.deepEqual([...tokens.keys()], ["east", "north"]);
   const token = (region: Host) => tokens.get(region) ?? "";
 
-  // What an earlier installation has left stays as it is, and the invitation can be used afterwards.
+  // Files of an earlier installation stay unchanged, and the invitation remains valid.
   const former = join(hosts.stateDir("west"), "pg-east");
   mkdirSync(former);
   writeFileSync(join(former, "PG_VERSION"), "15\n");
@@ -63,7 +63,7 @@ test("init on one host and join on two others protect a database", { skip }, asy
   assert.match(used.stderr, /was used at .*, and can be used only once/);
 
   const tried = await on("north", "join", token("north"), "--try");
-  // How fast this machine is now is for it to say.
+  // The result depends on this machine's current speed.
   assert.ok(tried.code === 0 || tried.code === 7, tried.stderr);
   for (const line of [/agent: west +median/, /clock: east/, /version +.*the other host has/])
     assert.match(tried.stdout, line);
@@ -74,7 +74,7 @@ test("init on one host and join on two others protect a database", { skip }, asy
   assert.equal(third.code, 0, third.stderr);
   assert.match(third.stdout, /served by west \(pg-west, epoch 1\); if it fails now, east takes over/);
 
-  // Again, on a host that has all: nothing changes.
+  // A second run on a complete host changes nothing.
   const files = ["holdfast.yaml", "etcd", "region", "secrets/token"].map((name) =>
     join(configDir("west"), name),
   );
@@ -98,15 +98,15 @@ test("init on one host and join on two others protect a database", { skip }, asy
   );
   assert.equal(alive.code, 5);
   assert.match(alive.stderr, /east already has a running agent/);
-  // A browser has no certificate, without which the shared token counts nothing.
+  // A browser has no certificate, and the shared token is invalid without one.
   const reach = ["--topology", files[0] as string, "--token-file", files[3] as string];
   const page = await holdfast(["console", ...reach]);
   assert.equal(page.stdout, `https://${addresses.west}:7400/console/\n`);
   assert.match(page.stderr, /create an account/);
-  // Whatever the processes of a host have written by now, a purge knows it.
+  // A purge must know every file that the host's processes have written so far.
   const purge = await on("west", "uninstall", "--purge", "--dry-run");
   assert.match(purge.stdout, /remove .*journal\.jsonl/);
-  // The hosts of this test share a disk, and the topology has the folders of all below the first one's.
+  // The hosts of this test share a disk, and all their directories are below the first host's.
   const strange = purge.stdout.split("\n").filter((line) => line.includes("not made by Holdfast"));
   assert.deepEqual(
     strange.filter((line) => !/-(east|north)\b|\/wal:/.test(line)),

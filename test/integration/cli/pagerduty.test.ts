@@ -39,7 +39,7 @@ test("an alert acknowledged in PagerDuty is acknowledged in Holdfast", { timeout
   const [agentPort, origin, http, admin] = await findFreePorts(4);
   writeFileSync(join(home, "key"), "R0UT1NG");
   writeFileSync(join(home, "webhook"), "a secret");
-  // Nothing listens at the address of its service: that is the alarm.
+  // Nothing listens at the service's address, which raises the alert.
   writeOneRegion(home, {
     name: "shop",
     leaseProfile: "fast",
@@ -100,7 +100,7 @@ spec:
   const shown = await runHere(["incidents", alarm.id, ...asked], {});
   assert.match(shown.stdout, /The engineer on call \(on-call\) acknowledged the alert/, shown.stderr);
 
-  // The other way, which changes nothing there now: the same alert is acknowledged.
+  // The reverse direction acknowledges the same alert, and so changes nothing.
   await until(async () => events.length > 1, "PagerDuty hears of it", 60_000);
   assert.deepEqual(
     events.map(({ event_action, dedup_key }) => [event_action, dedup_key]),

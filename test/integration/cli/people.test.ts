@@ -28,7 +28,7 @@ let provider: RunningProvider;
 
 const loginOf = (who: string) => join(home, `config-${who}/holdfast/people.token`);
 
-/** As a user of this machine with a folder of their own; `null`: as root on the agent's host. */
+/** Runs as a user with their own directory, or with `null` as root on the agent's host. */
 function run(who: string | null, ...args: readonly string[]): Promise<Run> {
   const token = who === null ? ["--token-file", join(home, "secrets/token")] : [];
   return runHere([...args, ...token, "--topology", join(home, "holdfast.yaml")], envOf(who));
@@ -162,7 +162,7 @@ test("break-glass access works while the identity provider is down, and is visib
   assert.match(seen.stdout, /\(emergency access\) has emergency admin access until \S+: nobody can log in/);
   const own = await runHere(["whoami", "--topology", join(home, "holdfast.yaml")], envOf(null));
   assert.match(own.stdout, /^\S+ \(emergency access\): admin, with an emergency access until /);
-  // Somebody else ends it. Its user logs in, and no command goes on with what has ended.
+  // Another user closes it. The first user logs in, and no command keeps using the expired access.
   const place = ["--topology", join(home, "holdfast.yaml")];
   const end = ["break-glass", "--end", "--token-file", join(home, "secrets/token"), ...place];
   const ended = await runHere(end, envOf("elsewhere"));
@@ -186,7 +186,7 @@ test("audit verify finds a changed byte in a region's file", async () => {
   assert.match(changed.stdout, /✗ west: entry \d+ was changed: its text does not match its hash/);
 });
 
-/** Commands that ask agents -> what else they need to be a whole command. */
+/** Commands that call agents -> their required arguments. */
 const asking: Readonly<Record<string, readonly string[]>> = {
   purge: [],
   silence: ["--all", "--for", "1h", "--reason", "a test"],
@@ -264,7 +264,7 @@ test("each command that calls agents is authorized by the rule that the guide na
   writeFileSync(join(home, "drill.json"), JSON.stringify({ schema: 1, played }));
   const rows = [["command", "rule", "who"]];
   for (const [command, more] of Object.entries(asking)) {
-    // Whoever may only read is refused by name of the rule.
+    // A viewer is refused, with the name of the rule.
     const askAs = async (who: string) => {
       const place = ["--topology", join(home, "holdfast.yaml"), "--token-file", loginOf(who)];
       const { stderr } = await runHere([...command.split(" "), ...more, ...place]);
@@ -273,7 +273,7 @@ test("each command that calls agents is authorized by the rule that the guide na
       return named;
     };
     const first = await askAs("vera");
-    // Some read first what not everybody may read.
+    // Some commands first read data that needs a permission.
     const named =
       first !== undefined && "reads" in rules[first] ? ((await askAs("limited")) ?? first) : first;
     const rule = named ?? "see";

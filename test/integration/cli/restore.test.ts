@@ -27,7 +27,7 @@ test("a restore plan changes nothing, conflicting modes are refused, and a missi
     assert.match(stderr, said);
     assert.equal(code, 2);
   }
-  // The archive is a folder on another host.
+  // The archive is a directory on another host.
   writeFileSync(join(root, "region"), "REGION=eu-west\n");
   for (const args of [["--to", "latest", "--plan"], ["--verify"]]) {
     const { stderr } = await holdfast(["restore", ...args, "--topology", topologyFile]);

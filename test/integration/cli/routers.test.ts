@@ -57,7 +57,7 @@ spec: { region: west, plane: { haproxy: { http: "127.0.0.1:${haproxyPort}", stat
     const planes: readonly PlaneView[] = listed?.regions[0]?.view?.planes ?? [];
     return { code: run.code, planes, states: planes.map(({ state }) => state).join(), listed };
   };
-  /** null: the agent does not answer yet. */
+  /** null: the agent does not respond yet. */
   const look = async (): Promise<RoutersView | null> => {
     const tokenFile = join(home.path, "secrets/token");
     if (!existsSync(tokenFile)) return null;
@@ -94,7 +94,7 @@ spec: { region: west, plane: { haproxy: { http: "127.0.0.1:${haproxyPort}", stat
     assert.equal(planes[0]?.abilities.hold.can, "yes");
     assert.equal(planes[1]?.abilities.hold.can, "no");
 
-    // Somebody's hand is found and mended, by the agent, with nobody to ask it to.
+    // The agent detects and reverts a manual change by itself.
     const socket = new RuntimeSocket(join(home.path, "haproxy/haproxy.sock"));
     await socket.order("set server service-orders/west-1 state maint", AbortSignal.timeout(2000));
     await until(async () => (await look())?.planes[1]?.mended === 1, "it is put right", 60_000);

@@ -36,7 +36,7 @@ function folderFor(t: TestContext): string {
   return folder;
 }
 
-/** Empty: it has nothing against them. */
+/** Empty if systemd finds no problem in them. */
 function objectionsOfSystemd(folder: string): string {
   const files = readdirSync(folder).map((file) => join(folder, file));
   const { status, stderr } = spawnSync("systemd-analyze", ["verify", ...files], { encoding: "utf8" });
@@ -54,7 +54,7 @@ test("systemd accepts every unit, whatever paths it contains", async (t) => {
   for (const unit of unitNames.flatMap((name) => makeUnits(name, { ...odd, isHardened: true })))
     installUnit(unit, folder);
   assert.equal(objectionsOfSystemd(folder), "");
-  // That it would have said something.
+  // Proves that the check can fail.
   const file = join(folder, "holdfast-edge.service");
   writeFileSync(file, readFileSync(file, "utf8").replace("Restart=always", "Restart=perhaps"));
   assert.match(objectionsOfSystemd(folder), /perhaps/);
@@ -95,7 +95,7 @@ test("a unit of an older version is replaced, and a manually edited one only wit
   installUnit(older, folder);
   assert.equal(findInstalled(newer, folder), "outdated");
   assert.equal((await install()).code, 0);
-  // What the installed unit says of its host stays, unless an option says otherwise.
+  // The installed unit's host settings are kept, unless an option overrides them.
   assert.match(readFileSync(agent, "utf8"), /^Environment=REGION=eu-west$/m);
   assert.match(readFileSync(agent, "utf8"), /--state-dir \/srv\/older$/m);
   assert.equal((await install("--state-dir", places.stateDir)).code, 0);
@@ -118,7 +118,7 @@ test("a unit of an older version is replaced, and a manually edited one only wit
 test("the nightly backup's hour exists on every day, even when clocks go forward", () => {
   const [, timer] = makeUnits("backup", places);
   const [, calendar = ""] = /^OnCalendar=(.*)$/m.exec(timer?.text ?? "") ?? [];
-  // Before the nights in which an hour is left out: between midnight and one, one and two, two and three, three and four.
+  // The days before a daylight saving change that skips the hour after midnight, one, two and three o'clock.
   for (const [zone, day] of [
     ["America/Havana", "2027-03-14"],
     ["Atlantic/Canary", "2027-03-28"],

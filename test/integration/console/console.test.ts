@@ -47,7 +47,7 @@ async function open(address: string): Promise<Page> {
   return opened;
 }
 
-/** Serious faults only: colours that are hard to read, and what a screen reader cannot name. */
+/** Only serious accessibility problems: low contrast, and elements that a screen reader cannot name. */
 async function barriers(at: Page): Promise<readonly string[]> {
   await at.evaluate(axe);
   const { violations } = (await at.evaluate("axe.run()")) as {
@@ -82,7 +82,7 @@ test("a user without a token is asked for one, and a wrong token is refused", {
   await stranger.getByRole("button", { name: "Open" }).click();
   await stranger.getByRole("heading", { name: "refused your login" }).waitFor();
   await stranger.getByText("the bearer token does not match the agent's token").waitFor();
-  // The same tab, and only the part behind the # is new.
+  // The same tab, with only a new URL fragment.
   await stranger.goto(await addressAt("eu-west"));
   await stranger.getByRole("heading", { name: /Customers are served|Health checks pass/ }).waitFor();
   await context.close();
@@ -120,7 +120,7 @@ test("an operator sees a region die, opens another region's console, approves th
   ]);
   assert.equal(killed.code, 0, killed.stderr);
 
-  // Her page is of the region that died: it says so, and leads to the others.
+  // This page belongs to the lost region. It says so, and links to the others.
   const banner = page
     .getByRole("alert")
     .filter({ hasText: "The agent of eu-west does not respond. This page" });
@@ -141,7 +141,7 @@ test("an operator sees a region die, opens another region's console, approves th
   await dialog.getByRole("button", { name: "Close" }).click();
   await page.getByText(/Writes to orders-db go to eu-(central|north)/).waitFor();
 
-  // Who decides takes care of it.
+  // The decision also acknowledges the alert.
   await page.getByText("Acknowledged by <i>on call</i>").waitFor();
 
   await page.getByRole("link", { name: "Incidents" }).click();

@@ -83,7 +83,7 @@ test("latency balancing favours the faster region without starving the slower on
   const balance = { regions: "shared", pick: "latency", overprovisioning: 1.4, panicBelow: 0.5 } as const;
   await apply(edge, 1, [target("west", west.port), target("central", central.port)], { balance });
   const got = { west: 0, central: 0 };
-  // By weight alone it would be 100 each; by latency 50 and 150. 90 is 6 standard deviations away.
+  // By weight alone each would get 100, and by latency 50 and 150. 90 is 6 standard deviations away.
   for (let n = 0; n < 200; n++) got[(await regionOf(edge.http)) as "west" | "central"]++;
   assert.ok(0 < got.west && got.west < 90, `west answered ${got.west} of 200`);
 });
@@ -100,7 +100,7 @@ test("a recovered region gets its share gradually", async () => {
   await apply(edge, 1, targets, traffic, drained);
   await apply(edge, 2, targets, traffic);
   let atWest = 0;
-  // A tenth beside a whole: 18 of 200 on average, where it would be 100. 60 is 10 standard deviations away.
+  // A tenth of the weight gives 18 of 200 on average, instead of 100. 60 is 10 standard deviations away.
   for (let n = 0; n < 200; n++) if ((await regionOf(edge.http)) === "west") atWest++;
   assert.ok(0 < atWest && atWest < 60, `west answered ${atWest} of 200`);
 });
@@ -126,7 +126,7 @@ test("the edge's health check ejects an upstream before any request fails, and r
     healthyAfter: 2,
     unhealthyAfter: 2,
   };
-  // Two services on one upstream: it is asked once for both.
+  // Two services share one upstream, which is checked once for both.
   const both = [target("west", west.port), target("central", central.port)];
   const stock = service(both, { traffic: { checks } });
   const orders = service(both, { ...noTryTimeout, traffic: { checks: { ...checks, everyMs: 60_000 } } });
@@ -171,7 +171,7 @@ test("application errors eject an upstream if configured, up to the maximum ejec
     assert.equal(answer.status, 500);
     regions.push(answer.headers.get("x-holdfast-region"));
   }
-  // Both failed three times by then; only the first to do so is left out.
+  // Both have failed three times by then, but only the first is ejected.
   assert.deepEqual(regions, [...Array(3).fill("west"), ...Array(9).fill("central")]);
 });
 
@@ -182,7 +182,7 @@ test("a bulkhead limits requests, connections and the queue, and overflow goes t
   await using central = await named("central");
   await using edge = await startHere(edgeConfig(state.path));
   const targets = [target("west", west.port), target("central", central.port)];
-  // Longer than whoever asks: what waited in west would never be seen to go elsewhere.
+  // Longer than the client waits, so a request that waited in west is never retried elsewhere.
   const patient = { rules: { tryTimeoutMs: 600_000 } };
   const elsewhere = () => regionOf(edge.http, { signal: AbortSignal.timeout(5000) });
   await apply(edge, 1, targets, { bulkhead: { connections: 9, pending: 9, requests: 2 } }, patient);
@@ -219,7 +219,7 @@ test("a deadline covers all attempts and holds, and services receive the remaini
   assert.match(await answer.text(), /HOLDFAST_DEADLINE/);
   assert.equal(told.length, 2);
   assert.ok((told[0] as number) <= 2500 && (told[1] as number) <= 1000, `told ${told}`);
-  // What may have been done is said so, deadline or not.
+  // A request that may have been executed reports an unknown outcome, even at the deadline.
   const unsafe = await fetch(edge.http, { method: "POST", body: "x" });
   assert.match(await unsafe.text(), /HOLDFAST_OUTCOME_UNKNOWN/);
 });
@@ -243,7 +243,7 @@ test("a slow safe request is hedged, and an unsafe one never is", async () => {
   await apply(edge, 1, targets, { hedge: { after: 0.95 } }, patient);
   for (let n = 0; n < 20; n++) await regionOf(edge.http);
   isStuck = true;
-  // Long before the try would be given up.
+  // Long before the attempt would time out.
   assert.equal(await regionOf(edge.http), "central");
   const end = new AbortController();
   void fetch(edge.http, { method: "PUT", body: "x", signal: end.signal }).catch(() => undefined);
@@ -276,7 +276,7 @@ test("in a drained region connections close with their next response, or at the 
   const last = await get(edge.http, agent.agent);
   assert.deepEqual([last.connection, last.region], ["close", "central"]);
   assert.equal((await get(edge.http, agent.agent)).connection, "keep-alive", "who comes anew may stay");
-  // The hard end took its try away; it was safe to repeat.
+  // The drain's deadline aborted its attempt, which was safe to retry.
   assert.equal((await underWay).headers.get("x-holdfast-region"), "central");
 });
 

@@ -68,7 +68,7 @@ test("a client that does not read a long response is disconnected, and backpress
   greedy.socket.pause();
   const connections = async () => /holdfast_edge_connections (\d+)/.exec(await it.edge.metrics())?.[1];
   await until(async () => (await connections()) === "0", "it is ended", 5000);
-  // What the kernel's buffers on both ways hold, and no more.
+  // No more than the kernel's buffers hold on both connections.
   assert.ok(seen.written < 50_000_000, `${seen.written} bytes were read`);
 });
 
@@ -150,11 +150,11 @@ test("one-byte chunks are coalesced before they are buffered or forwarded", asyn
   using state = folder();
   let pieces = 0;
   await using it = await startServed(state.path, (request, response) => {
-    // Who has begun to answer may take longer than a try.
+    // A response that has begun may outlast the attempt's timeout.
     response.write("begun");
     request.on("data", () => pieces++).on("end", () => response.end());
   });
-  // Long enough to be passed on while it comes.
+  // Long enough to be streamed.
   const long = `100000\r\n${"x".repeat(0x100000)}\r\n`;
   const head = "PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n";
   using client = openRaw(it.edge.http, `${head}${long}${"1\r\nx\r\n".repeat(10_000)}0\r\n\r\n`);
@@ -187,7 +187,7 @@ test("two thousand random requests, mutated and cut anywhere, neither crash the 
     request.resume();
     response.end("ok");
   });
-  // xorshift32 with a fixed seed: a failure can be had again.
+  // xorshift32 with a fixed seed, so that a failure can be reproduced.
   let seed = 0x9e3779b9;
   const below = (n: number): number => {
     seed ^= seed << 13;

@@ -32,7 +32,7 @@ async function leaf(at = Date.now()): Promise<string> {
   return key + certificate;
 }
 
-/** An agent in plain text: what it may order is another test's. */
+/** An agent without TLS. Another test covers what it may order. */
 function agentOf(edge: TestEdge) {
   const { hostname, port } = new URL(edge.admin);
   const place = { admin: { host: hostname, port: Number(port) }, token: adminToken };
@@ -103,7 +103,7 @@ test("a revocation applies on a failing disk, and survives a restart once it is 
     revoked,
     isRequired: true,
   };
-  // No file can take its place.
+  // This prevents the file from being replaced.
   const file = join(state.path, "certificate.json");
   mkdirSync(file);
   await own.applyUpdate(sign(JSON.stringify(notice)), keys);

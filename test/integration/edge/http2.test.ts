@@ -59,7 +59,7 @@ test("curl can use cleartext HTTP/2 only where it is enabled", async () => {
     promisify(execFile)("curl", [...["-sS", "--max-time", "5", ...how], ...["-w", " %{http_version}", url]]);
   assert.equal((await curl(it.edge.http, "--http2-prior-knowledge")).stdout, "ok 2");
   assert.equal((await curl(it.edge.http, "--http1.1")).stdout, "ok 1.1");
-  // An upgrade from HTTP/1.1 (h2c) is not followed: RFC 9113 has given it up.
+  // An upgrade from HTTP/1.1 (h2c) is ignored, because RFC 9113 deprecates it.
   assert.equal((await curl(it.edge.http, "--http2")).stdout, "ok 1.1");
   await assert.rejects(curl(strict.http, "--http2-prior-knowledge"));
 });
@@ -211,7 +211,7 @@ test("a response is streamed as it is written, with backpressure from a slow rea
   greedy.pause();
   await closed(greedy);
   assert.equal(greedy.rstCode, constants.NGHTTP2_INTERNAL_ERROR);
-  // What the kernel's buffers on both ways hold, and no more.
+  // No more than the kernel's buffers hold on both connections.
   assert.ok(seen.written < 50_000_000, `${seen.written} bytes were read`);
   say!("third");
   assert.equal(String((await once(events, "data"))[0]), "third", "the other stream goes on");
@@ -238,7 +238,7 @@ test("a 204 that claims a body arrives as a 204, and its connection to the servi
   using client = open(it.edge);
   const { status, headers } = await ask(client, { ":path": "/" });
   assert.deepEqual([status, headers["content-length"]], [204, undefined]);
-  // The four bytes may still come, and would be taken for the next answer.
+  // The four bytes may still arrive, and would be read as the next response.
   assert.equal((await fetch(`${it.edge.http}/`)).headers.get("content-length"), null);
   assert.equal(sockets.size, 2);
 });
@@ -293,13 +293,13 @@ test("a client that keeps opening and resetting streams is disconnected (CVE-202
   await using frames = await openFrames(it.edge);
   for (let n = 0; n < 2000 && !frames.isClosed; n++) {
     const stream = 2 * n + 1;
-    // Who expects to be told to go on, and is gone by then, too.
+    // The same for a client that expects 100 Continue, and has disconnected by then.
     const fields = n % 2 === 0 ? plainGet : [...plainGet, ["expect", "100-continue"] as const];
     frames.write(frames.headers(stream, { end: n % 2 === 0, fields }), frames.reset(stream));
     if (n % 50 === 0) await new Promise((resolve) => setImmediate(resolve));
   }
   await until(() => frames.isClosed, "it is ended");
-  // As many as it may have open, and a burst of resets, at the very most.
+  // At most the stream limit plus one burst of resets.
   assert.ok(asked <= 150, `${asked} requests reached the service`);
   await answersStill(it.edge);
 });
@@ -373,7 +373,7 @@ async function answersStill(edge: TestEdge): Promise<void> {
   assert.match(await (await fetch(`${edge.http}/.holdfast/livez`)).text(), /ok/);
 }
 
-/** However: `once` of node:events would fail of an error before it. */
+/** Waits for any close: `once` from node:events would reject on an earlier error. */
 function closed(stream: ClientHttp2Stream): Promise<unknown> {
   return new Promise((resolve) => stream.once("close", resolve));
 }

@@ -60,10 +60,10 @@ test("a region's row locks are released once its edge stops sending heartbeats, 
       ).rows;
     assert.equal((await locked()).length, 2);
 
-    // As a region does that vanishes: connections stay, and nobody answers on them.
+    // Like a vanished region: connections stay open, but nothing responds.
     north.child.kill("SIGSTOP");
     const from = monotonicNow();
-    // Both agents are silent; one region's edge still beats.
+    // Both agents are silent, but one region's edge still sends heartbeats.
     const isOnlyEast = async () => {
       await order(["north", "east"]);
       const rows = await locked();

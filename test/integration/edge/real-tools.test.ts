@@ -44,7 +44,7 @@ after(async () => {
 
 const edgePort = () => edge.tcp["orders-db"]?.port ?? 0;
 
-/** What a program says, with the port taken out. */
+/** A program's output, without the port. */
 function run(port: number, program: string, args: readonly string[], conninfo = ""): Promise<string> {
   const uri = `host=127.0.0.1 port=${port} user=test ${conninfo}`;
   return new Promise((resolve) => {
@@ -77,7 +77,7 @@ for (const [what, [program, args, conninfo]] of Object.entries(cases))
     const [through, directly] = await Promise.all(
       [edgePort(), postgres.port].map((port) => run(port, program, args, conninfo)),
     );
-    // pg_dump writes a key of its own making into each dump, from the minor versions of August 2025 on.
+    // From the minor versions of August 2025 on, pg_dump writes a random key into each dump.
     const plain = (text = "") => text.replace(/^\\(un)?restrict .*$/gm, "");
     assert.equal(plain(through), plain(directly));
   });
@@ -105,7 +105,7 @@ test("Ctrl-C in psql cancels its statement through the edge", { skip }, async ()
 });
 
 test("a client of protocol 3.2 negotiates the version and connects", async () => {
-  // Major 3, minor 2, as libpq 18 asks for it, and an option of the protocol that nobody knows.
+  // Protocol 3.2, as libpq 18 requests it, and an unknown protocol option.
   const words = Buffer.from("\0\x03\0\x02user\0test\0database\0postgres\0_pq_.unknown\x001\0\0", "latin1");
   const start = message("", words).subarray(1);
   start.writeUInt32BE(start.length, 0);

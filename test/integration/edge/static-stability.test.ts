@@ -17,11 +17,11 @@ import { rules, service, signed, table, target } from "../../edge/parts/tables.t
 
 const control = fileURLToPath(new URL("../../edge/parts/control-plane.ts", import.meta.url));
 
-/** A control plane of one process: it hands a table to the edge over and over, until it is killed. */
+/** A minimal control plane: one process that keeps sending a table to the edge, until it is killed. */
 async function startControlPlane(admin: string, generation: number, ports: readonly number[]) {
   const child = spawn(process.execPath, [control, admin], { stdio: ["pipe", "pipe", "inherit"] });
   const targets = [target("west", ports[0] as number), target("central", ports[1] as number)];
-  // What an agent would go on to say if it were believed for ever: a lease of a second would have run out in this test.
+  // An edge must not expire its table, even if an agent sends a short `ttlMs`.
   const impatient = { ...rules, ttlMs: 100, tryTimeoutMs: 5000 };
   const routes = { orders: service(targets, { rules: impatient }) };
   child.stdin.end(JSON.stringify(signed(table(generation, { services: routes }))));
@@ -67,7 +67,7 @@ test("clients see no change while the control plane is down", async () => {
   assert.deepEqual([...answers.keys()], ["200 west west 7"]);
   assert.ok((answers.get("200 west west 7") ?? 0) > 50, "the load flowed");
   assert.deepEqual(kept(), before, "what lies on disk did not change either");
-  // And it is not frozen: what an edge decides by itself, it still does.
+  // The edge still makes its own decisions.
   await west[Symbol.asyncDispose]();
   await until(async () => (await (await fetch(edge.http)).text()) === "central", "reads go elsewhere");
 });

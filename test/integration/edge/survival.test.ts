@@ -16,7 +16,7 @@ interface Load {
   readonly longestMs: number;
 }
 
-/** `clients` at once, one request after another, until `stop`; every one safe to repeat. */
+/** Runs `clients` concurrent clients until `stop`. Every request is idempotent. */
 function startLoad(base: string, clients: number): { readonly total: () => number; stop(): Promise<Load> } {
   const pool = new Pool(base, { connections: clients });
   const failed: string[] = [];
@@ -81,7 +81,7 @@ test("an upstream frozen under load fails no idempotent request", async () => {
   const load = await runThrough((west) => west.child.kill("SIGSTOP"));
   assert.deepEqual(load.failed, []);
   assert.deepEqual([...load.regions].sort(), ["central", "west"]);
-  // One try is given up after 500 ms; with the breaker open nobody waits twice.
+  // An attempt times out after 500 ms. With the breaker open, no request waits twice.
   assert.ok(load.longestMs < 2000, `the longest wait was ${load.longestMs} ms`);
 });
 
@@ -126,7 +126,7 @@ test("a request held for a removed service is refused in time, without affecting
   await edge.apply(signed(table(1, { services: { orders } })));
   const answer = fetch(edge.http);
   await until(async () => ((await edge.state()) as { held: number }).held === 1, "the request is held");
-  // When regions change, the targets of every service are put in order anew.
+  // When regions change, the targets of every service are sorted again.
   const regions = { west: "active", central: "drained", east: "standby" } as const;
   const services = { stock: service([target("west", west.port)]) };
   const next = signed(table(2, { topology: "t2", services, regions }));
@@ -207,7 +207,7 @@ test("writes that time out waiting for the primary do not eject their service", 
   const { port } = mute.address() as AddressInfo;
   await edge.apply(signed(table(1, { services: { orders }, stores: storesAt(1, port) })));
   const put = async (body: string) => (await fetch(edge.http, { method: "PUT", body })).text();
-  // One failure more than ejects.
+  // One failure more than an ejection needs.
   const answers = Array.from({ length: 4 }, () => put("waits"));
   await until(() => waiting === 4, "all are under way");
   const told = put("told");
@@ -221,7 +221,7 @@ test("writes that time out waiting for the primary do not eject their service", 
   isWriterBack = true;
   await edge.apply(signed(table(2, { epoch: 2, services: { orders }, stores: storesAt(2, 1) })));
   assert.deepEqual(new Set(await Promise.all(answers)), new Set(["west"]));
-  // It had an answer, and asks somebody else.
+  // After that response, the edge tries another target.
   assert.equal(await told, "central");
 });
 
@@ -320,7 +320,7 @@ test("while a planned change is announced, writes wait unsent and reads flow", a
 
 test("a recovered primary gets the writes of waiting clients, not of those that gave up", async () => {
   using state = folder();
-  // Two sessions with a database, 20 ms a commit: 100 a second. What has begun to wait for one is done, wanted or not.
+  // Two database sessions at 20 ms a commit serve 100 a second. A queued request is executed even if its client has left.
   const free = [1, 2];
   const waiting: (() => void)[] = [];
   let inVain = 0;
@@ -335,7 +335,7 @@ test("a recovered primary gets the writes of waiting clients, not of those that 
     response.end("written");
   });
   await using edge = await startHere(edgeConfig(state.path));
-  // They take 4 s, and more where the machine is busy.
+  // They take 4 s, and longer on a busy machine.
   const more = { dataStores: ["orders-db"], rules: { ...rules, holdMaxMs: 60_000 } };
   const services = { orders: service([target("west", west.port)], more) };
   const writer = { member: "pg-west", region: "west", gate: { host: "127.0.0.1", port: west.port } };
@@ -369,7 +369,7 @@ test("a write without an idempotency key or a response has an unknown outcome, a
   const headers = { "idempotency-key": "" };
   assert.equal((await fetch(edge.http, { method: "POST", body: "once", headers })).status, 502);
   assert.equal(seen, 2, "an empty key is none");
-  // The same as a read is repeated in the next region.
+  // As a read, the same request is retried in the next region.
   assert.equal(await (await fetch(edge.http)).text(), "central");
 });
 

@@ -173,7 +173,7 @@ test("unusable certificate files are logged and counted, and the previous certif
     assert.match(await it.edge.metrics(), /certificate_refused\{[^}]*\} 1\n/);
   }
   assert.match(await it.edge.metrics(), /certificates_total\{outcome="refused"\} 4\n/, "each once");
-  // The key follows: now they fit.
+  // The key is replaced too, so the pair matches again.
   writeFileSync(keyFile, readFileSync(other.keyFile));
   await it.edge.reload();
   assert.equal(await shownFor(it.edge, "x"), "DNS:other.example");

@@ -236,7 +236,7 @@ test("a fencer with a blocked log pipe still fires", async (t) => {
   const { member, fencer, client } = await scene(t);
   fencer.child.stderr?.pause();
   fencer.child.stdout?.destroy();
-  // 64 KiB fill the pipe and 64 KiB its reader: each line has some 100 bytes.
+  // 64 KiB fill the pipe, and 64 KiB more its reader. Each line has about 100 bytes.
   for (let epoch = 1; epoch <= 900; epoch += 1) {
     assert.equal(await client.keepAlive({ epoch, deadline: now() + 2000 }), true);
     assert.equal(await client.disarm({ epoch }), true);

@@ -53,7 +53,7 @@ test("a busy primary acknowledges nothing after its deadline + 50 ms, and loses 
   );
   assert.equal(await client.keepAlive({ epoch: 1, deadline: now() + 5_000 }), false);
 
-  // A member that is started again in the epoch in which the fencer fired is killed again; after a disarm it may be a standby.
+  // A member that restarts in the epoch in which the fencer fired is killed again. After a disarm, it may run as a standby.
   assert.equal(await client.disarm({ epoch: 1 }), true);
   ok(await database.startSealed({ basis: 1 }, within(20_000)));
   const reader = await lab.client("pg-a");

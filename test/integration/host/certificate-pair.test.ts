@@ -62,7 +62,7 @@ test("a chain is served in the correct order, whatever the file's order, encodin
     windows,
   ])
     assert.equal(pairOf(file, key).cert, whole.cert);
-  // All in one file, as HAProxy wants it.
+  // All in one file, as HAProxy requires.
   const one = Buffer.concat([key, own, middle, root]);
   assert.equal(pairOf(one, one).cert, whole.cert);
   openssl("x509", "-in", "shop.example.crt", "-outform", "der", "-out", "own.der");

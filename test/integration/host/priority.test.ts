@@ -13,7 +13,7 @@ const account = { ...findOsUser(undefined), switches: false };
 test("an agent raises its priority where permitted, and the PostgreSQL that it starts does not inherit it", async () => {
   const before = getPriority();
   raiseOwnPriority();
-  // An unprivileged process stays where it was.
+  // An unprivileged process keeps its priority.
   assert.equal(getPriority(), process.getuid?.() === 0 ? Math.min(-10, before) : before);
   // An agent that restarts raises its priority before it loads the adapter.
   const { runTool } = await import("../../../src/adapters/postgres/server/process/postmaster.ts");

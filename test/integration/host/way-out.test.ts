@@ -68,7 +68,7 @@ function end(server: Server): void {
   server.closeAllConnections();
 }
 
-/** Leads every name to this machine, as a proxy of a company leads it elsewhere. */
+/** A corporate proxy, which here resolves every name to this machine. */
 async function startProxy() {
   const asked: string[] = [];
   const server = createServer((request, response) => {
@@ -92,7 +92,7 @@ function* oneQuestion(): ProviderExchange<ProviderResponse> {
   return yield { method: "GET", path: "/zones", body: "" };
 }
 
-/** A service elsewhere, whose certificate an authority of the company has signed. */
+/** An external service with a certificate from a corporate CA. */
 async function startService(dir: string, host: string) {
   const { certFile, keyFile } = makeCertificate(dir, "service", [host]);
   const logins: string[] = [];
@@ -172,7 +172,7 @@ test("notifications, DNS updates, logins and spans use the proxy, and trust the 
   const login = `Basic ${Buffer.from("holdfast:secret").toString("base64")}`;
   assert.deepEqual(new Set(proxy.asked), new Set([`CONNECT service.example:${port} ${login}`]));
 
-  // Without TLS the proxy gets the request itself: many open no tunnel for it.
+  // Without TLS the proxy gets the request itself, because many proxies open no tunnel for it.
   assert.deepEqual(await send("http://hooks.example/a"), { kind: "sent" });
   assert.equal(proxy.asked.at(-1), "POST http://hooks.example/a");
   process.env.NO_PROXY = "*";

@@ -7,7 +7,7 @@ import { OldCluster } from "../../adapters/postgres/old-cluster.ts";
 import type { Run } from "../../cli/run.ts";
 import { AdoptingRegion } from "../../lab/adopting-region.ts";
 
-/** Adds a row as the cluster's own user; resolves with how many there are. */
+/** Adds a row as the cluster's own user, and resolves with the row count. */
 async function add(port: number): Promise<number> {
   const client = new Client({
     host: "127.0.0.1",
@@ -65,7 +65,7 @@ test("holdfast adopt moves a running cluster's clients to an edge, release moves
   done(released);
   assert.equal(released.stderr, "");
   assert.equal(await add(old.port), 3);
-  // Longer than a lease: neither agent nor fencer ends what is not theirs any more.
+  // Longer than a lease: neither agent nor fencer may stop a released cluster.
   const [looked] = await Promise.all([region.adopt("--dry-run"), sleep(6000)]);
   done(looked);
   assert.equal(await add(old.port), 4);

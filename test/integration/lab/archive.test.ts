@@ -31,15 +31,15 @@ import { type S3Server, startS3, whyNoS3 } from "../../adapters/objects/s3-serve
 import { installations } from "../../adapters/postgres/lab.ts";
 import { thoroughTest } from "../../thorough.ts";
 
-/** From each place, besides the last moment; each takes some seconds. */
+/** The number of times to restore from each destination, besides the latest. Each takes some seconds. */
 const moments = Number(process.env.HOLDFAST_MOMENTS ?? 1);
-/** With a number of moments, on each PostgreSQL of this machine. */
+/** If the number is set, the test runs on every installed PostgreSQL version. */
 const installed = (await installations()).slice(0, process.env.HOLDFAST_MOMENTS ? undefined : 1);
 
 interface Row {
   readonly n: number;
   readonly sent: number;
-  /** null: nobody knows whether it was written. */
+  /** null: the outcome is unknown. */
   done: number | null;
 }
 
@@ -74,7 +74,7 @@ function demoIn(folder: string | null, signal: AbortSignal, s3: S3Server | null 
   });
 }
 
-/** Writes one row after the other, wherever the primary is, until the signal aborts. */
+/** Writes rows in sequence to the current primary, until the signal aborts. */
 async function write(url: string, rows: Row[], signal: AbortSignal): Promise<void> {
   let client: pg.Client | null = null;
   while (!signal.aborted) {
@@ -132,7 +132,7 @@ for (const { name, binDir } of installed)
         await demo.rehearse({ fault: "switchover", region: null, durationMs: null });
         await sleep(3000);
         const until = Date.now();
-        // Later commits show that everything before is there.
+        // Later commits show that everything before them is archived.
         for (const place of places) await untilArchived(place, until, signal);
         writing.abort();
         await written;
@@ -166,7 +166,7 @@ async function untilArchived(
     await sleep(500, undefined, { signal });
 }
 
-/** Each is a request to the store, at which the agent that has sent it is killed. */
+/** Each is a request to the store, at which the sending agent is killed. */
 const steps = [
   ["the record of a timeline", /^PUT .*\/timelines\//],
   ["the history of a timeline", /^PUT .*\.history/],
@@ -212,7 +212,7 @@ thoroughTest(
       const url = demo.world.databaseUrl(ports.edgeTcp, host);
       const written = write(url, rows, writing.signal);
       while (!(await sight())?.from) await sleep(500, undefined, { signal });
-      // For a second timeline. A kill may change the primary in the middle of the drill, which then ends early.
+      // Creates a second timeline. A kill may change the primary during the drill, which then stops early.
       while (left.has(steps[1]) && !signal.aborted)
         await demo
           .rehearse({ fault: "switchover", region: null, durationMs: null })
@@ -235,7 +235,7 @@ thoroughTest(
   },
 );
 
-/** Restores that moment, and holds it against what the client knows. Resolves with what it found, for people. */
+/** Restores that time, and compares it with the client's records. Resolves with a summary for the test's output. */
 async function requireMoment(
   place: ReturnType<typeof openDestination>,
   to: number,
@@ -268,7 +268,7 @@ async function requireMoment(
   }
 }
 
-/** At first the WAL of the first backup is not there yet. */
+/** At first, the WAL of the first backup is not archived yet. */
 async function untilRestorable(
   place: ReturnType<typeof openDestination>,
   signal: AbortSignal,
@@ -327,12 +327,12 @@ test("under load, a data store is restored in place in all regions, and the rest
     const to = Date.now();
     await more(100);
     await untilRestorable(place, signal);
-    // The moment is two timelines back.
+    // The target time is two timelines back.
     const first = await newest();
     await order("switchover");
     await order("failback");
     while ((await newest()) < first + 2) await sleep(200, undefined, { signal });
-    // On the host of the folder nobody knows whether the primary has mounted it.
+    // The directory's host cannot know whether the primary has mounted it.
     writeFileSync(join(root, "region"), "REGION=eu-north\n");
     await assert.rejects(
       restore("--to", new Date(to).toISOString(), "--in-place", "--plan"),
@@ -343,7 +343,7 @@ test("under load, a data store is restored in place in all regions, and the rest
     await restore("--to", new Date(to).toISOString(), "--in-place");
     const restoredAt = Date.now();
     await more(50);
-    // The archive goes on with the restored data.
+    // The archive continues with the restored data.
     while ((await newest()) < first + 3) await sleep(200, undefined, { signal });
     const lookedAt = Date.now();
     const have = await found();

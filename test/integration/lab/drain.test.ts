@@ -43,7 +43,7 @@ async function done(...args: readonly string[]): Promise<string> {
   return stdout;
 }
 
-/** Of the first agent that answers. */
+/** The status from the first agent that responds. */
 async function status(): Promise<StatusView> {
   const { regions, tokenFile } = demo.state;
   const headers = { authorization: `Bearer ${readFileSync(tokenFile, "utf8").trim()}` };
@@ -57,7 +57,7 @@ async function status(): Promise<StatusView> {
 
 const leader = async () => (await status()).dataStores[0]?.primary?.region ?? "";
 
-/** Regions that answer, whichever edge is asked. One that was killed is back in a moment. */
+/** The regions that respond through any edge. A killed edge restarts within a moment. */
 async function answering(): Promise<ReadonlySet<string>> {
   const seen = new Set<string>();
   for (const { edge } of demo.state.regions)

@@ -28,7 +28,7 @@ import { compile, newWorld } from "../../lab/world.ts";
 
 const cuts = Number(process.env.POWER_CUTS ?? 1);
 
-/** All at once, as far as one process can do it; resolves with whose ids these were. */
+/** Kills all processes as nearly at once as possible, and resolves with their IDs. */
 async function cutPower(world: World): Promise<ReadonlySet<string>> {
   const regions = world.layout.regions.map(({ name }) => name);
   const pids = [
@@ -41,7 +41,7 @@ async function cutPower(world: World): Promise<ReadonlySet<string>> {
   return new Set(pids.map(String));
 }
 
-/** Every file that begins with one of these ids begins with `heir` afterwards; their paths. */
+/** Replaces these IDs with `heir` at the start of every file, and returns the paths. */
 function reuseIds(folder: string, ids: ReadonlySet<string>, heir: number): readonly string[] {
   return readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((name) => {
     const path = join(folder, name);
@@ -83,7 +83,7 @@ test(`after a power cut of all regions at once every standby streams again by it
   const topology = compile(layout);
   const world = newWorld(layout);
   const signal = AbortSignal.timeout(110_000 + cuts * 180_000);
-  // Of the same name, by the same user, and alive.
+  // A running process with the same name and user.
   const postgres = join(root, "postgres");
   copyFileSync("/bin/sleep", postgres);
   chmodSync(postgres, 0o755);

@@ -153,7 +153,7 @@ test("a frozen agent's PostgreSQL is killed before the lease expires, and anothe
       () => treeOf(dataDir).length === 0,
     );
     const goneAfterMs = performance.now() - frozenAt;
-    // The lease was renewed at the latest when its agent froze.
+    // The lease was last renewed before its agent froze.
     assert.ok(
       goneAfterMs < topology.profile.leaseMs,
       `gone after ${goneAfterMs} of ${topology.profile.leaseMs} ms`,
@@ -167,7 +167,7 @@ test("a frozen agent's PostgreSQL is killed before the lease expires, and anothe
   await whole();
 });
 
-/** In milliseconds; more of them for a long run: `HOLDFAST_KILL_OFFSETS=0,50,100 node --test test/integration/lab/takeover.test.ts`. */
+/** In milliseconds. For a long run: `HOLDFAST_KILL_OFFSETS=0,50,100 node --test test/integration/lab/takeover.test.ts`. */
 const offsets = (process.env.HOLDFAST_KILL_OFFSETS ?? "0,150,400").split(",").map(Number);
 
 for (const [index, afterMs] of offsets.entries())
@@ -179,7 +179,7 @@ for (const [index, afterMs] of offsets.entries())
     async () => {
       const { holder, epoch } = lease();
       const others = demo.state.regions.map(({ name }) => name).filter((name) => name !== regionOf(holder));
-      // Transition by turn the one that would take over, and the one that would vote.
+      // Alternates between the region that would take over and the one that would vote.
       const victim = others[index % 2] as string;
       await killTree(placeOf(dataDirOf(holder)), AbortSignal.timeout(5000));
       await new Promise((resolve) => setTimeout(resolve, afterMs));
@@ -229,7 +229,7 @@ function lease() {
   return record;
 }
 
-/** Everything is up, streams and is routed, and no change is under way. */
+/** Everything is running, streaming and routed, and no change is in progress. */
 function whole(): Promise<void> {
   return untilRedundant(observer, topology, 90_000, AbortSignal.timeout(90_000));
 }
@@ -242,7 +242,7 @@ async function newEpoch(before: number) {
   return lease();
 }
 
-/** Writes a row through a gate until it is acknowledged: it may not be open yet. */
+/** Writes a row through a gate until it is acknowledged, because the gate may not be open yet. */
 async function acknowledged(url: string, id: number): Promise<void> {
   let last = "";
   await eventually("a write is acknowledged", 60_000, async () => {

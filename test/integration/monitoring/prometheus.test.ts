@@ -39,7 +39,7 @@ test("Prometheus loads the metrics and rules unchanged, and Alertmanager receive
 }, async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-prometheus-"));
   const started: ChildProcess[] = [];
-  // An agent that sees no other, which is worth an alert at once where `for` is short.
+  // An agent that sees no other agent, which raises an alert at once if `for` is short.
   const state = initialState({ self: "west", boot: "a", topology, at: 0 });
   const agent = createServer((_request, response) => {
     const text = agentMetrics(state, 1, { transitions: 1, commands: 1 });

@@ -150,7 +150,7 @@ test("parallel files can use the same port, a hung file is killed, and leftovers
     for await (const { job, leftBehind, workedMs } of runSideBySide(jobs, options))
       Object.assign(told[job.name], { leftBehind, hasWorked: workedMs > 0 });
     console.log(JSON.stringify(told));`;
-  // A file: what comes with `-e` is handed on to the tests.
+  // Uses a file, because code given with `-e` would be passed on to the tests.
   writeFileSync(join(folder, "run.mjs"), script);
   const { stdout, stderr } = spawnSync(execPath, [join(folder, "run.mjs")], {
     encoding: "utf8",

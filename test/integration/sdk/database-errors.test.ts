@@ -35,7 +35,7 @@ after(async () => {
   await postgres?.[Symbol.asyncDispose]();
 });
 
-/** Path -> what a route does, and whether it is the database that fails it for now. */
+/** Path -> the route's behaviour, and whether its failure is a temporary database error. */
 const routes: Readonly<Record<string, readonly [isHeld: boolean, () => Promise<unknown>]>> = {
   "/refused": [true, () => new pg.Client({ host: "127.0.0.1", port: nobody }).connect()],
   "/refused-name": [true, () => new pg.Client({ host: "localhost", port: nobody }).connect()],

@@ -59,7 +59,7 @@ test("a service gets its context from the edge, and not from a client that imita
   assert.notEqual(context.region, "77");
   assert.equal(context.mode, "rw");
   assert.deepEqual([context.epoch, context.generation], [1, 3]);
-  // Whatever edges come to say to services, the SDK reads it: a field that it does not know fails here.
+  // The SDK must read every field that edges send to services, so an unknown one fails here.
   const known: readonly string[] = Object.values(edgeFields);
   const unknown = fields.filter((name) => name.startsWith("x-holdfast-") && !known.includes(name));
   assert.deepEqual(unknown, []);

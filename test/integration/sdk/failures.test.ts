@@ -38,7 +38,7 @@ after(async () => {
   await postgres?.[Symbol.asyncDispose]();
 });
 
-/** Whatever happened in a test, no session is lost to the pool, and none stands in a transaction. */
+/** After every test, no session has leaked from the pool, and none is in a transaction. */
 afterEach(async () => {
   await until("all sessions are given back", () => pool.idleCount === pool.totalCount);
   const open = await postgres.sql("SELECT 1 FROM pg_stat_activity WHERE state LIKE 'idle in transaction%'");
@@ -69,9 +69,9 @@ async function doCommitsWait(): Promise<boolean> {
   return hasWaited;
 }
 
-/** As one process of the service has it: two of these share no memory but PostgreSQL's. */
+/** Represents one process of the service. Two of these share only PostgreSQL. */
 function aProcess(options: Partial<IdempotencyOptions<pg.PoolClient>> = {}) {
-  // Long: on a busy machine nothing but what a test is about may come too late.
+  // Long timeouts, so that on a busy machine only the one under test expires.
   const patient = { statementWithinMs: 20_000, commitWithinMs: 20_000 };
   const idempotency = createIdempotency({ connect: () => pool.connect(), ...patient, ...options });
   return {
@@ -217,7 +217,7 @@ test("a retry gets 409 with Retry-After while the first request runs, at any pro
     assert.equal(codeOf(refused), "HOLDFAST_IDEMPOTENCY_IN_FLIGHT");
     assert.equal(fieldOf(refused, "content-type"), "application/problem+json");
   }
-  // KEY-3: two waited, and only the one at work has a session.
+  // KEY-3: two requests waited, and only the running one has a session.
   assert.equal(pool.totalCount - pool.idleCount, 1);
   go.resolve();
   const told = await first;
@@ -283,7 +283,7 @@ test("a stored response is replayed only after its own commit, which also waits 
     await until("commits wait", doCommitsWait);
     const reply = await aProcess({ commitWithinMs: 200 }).ask(key, name);
     assert.deepEqual([reply.status, fieldOf(reply, "x-holdfast-retry")], [503, "writer-changing"]);
-    // A wait that somebody cancels is a success to PostgreSQL, and a doubt to us.
+    // PostgreSQL reports a cancelled wait as a success, but the SDK treats it as unknown.
     const doubted = aProcess({ commitWithinMs: 20_000 }).ask(key, name);
     await until("it waits", async () => {
       const cancelled = await postgres.sql(
@@ -345,7 +345,7 @@ test("a handler does not run on a read-only member", async () => {
     return await readOnly(session);
   });
   assert.deepEqual([reply.status, fieldOf(reply, "x-holdfast-retry")], [503, "nothing-done"]);
-  // Nor is its session used again: it would lead there for ever.
+  // Its session is not reused either, because it would stay connected to that member.
   await until("its session has ended", async () => {
     const left = await postgres.sql("SELECT 1 FROM pg_stat_activity WHERE pid = $1", [pid]);
     return left.length === 0;
@@ -383,7 +383,7 @@ test("a retry with reordered JSON matches at another process, and a response sto
 
 test("a service suspended mid-handler does not keep its key locked", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
-  // As a stopped process looks to PostgreSQL: a transaction that says nothing more, for 2 s beyond the work's own deadline.
+  // To PostgreSQL, a frozen process is a transaction that stays idle, here for 2 s beyond the deadline of `work`.
   const ended = Promise.withResolvers<void>();
   const client = new pg.Client({ connectionString: postgres.url });
   client.on("error", () => ended.resolve());

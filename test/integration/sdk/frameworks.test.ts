@@ -24,7 +24,7 @@ before(async () => {
   pool.on("error", () => {});
 });
 
-/** On a busy machine nothing may come too late. */
+/** Long timeouts, so that none expires on a busy machine. */
 const patient = {
   connect: () => pool.connect(),
   waitMs: 60_000,
@@ -37,7 +37,7 @@ after(async () => {
   await postgres?.[Symbol.asyncDispose]();
 });
 
-/** Every byte, and the one that ends a text in C first. */
+/** Every byte value, starting with NUL. */
 const bytes = Buffer.from(Array.from({ length: 512 }, (_, index) => index % 256));
 
 async function insert(session: pg.PoolClient, text: string) {
@@ -163,7 +163,7 @@ for (const [framework, start] of Object.entries(frameworks)) {
     const service = await start({ idempotency, work });
     t.after(() => service.close());
     const headers = { "idempotency-key": randomUUID() };
-    // As clients repeat it: each `fetch` draws a boundary.
+    // Like a client's retry: each `fetch` picks a new boundary.
     const upload = async (file: string) => {
       const body = new FormData();
       body.set("photo", new Blob([file]), "photo.png");
@@ -210,7 +210,7 @@ for (const [framework, start] of Object.entries(frameworks)) {
       assert.equal(await namesOf(name), 0);
       const kept = await postgres.sql("SELECT 1 FROM idempotency_keys WHERE key = $1", [key]);
       assert.equal(kept.length, 0);
-      // The key is still free, for whatever is sent under it next.
+      // The key is still unused, and available for the next request.
       assert.equal((await post(service, { name }, { "idempotency-key": key })).status, 201);
     }
   });

@@ -23,7 +23,7 @@ after(async () => {
   await postgres?.[Symbol.asyncDispose]();
 });
 
-/** On a busy machine nothing may come too late. */
+/** Long timeouts, so that none expires on a busy machine. */
 const patient = { statementWithinMs: 30_000, commitWithinMs: 30_000 };
 
 function ask(key: string, work: Work<pg.PoolClient>) {
@@ -39,7 +39,7 @@ async function rowsOf(name: string): Promise<number> {
 const add = "INSERT INTO things VALUES ($1)";
 const done = { status: 201 } as const;
 
-/** As Drizzle, TypeORM, Knex, Kysely and Prisma write them, and as people do. */
+/** The spellings of Drizzle, TypeORM, Knex, Kysely and Prisma, and handwritten ones. */
 const spellings = [
   ["begin", "commit", "rollback"],
   ["START TRANSACTION", "COMMIT", "ROLLBACK"],
@@ -129,7 +129,7 @@ test("a statement that would finish the SDK's transaction is refused before it i
       await assert.rejects(async () => await session.query(text), /leave COMMIT and ROLLBACK to the SDK/);
       return done;
     });
-    // Nothing of it reached PostgreSQL: the work could go on.
+    // None of it reached PostgreSQL, so `work` could continue.
     assert.equal(reply.status, 201, text);
     assert.equal(await rowsOf(name), 1);
   }

@@ -18,7 +18,7 @@ const hasher = { digest: (text: string) => createHash("sha256").update(text).dig
 const folder = mkdtempSync(join(tmpdir(), "holdfast-replay-"));
 after(() => rmSync(folder, { recursive: true, force: true }));
 
-/** The first moments of an agent, as it would have recorded them. */
+/** The start of an agent's journal. */
 function recording(): string[] {
   const options = { self: "west", boot: "west-1", topology: topologyOf(plainShape), at: 1000 };
   const lines = [encodeEntry(startEntry(options))];
@@ -67,7 +67,7 @@ test("a differing step stops the replay, and reports its line and the new result
 });
 
 test("a difference caused by another version is reported as such, and later steps are still replayed", () => {
-  // 0.1.0 named no version.
+  // Version 0.1.0 recorded no version.
   const older = recording().map((line) => line.replace(/"version":"[^"]+",/, ""));
   assert.equal(replay(older).status, 0);
   const otherwise = older.map((line) => line.replace('"at":2500', '"at":1031'));

@@ -16,7 +16,7 @@ import { planFor } from "../../../src/sim/swarm.ts";
 import { isThorough } from "../../thorough.ts";
 
 const seeds = isThorough ? 1500 : 100;
-/** One of so many pairs. */
+/** Runs one in this many pairs. */
 const pairsEvery = isThorough ? 10 : 150;
 
 /** The first seeds. In the full tier, also the first seed with each fault that they lack. */
@@ -46,7 +46,7 @@ test(`${seeds} seeds break no invariant, and reach their coverage targets`, (con
     ({ seed, violation }) => `seed ${seed}: ${violation?.invariant}: ${violation?.text}`,
   );
   assert.deepEqual(broken, []);
-  // So few reach less.
+  // Fewer seeds cover fewer situations.
   if (!isThorough) return;
   const { reached, declared, missing } = report.coverage.summary();
   context.diagnostic(

@@ -17,7 +17,7 @@ import { SqlWaits } from "../../../src/lab/dev/sql-waits.ts";
 import { markedEnvironment, markedWith } from "../../../src/lab/marked-processes.ts";
 import { userNamespaceProblem } from "../../../src/lab/net/user-namespace.ts";
 
-/** Answers with its region, with what it hears on `beside`, and with what it hears of `far` through its proxy, plainly and by CONNECT. */
+/** Responds with its region, the response from `beside`, and those from `far` through its proxy, with and without CONNECT. */
 const program = `
   const [port, host, beside, far] = process.argv.slice(1);
   const http = require("node:http");
@@ -129,7 +129,7 @@ test("without a service, the proxy tells the edge that nothing was executed", as
 });
 
 test("a second instance in its own network namespace shares the port, and reaches local and remote services", async (t) => {
-  // With one of this machine, that one would be asked.
+  // If this machine has a proxy, the service would use that one.
   for (const name of Object.keys(process.env)) if (/^https?_proxy$/i.test(name)) delete process.env[name];
   const [west, north] = await Promise.all([place(t, "west"), place(t, "north")]);
   const [port = 0] = await findFreePorts(1);

@@ -10,7 +10,7 @@ interface Bad {
   readonly name: string;
   readonly kind: FindingKind;
   readonly story: string;
-  /** Numbers of the operations that contradict one another; left out: nobody can say which. */
+  /** The numbers of the contradicting operations. Absent if they cannot be identified. */
   readonly witness?: readonly number[];
   readonly bank?: BankRules;
 }

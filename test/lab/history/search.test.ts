@@ -101,7 +101,7 @@ test("a register whose values are unique is rejected when one read is made stale
       if (bad === undefined) return;
       mutated++;
       assert.equal(checkRegister(key, bad, stepsMax).verdict, "invalid");
-      // The search must find it too, without the rules that have names.
+      // The search must find it too, without the named rules.
       assert.equal(searchRegister(bad, stepsMax).kind, "invalid");
     }),
     { numRuns: 400 },
@@ -109,7 +109,7 @@ test("a register whose values are unique is rejected when one read is made stale
   assert.ok(50 < mutated, `only ${mutated} histories could be mutated`);
 });
 
-/** Each: one read told of a value that an acknowledged write had certainly replaced before it was sent. */
+/** In each, a read returned a value that an acknowledged write had replaced before the read was sent. */
 function staleReads(operations: readonly Operation[]): readonly (readonly Operation[])[] {
   const writes = operations.filter((one) => one.ask.kind === "write" && resultOf(one) !== null);
   return operations.flatMap((read) => {
@@ -137,7 +137,7 @@ test("a list is rejected when a read omits an acknowledged element, or swaps two
           ({ ask, doneAt, outcome }) =>
             ask.kind === "append" && ask.value === value && outcome.kind === "ok" && doneAt < read.sentAt,
         );
-      // Two that nobody else saw may well have come in the other order: another read must hold them.
+      // Two writes that no client observed may have happened in either order, so another read must fix their order.
       const isSeenTwice = reads.some((other) => other !== read);
       const at = values.findIndex(acknowledged);
       if (isSwap ? !isSeenTwice || !reads.every((one) => 2 <= (resultOf(one)?.values?.length ?? 0)) : at < 0)
@@ -184,7 +184,7 @@ function look(waitsMs: number): Wish {
   return { client: 9, ask: { kind: "balances", key }, waitsMs, takesMs: 1, at: 0, fate: "ok" };
 }
 
-/** Right or wrong, the search says what trying each order says: answers are drawn, so that many are wrong. */
+/** The search must agree with an exhaustive one. Responses are random, so many histories are invalid. */
 function agrees<State>(
   model: Model<State>,
   search: (some: readonly Operation[]) => string,
@@ -227,7 +227,7 @@ function withAnswer(operation: Operation, number: number): Operation {
   return { ...operation, outcome: { kind: "ok", told, by: null } };
 }
 
-/** Every order that time permits, with and without each of unknown outcome. */
+/** Tries every order that the times allow, with and without each operation of unknown outcome. */
 function explains<State>(model: Model<State>, state: State, left: readonly Operation[]): boolean {
   const possible = left.filter(({ outcome }) => outcome.kind !== "failed");
   if (possible.every(({ outcome }) => outcome.kind === "unknown")) return true;

@@ -15,18 +15,18 @@ import type {
 export interface Wish {
   readonly client: number;
   readonly ask: Invocation;
-  /** From its last answer. */
+  /** Counted from its last response. */
   readonly waitsMs: number;
   readonly takesMs: number;
-  /** Where in between it takes effect, 0 to 1. */
+  /** When it takes effect between request and response, from 0 to 1. */
   readonly at: number;
-  /** `late`, `never`: no answer, and its effect comes so long after that, or not at all. */
+  /** `late` and `never` get no response. The operation takes effect this much later, or not at all. */
   readonly fate: "ok" | "failed" | "never" | { readonly lateMs: number };
 }
 
 export const rules: BankRules = { opening: [50, 50, 50], mayOverdraw: false };
 
-/** One object of each kind, one after the other, as the wishes want them. */
+/** Applies the requested operations in sequence, to one object of each kind. */
 export function simulate(wishes: readonly Wish[]): readonly Operation[] {
   const freeAt = new Map<number, number>();
   const planned = wishes.map(({ client, ask, waitsMs, takesMs, at, fate }, number) => {

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import type { LabState } from "../../../src/lab/net/state-file.ts";
 import { eventually } from "../../eventually.ts";
 
-/** As soon as an agent and a fencer run: the worst moment, in the middle of the start. */
+/** As soon as an agent and a fencer run, which is the worst moment: in the middle of the startup. */
 export async function running(
   lab: ChildProcess,
   labsFolder: string,

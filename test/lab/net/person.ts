@@ -12,12 +12,12 @@ import { fileURLToPath } from "node:url";
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 const source = new URL("../../../src/lab/", import.meta.url);
 const isRoot = process.geteuid?.() === 0;
-/** Not `nobody`: whom a namespace does not know is shown by that number. */
+/** Not `nobody`, whose ID stands for unmapped users in a namespace. */
 const userOfDebian = "daemon";
 
 export class Person implements Disposable {
   readonly uid: number;
-  /** Theirs, for everything temporary. */
+  /** The user's temporary directory. */
   readonly folder: string;
   readonly #prefix: readonly string[];
   readonly #env: NodeJS.ProcessEnv;
@@ -31,7 +31,7 @@ export class Person implements Disposable {
     for (const folder of [this.folder, home]) chownSync(folder, uid, gid);
     const user = [`--reuid=${uid}`, `--regid=${gid}`, "--clear-groups"];
     this.#prefix = isRoot ? ["setpriv", ...user] : [];
-    // As a login would: without the folders of root's tools.
+    // The PATH of an ordinary login, without root's tools.
     const PATH = "/usr/local/bin:/usr/bin:/bin";
     this.#env = { ...process.env, HOME: home, TMPDIR: this.folder, XDG_CACHE_HOME: undefined, PATH };
   }
@@ -40,13 +40,13 @@ export class Person implements Disposable {
     return join(this.folder, `holdfast-labs-${this.uid}`);
   }
 
-  /** What keeps them from running this very clone, such as a home that only root may enter. */
+  /** Why this user cannot run this clone, such as a home directory that only root may enter. */
   get missing(): readonly string[] {
     const unread = [process.execPath, cli].filter((path) => this.#run(["test", "-r", path]).status !== 0);
     return unread.map((path) => `users other than root may not read ${path}: clone to another folder`);
   }
 
-  /** The process that is returned becomes the command: same id. */
+  /** The returned process executes the command, and keeps its ID. */
   start(...args: readonly string[]): ChildProcess {
     const [command = "", ...rest] = [...this.#prefix, process.execPath, cli, ...args];
     return spawn(command, rest, { stdio: ["ignore", "ignore", "inherit"], env: this.#env });
@@ -56,14 +56,14 @@ export class Person implements Disposable {
     return this.#run([process.execPath, cli, ...args]);
   }
 
-  /** As `holdfast`, where users may have no namespaces: the limit is one of a namespace, too. */
+  /** Runs `holdfast` where users may not create namespaces. That limit is itself set inside a namespace. */
   holdfastAlone(...args: readonly string[]): SpawnSyncReturns<string> {
     const same = ["--user", "--map-current-user", "--keep-caps"];
     const forbid = 'echo 0 >/proc/sys/user/max_user_namespaces && exec "$@"';
     return this.#run(["unshare", ...same, "sh", "-c", forbid, "sh", process.execPath, cli, ...args]);
   }
 
-  /** What the person finds when they call parts of the lab; `script` has the exports of `file`, and ends with `tell(value)`. */
+  /** Runs `script` as this user, with the exports of `file`. The script returns its result with `tell(value)`. */
   ask(file: string, script: string): unknown {
     const text = `import * as part from "${new URL(file, source).href}"; const tell = (value) => console.log(JSON.stringify(value)); ${script}`;
     const { status, stdout, stderr } = this.#run([process.execPath, "--input-type=module", "-e", text]);

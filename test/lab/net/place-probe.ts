@@ -12,7 +12,7 @@ import type { ProbeOrder } from "./probe.ts";
 
 const main = fileURLToPath(new URL("./probe.ts", import.meta.url));
 
-/** Whether the test cannot be done here: then it is told, and with CI=true a failure. */
+/** Whether the test cannot run here. It is then reported as skipped, and fails with CI=true. */
 export function isLeftOut(context: TestContext, missing: readonly string[] = missingForNetworks()): boolean {
   if (missing.length === 0) return false;
   const because = `LEFT OUT: ${missing.join("; ")}; run scripts/install-test-parts.sh`;
@@ -25,7 +25,7 @@ export function isLeftOut(context: TestContext, missing: readonly string[] = mis
 export interface Probe {
   readonly place: NetworkSite;
   send(to: NetworkSite, count: number): Promise<void>;
-  /** How many of `count` that were sent from there arrived; waits until no more come. */
+  /** Sends `count` datagrams from there, waits until no more arrive, and returns how many did. */
   take(from: NetworkSite): Promise<number>;
   close(): Promise<void>;
 }

@@ -9,7 +9,7 @@ import type { World } from "../../../src/lab/world.ts";
 
 const longMs = 600_000;
 
-/** Beside a killed agent, which takes a moment to come back. */
+/** Concurrent with a killed agent, which needs a moment to restart. */
 async function breakBeside(other: ScenarioFault, onBroken: (stop: () => void) => void, because: RegExp) {
   let isBack = false;
   const agent = {

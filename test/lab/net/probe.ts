@@ -7,7 +7,7 @@ import { createInterface } from "node:readline";
 
 export type ProbeOrder =
   | { readonly kind: "send"; readonly to: string; readonly count: number }
-  /** What arrived from there since the last time. */
+  /** The datagrams that have arrived from there since the last call. */
   | { readonly kind: "take"; readonly from: string };
 
 const port = 7077;

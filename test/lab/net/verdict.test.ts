@@ -79,7 +79,7 @@ const good: readonly Said[] = [
   ),
 ];
 
-/** All of it was stored as it was acknowledged, except what is `lost`. */
+/** Every acknowledged write was stored, except those in `lost`. */
 function evidence(
   outside: readonly RequestRecord[],
   inside: readonly RequestRecord[] = [],
@@ -198,7 +198,7 @@ test("stalls of the test machine are reported with the figures, and a long one w
 });
 
 test("asynchronous loss is judged by its age, measured from the old primary's last acknowledgement", () => {
-  // Outside it was heard until 1 s after the fault, and inside of its region for 300 ms more.
+  // It responded to external clients until 1 s after the fault, and within its region for 300 ms longer.
   const inside = [order(900, { sentAt: 11_290, doneAt: 11_300, member: "pg-west", epoch: 1 })];
   const all = evidence(requests, inside);
   const missedWithout = (lost: (doneAt: number) => boolean) => {
@@ -377,7 +377,7 @@ test("a detected backup damage is accepted, and reported by its kind", () => {
 });
 
 test("a response that the network delayed does not count as a second writer", () => {
-  // Sent before the cut, given in time, and heard by a client outside only when the network was whole again.
+  // Sent before the cut and acknowledged in time, but an external client got the response only after the network had healed.
   const late = order(900, { sentAt: 9990, doneAt: 20_100, member: "pg-west", epoch: 1 });
   const verdict = judge(
     evidence([...requests, late], [], {

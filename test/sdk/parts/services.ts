@@ -26,7 +26,7 @@ export interface TestService {
   close(): Promise<void>;
 }
 
-/** What all of them do: given the body as text and whoever calls. */
+/** The handler that all services share. It gets the body as text, and the caller. */
 export type Work = (session: pg.PoolClient, text: string) => Promise<Answer>;
 
 export interface ServiceParts {
@@ -37,7 +37,7 @@ export interface ServiceParts {
 
 const scopeOfField = (value: string | string[] | null | undefined) => value?.toString() ?? "";
 
-/** Names -> how to start. Each answers `POST /things` once a key, and `GET /context` with its request's context. */
+/** Name -> how to start the service. Each executes `POST /things` once per key, and returns the request's context at `GET /context`. */
 export const frameworks = {
   async "node:http"({ idempotency, work, required }: ServiceParts) {
     const things = idempotentListener(idempotency, {

@@ -124,7 +124,7 @@ export function planRun(stage: Stage): Scenario {
       if (stored().length === 0) return runs?.start("r", { plan: "move", ...asked }, clock.timeout(2000));
       const { id = "", progress = {} } = runs?.all()[0] ?? {};
       const [step] = Object.entries(progress).find(([, { state }]) => state === "asks") ?? [];
-      // The operator looks whether the command has run.
+      // The operator checks whether the command has run.
       const answer = step === "once" && ran.includes("once") ? "done" : "again";
       return step && runs?.answer(id, { step, answer, ...asked }, () => "", clock.timeout(2000));
     },

@@ -8,7 +8,7 @@ const key = [{ name: "id", type: "integer", element: null }];
 const rule = { row: "last-writer", columns: {} } as const;
 const table: SharedTable = { name: "carts", sql: "public.carts", key, columns: [], rule };
 
-/** Answers as a table with the numbers from 1 to `rows` would, and notes how many it had to look at. */
+/** Responds like a table with the numbers from 1 to `rows`, and counts the rows that it had to read. */
 function tableOf(rows: number, looked: number[]): Query {
   return async <R extends object>(text: string, [after, until, most]: readonly unknown[]) => {
     assert.match(text, /hashtextextended/);

@@ -40,7 +40,7 @@ const create = `
   create table counts (id int primary key, hits int, note text);
   create table local (id int primary key)`;
 
-/** Each with a word of its reason. */
+/** Each has a word from its expected reason. */
 const refused: readonly (readonly [string, RegExp])[] = [
   ["create unique index on people (age)", /violate/],
   [`select ${schema}.everywhere('people', 'create unique index on people (age)')`, /violate/],
@@ -123,7 +123,7 @@ export function ddlSuite(binDir: string, withSlow: boolean): void {
   const tables = { ...declared };
   let lab: Lab;
   let world: SharingWorld;
-  /** Of the role that owns the tables, which is no superuser. */
+  /** A session of the tables' owner, which is not a superuser. */
   const owners = new Map<string, Client>();
   const run = (region: string, text: string) => (owners.get(region) as Client).query(text);
   const rowsOf = (table: string) => `select to_jsonb(t) - 'holdfast' as row from ${table} t order by id`;

@@ -105,7 +105,7 @@ function literal(type: string, value: string | null): string {
     : `'${value}'`;
 }
 
-/** As a service would write it: relative to what is there. */
+/** Writes as a service would, relative to the current value. */
 function changesOf({ columns }: SharedTable, change: Change): string {
   return Object.entries(change)
     .map(([name, value]) => {
@@ -119,7 +119,7 @@ function changesOf({ columns }: SharedTable, change: Change): string {
 
 async function send(region: Region, table: SharedTable, senders: readonly Played[]): Promise<void> {
   if (senders.length === 0) return;
-  // The log names what users changed; here, whatever the history sends.
+  // The log normally lists what users changed. Here it lists the rows that the history sends.
   await region.user.query(`insert into ${schema}.log (tab, keys) values ($1, $2)`, [
     table.name,
     JSON.stringify(senders.map(({ id }) => [String(id)])),

@@ -15,7 +15,7 @@ import type { Lab } from "../lab.ts";
 export interface Place {
   readonly name: string;
   readonly lab: Lab;
-  /** The one that is the primary now. */
+  /** The current primary. */
   member: string;
   readonly database: string;
   /** Where other regions reach its members; absent: at the port of `member`. */
@@ -66,7 +66,7 @@ export class SharingWorld {
     return this.#places.find((one) => one.name === name) as Place;
   }
 
-  /** Opens the session of its user. */
+  /** Opens the user's session. */
   async enter(name: string): Promise<void> {
     this.#users.set(name, await this.newUser(name));
   }
@@ -84,7 +84,7 @@ export class SharingWorld {
     return this.#views.get(name);
   }
 
-  /** As other regions come: over the network. */
+  /** Connects over the network, as other regions do. */
   #waysTo({ lab, member, database, ports }: Place): readonly ClientConfig[] {
     const way = { ...lab.wayIn(member, database, activeActiveRole), ...lab.member(member).address };
     return ports?.map((port) => ({ ...way, port })) ?? [way];
@@ -121,7 +121,7 @@ export class SharingWorld {
     await over;
   }
 
-  /** In the middle of whatever it does. */
+  /** Interrupts whatever it is doing. */
   async kill(name: string): Promise<void> {
     await this.#threads.get(name)?.terminate();
     this.#threads.delete(name);
@@ -149,7 +149,7 @@ export class SharingWorld {
     );
   }
 
-  /** The same answer everywhere, within half a minute. */
+  /** Waits up to 30 s for the same result in all regions. */
   async sameEverywhere(
     query: string,
     isRight: (rows: readonly object[]) => boolean = () => true,
@@ -159,7 +159,7 @@ export class SharingWorld {
     const isSame = async () => {
       all = await Promise.all(
         this.names.map(async (name) => {
-          // A table may not be there yet.
+          // A table may not exist yet.
           const answer = this.user(name).query(query);
           return answer.then(({ rows }) => rows as object[]).catch(() => [{ missing: name }]);
         }),

@@ -11,7 +11,7 @@ import { type Relay, startRelay } from "../../etcd/blackhole.ts";
 import { Lab } from "../lab.ts";
 import type { Place } from "./sharing-world.ts";
 
-/** PostgreSQL logs who waits longer for a lock, and for whom. */
+/** PostgreSQL logs longer lock waits, with the lock's holder. */
 export const waitMaxMs = 50;
 const settings = {
   dynamic_shared_memory_type: "mmap",
@@ -32,9 +32,9 @@ export class SoakRegion implements Place, AsyncDisposable {
   readonly lab: Lab;
   readonly database = "orders";
   member = "pg-a";
-  /** Gates let users in. */
+  /** Users connect through the gates. */
   leads = true;
-  /** Other regions come through these. */
+  /** Other regions connect through these. */
   readonly relays: Relay[] = [];
   readonly #servers = new Map<string, Database>();
   #epoch = 1;
@@ -44,7 +44,7 @@ export class SoakRegion implements Place, AsyncDisposable {
     this.lab = lab;
   }
 
-  /** `look`: gets all that passes between it and other regions. */
+  /** `look` receives all traffic between it and other regions. */
   static async start(binDir: string, name: string, hasStandby: boolean, look: (data: Buffer) => void) {
     const lab = await Lab.make(binDir, hasStandby ? ["pg-a", "pg-b"] : ["pg-a"], undefined, true);
     const region = new SoakRegion(name, lab);
@@ -69,7 +69,7 @@ export class SoakRegion implements Place, AsyncDisposable {
     return [...this.#servers.keys()].find((name) => name !== this.member);
   }
 
-  /** Its standby takes over. Without one it starts again. */
+  /** Its standby takes over. Without a standby, it restarts. */
   async killPrimary(): Promise<void> {
     this.leads = false;
     const postmaster = findPostmaster(this.lab.member(this.member).dataDir);
@@ -83,7 +83,7 @@ export class SoakRegion implements Place, AsyncDisposable {
     await this.#lead();
   }
 
-  /** Users come when commits wait for the standby, so that it may take over at any moment. */
+  /** Users are admitted once commits wait for the standby, so that it can take over at any moment. */
   async #lead(): Promise<void> {
     const [epoch, standby] = [this.#epoch, this.#standby];
     ok(await this.#primary.promote({ epoch, acknowledgements: 0, standbys: [] }, patiently()));
@@ -102,7 +102,7 @@ export class SoakRegion implements Place, AsyncDisposable {
     this.leads = true;
   }
 
-  /** Of users, whose sessions have no name, for longer than `waitMaxMs`. */
+  /** Lock waits of users' sessions, which have no name, that exceeded `waitMaxMs`. */
   get waits(): readonly Wait[] {
     return this.lab.store.members.flatMap(({ dataDir }) => {
       const names = new Map<string, string>();

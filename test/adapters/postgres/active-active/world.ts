@@ -74,7 +74,7 @@ export class Region {
     await this.user.query(captureSql(table, this.number, `region-${this.number - 1}`));
   }
 
-  /** What has changed since this was asked last. */
+  /** The changes since the previous call. */
   async changes(tables: readonly SharedTable[], waitMs = 0): Promise<readonly (readonly SentRow[])[]> {
     this.#cursor ??= cursorAt("1:1:");
     await this.#reader.query(changesFunction(tables));
@@ -88,7 +88,7 @@ export class Region {
     }
   }
 
-  /** As a stream does: PostgreSQL ends a session that a busy machine lets wait with a locked row, and all rows come again. */
+  /** Retries like a stream: on a busy machine, PostgreSQL terminates a session that idles with a row lock, and all rows are sent again. */
   async absorb(table: SharedTable, rows: readonly SentRow[]): Promise<MergeResult> {
     for (let tries = 10; ; tries--)
       try {
@@ -104,7 +104,7 @@ export class Region {
   }
 }
 
-/** Three of them on one server, one after the other: rights of roles belong to the whole server. */
+/** Creates three on one server in sequence, because roles are shared by the whole server. */
 export async function makeRegions(lab: Lab): Promise<readonly Region[]> {
   const regions: Region[] = [];
   for (const number of [1, 2, 3]) regions.push(await Region.make(lab, "pg-a", number, true));

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 
 const program = fileURLToPath(new URL("adopting-process.ts", import.meta.url));
 
-/** false: it was through before. */
+/** Resolves with false if the process finished first. */
 export async function killedWhen(isThere: () => boolean, what: string, request: object): Promise<boolean> {
   const child = spawn(process.execPath, [program, what, JSON.stringify(request)], { stdio: "inherit" });
   const ended = new Promise<void>((resolve) => child.once("close", () => resolve()));

@@ -24,7 +24,7 @@ export async function makeOldPrimary(
   return { old, from: { addresses, user: old.account.name, password, tls: {} } };
 }
 
-/** Until the member's copy has everything. */
+/** Waits until the member has all the data. */
 export async function untilCopied(member: Database): Promise<void> {
   const isThere = async () => {
     const { follows } = await member.inspect(500);
@@ -47,11 +47,11 @@ export async function connect(port: number, user: string, secret = password): Pr
   return client;
 }
 
-/** Writes one row after another, wherever writes are accepted, and remembers those that were acknowledged. */
+/** Writes rows in sequence, wherever writes are accepted, and records the acknowledged ones. */
 export class Writer {
   readonly acknowledged: number[] = [];
   longestMs = 0;
-  /** When the longest pause began and ended, by the clock on the wall. */
+  /** The wall-clock start and end of the longest pause. */
   longest = { from: 0, to: 0 };
   #isOver = false;
   readonly #done: Promise<void>;

@@ -27,7 +27,7 @@ const readyWithinMs = 60_000;
 
 export class Patroni implements AsyncDisposable {
   readonly root: string;
-  /** Of PostgreSQL: the leader's, then the replica's. */
+  /** PostgreSQL's ports: the leader's, then the replica's. */
   readonly ports: readonly number[];
   readonly password = "of Patroni's";
   readonly #rest: readonly number[];

@@ -14,7 +14,7 @@ import { type Lab, secrets } from "../lab.ts";
 
 export const clock = { now: () => performance.now(), wall: () => Date.now() };
 
-/** Ships until the place has all that the primary `from` has, without a gap. */
+/** Ships WAL until the destination has everything from the primary `from`, without a gap. */
 export async function shipAll(
   from: Database,
   place: Objects,
@@ -35,16 +35,16 @@ export async function shipAll(
   }
 }
 
-/** Of `pg-a`: a standby would begin at a checkpoint from before the archive. */
+/** Backs up `pg-a`, because a standby's backup would begin at a checkpoint from before the archive. */
 export async function backUp(lab: Lab, place: Objects, signal: AbortSignal) {
-  // Its name is its second, and an agent takes no two in one.
+  // A backup is named after its second, and an agent never takes two in one second.
   await sleep(1000 - (Date.now() % 1000), undefined, { signal });
   const store = { ...lab.store, members: [lab.member("pg-a")] };
   const request = { place, store, region: "region-0", password: secrets.replicator, walFrom: 0, clock };
   return takeArchivedBase({ ...request, by: "test", onProgress: () => undefined }, signal);
 }
 
-/** Adds rows of a kilobyte, and resolves with how many there are. */
+/** Adds rows of one kilobyte, and resolves with the total count. */
 export async function fill(lab: Lab, member: string, rows: number): Promise<number> {
   const client = await lab.client(member);
   await client.query(`create table if not exists filler (text text);
@@ -54,7 +54,7 @@ export async function fill(lab: Lab, member: string, rows: number): Promise<numb
   return counted.rows[0].n;
 }
 
-/** Of `filler`, in a restored server. */
+/** Counts the rows of `filler` in a restored server. */
 export async function countRows(socketDir: string): Promise<number> {
   const client = new Client({ host: socketDir, port: 5432, user: "holdfast", database: "orders" });
   await client.connect();

@@ -4,7 +4,7 @@ import { crc32c } from "../../../../src/adapters/postgres/replication/crc32c.ts"
 export const page = 8192;
 export const segment = 8 * page;
 
-/** WAL as PostgreSQL 15 writes it, of commits alone. */
+/** Builds WAL in PostgreSQL 15's format, with only commit records. */
 export class MadeWal {
   readonly bytes: Buffer;
   at = segment;
@@ -37,7 +37,7 @@ export class MadeWal {
     this.#write(21, data);
   }
 
-  /** PostgreSQL ends within a record, and goes on after its recovery. */
+  /** PostgreSQL crashes within a record, and continues after its recovery. */
   crash(): void {
     this.fill(2 * page);
     // Only the page in which it begins was written.

@@ -33,7 +33,7 @@ function write(folder: string, files: readonly string[]): void {
   }
 }
 
-/** A member that was interrupted while what is in `data` took its place. `wal`: a disk of its own for the WAL. */
+/** A member that was interrupted while `data` replaced its data directory. `wal`: whether the WAL has its own disk. */
 function interrupted(t: TestContext, phase: string, wal: boolean) {
   const root = mkdtempSync(join(tmpdir(), "holdfast-kept-"));
   t.after(() => rmSync(root, { recursive: true }));

@@ -11,7 +11,7 @@ export const settings = { dynamic_shared_memory_type: "mmap", wal_level: "logica
 export const majorOf = ({ name }: { readonly name: string }) => Number(/\d+/.exec(name)?.[0]);
 export const onProgress = () => undefined;
 
-/** A subscription that misses nothing and gets nothing twice, through a planned change and the loss of a primary. */
+/** Checks that a subscription gets every change exactly once, across a switchover and a failover. */
 export async function followThroughChanges(binDir: string): Promise<void> {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
   await using other = await Lab.make(binDir, ["subscriber"]);
@@ -35,7 +35,7 @@ export async function followThroughChanges(binDir: string): Promise<void> {
   const ports = ["pg-a", "pg-b"].map((member) => lab.member(member).address.port);
   const password = secrets.replicator.replace(/[\\']/g, "\\$&").replaceAll("'", "''");
   await reader.query("create table public.stock (n int primary key)");
-  // As people do it who have never heard of failover slots.
+  // A plain subscription, without the failover option.
   await reader.query(
     `create subscription shop connection 'host=127.0.0.1,127.0.0.1 port=${ports.join()} user=replicator password=''${password}''
       dbname=orders target_session_attrs=read-write' publication shop`,
@@ -63,11 +63,11 @@ export async function followThroughChanges(binDir: string): Promise<void> {
   ok(await b.promote({ epoch: 2, acknowledgements: 1, standbys: ["pg-a"] }, within(10_000)));
   ok(await a.rejoin({ upstream: lab.upstream("pg-b", 2), onProgress }, within(60_000)));
   await write("pg-b", 20);
-  // What it left behind makes room for the copy.
+  // The former primary's old slot is replaced by a copy.
   await seen(a, hasCopy, b, await lab.admin("pg-b"));
   await until(arrived, 50, within(20_000));
 
-  // Its consumer is not told of what the standby lacks.
+  // The consumer receives no change that the standby lacks.
   await write("pg-b", 20);
   await b.end(within(5000));
   ok(await a.seal({ basis: 2 }, within(10_000)));
@@ -81,8 +81,8 @@ export async function followThroughChanges(binDir: string): Promise<void> {
 }
 
 /**
- * Slots are looked at every few seconds of an agent's looks. `beside`: looked at as well, as its own agent does. `primary`: writes
- * checkpoints, and with each the record that PostgreSQL otherwise writes every 15 s, from which copies are complete.
+ * Agents check slots every few seconds of inspections. `beside` is inspected too, as by its own agent. `primary`
+ * writes checkpoints, and with each the record that completes slot copies, which PostgreSQL otherwise writes every 15 s.
  */
 export async function seen(
   member: Database,

@@ -13,7 +13,7 @@ test("WALCOPY-3: a WAL copy whose disk hangs disconnects, so that commits stop w
     send: (status: Buffer) => told.push(status),
     async stream(_timeline: number, _from: number, onMessage: (message: Buffer) => Promise<void>) {
       await onMessage(wal);
-      // The primary is alive all the while.
+      // The primary stays up throughout.
       const alive = setInterval(() => void onMessage(Buffer.from(`k${"\0".repeat(17)}`)), 500);
       await closed.promise;
       clearInterval(alive);

@@ -7,7 +7,7 @@ import { typeName, types, u16, u32 } from "../../../../src/core/dns/record.ts";
 export interface Asked {
   readonly id?: number;
   readonly flags?: number;
-  /** null: a question as before EDNS. */
+  /** null: a query without EDNS. */
   readonly edns?: {
     readonly bytes?: number;
     readonly version?: number;
@@ -26,7 +26,7 @@ export function ask(name: string, type: number, { id = 7, flags = 0, edns = {} }
 
 export interface Told {
   readonly flags: number;
-  /** With the bits that EDNS adds. */
+  /** Includes the extended bits of EDNS. */
   readonly code: number;
   readonly answers: readonly Resource[];
   readonly authority: readonly Resource[];
@@ -62,7 +62,7 @@ export function read(message: string): Told {
   };
 }
 
-/** `www.shop.example.com. 5 A 192.0.2.1`; what carries more than addresses and names in hexadecimal. */
+/** `www.shop.example.com. 5 A 192.0.2.1`. Data other than addresses and names is in hexadecimal. */
 export function show({ name, ttl, type, data }: Resource): string {
   return `${formatName(name)} ${ttl} ${typeName(type)} ${showData(type, data)}`;
 }

@@ -24,7 +24,7 @@ export const plan: ZonePlan = {
 };
 
 export interface Serving {
-  /** Region -> weight of the service there; what is not named has no target. */
+  /** Region -> the service's weight there. Other regions have no target. */
   readonly targets: Readonly<Record<string, number>>;
   readonly regions?: Readonly<Record<string, RegionState>>;
   readonly route?: Partial<ServiceRoute>;
@@ -73,7 +73,7 @@ export function tableOf({ targets, regions, route, epoch = 1, generation = 1 }: 
 export const allWell: Serving = { targets: { west: 1, central: 1, east: 1 } };
 
 export interface Served {
-  /** `null`: silence. */
+  /** `null`: no response. */
   ask(
     message: string,
     from?: string,
@@ -96,7 +96,7 @@ export function serve(
     name: "edge-west",
     answersPerSecond: 0,
     respondToSignedQuery: () => null,
-    // Good enough to tell one text from another.
+    // A weak digest, sufficient to distinguish texts.
     cookieMac: (text) =>
       Array.from(text)
         .reduce((sum, each) => (sum * 31 + each.charCodeAt(0)) % 1e8, 7)

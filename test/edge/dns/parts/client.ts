@@ -3,7 +3,7 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { connect } from "node:net";
 
-/** One question; rejects after `timeoutMs`. */
+/** Sends one query, and rejects after `timeoutMs`. */
 export async function exchange(port: number, message: string, timeoutMs = 2000): Promise<string> {
   const [answer] = await exchangeAll(port, [message], timeoutMs);
   if (answer === undefined || answer === null)
@@ -11,7 +11,7 @@ export async function exchange(port: number, message: string, timeoutMs = 2000):
   return answer;
 }
 
-/** Questions bear their place as their number. Some wait for an answer at once, none longer than `timeoutMs`. */
+/** Each query has its index as its ID. Several are in flight at once, each for at most `timeoutMs`. */
 export async function exchangeAll(
   port: number,
   messages: readonly string[],
@@ -50,7 +50,7 @@ export async function exchangeAll(
   return answers;
 }
 
-/** All messages that come back on one connection, until there are `count`. */
+/** Reads `count` messages from one connection. */
 export async function exchangeStream(
   port: number,
   messages: readonly string[],

@@ -21,7 +21,7 @@ interface Batch {
   readonly posts?: readonly Omit<CloudflareRecord, "id">[];
 }
 
-/** Of the free plan. */
+/** The limit of the free plan. */
 const changesMax = 200;
 
 export function startCloudflare(

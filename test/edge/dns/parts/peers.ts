@@ -13,11 +13,11 @@ import { exchange } from "./client.ts";
 export interface Peer extends AsyncDisposable {
   readonly port: number;
   readonly folder: string;
-  /** All that it said. */
+  /** Its output so far. */
   log(): string;
 }
 
-/** Why a test is left out where one of them is not installed; false: they are there. */
+/** The skip reason if one of these programs is not installed, or false. */
 export function missing(...programs: readonly string[]): string | false {
   const absent = programs.filter(
     (name) => !["/usr/sbin", "/usr/bin"].some((dir) => existsSync(join(dir, name))),
@@ -77,9 +77,9 @@ async function answers(port: number, { name, type }: { readonly name: string; re
   return told !== null && told.code === 0;
 }
 
-/** `zones`: the part of its configuration that begins with `zone:`, and whatever stands beside it. */
+/** `zones`: the `zone:` section of its configuration, and any further sections. */
 export async function startKnot(folder: string, zones: string, zone: string, at?: number): Promise<Peer> {
-  // Its journal: without that folder it serves, and takes no change.
+  // The journal's directory. Without it, the server responds to queries but accepts no update.
   mkdirSync(join(folder, "db"), { recursive: true });
   const port = at ?? (await freePort());
   const config = `server:
@@ -132,7 +132,7 @@ ${zones}
 export interface Stub {
   readonly zone: string;
   readonly ports: readonly number[];
-  /** DS or DNSKEY record; without: what it says is believed unsigned. */
+  /** A DS or DNSKEY record. Without it, responses are not validated. */
   readonly anchor?: string;
   readonly minTtlSeconds?: number;
   /** Default: a free port. */

@@ -21,14 +21,14 @@ export interface ProviderServer extends AsyncDisposable {
   readonly url: string;
   /** Such as `www.example.com A 192.0.2.1`, sorted. */
   records(): readonly string[];
-  /** All that one name had, after each step. */
+  /** The records of one name after each step. */
   seen(name: string): readonly string[];
-  /** Holds the next change. It is judged when it is released. */
+  /** Holds the next change, which is validated when it is released. */
   hold(): { readonly arrived: Promise<void>; release(): void };
   readonly refusals: readonly string[];
 }
 
-/** What a provider keeps, and how it answers. */
+/** A DNS provider's records and responses. */
 export interface ProviderModel {
   answer(request: Received): Reply;
   records(): readonly string[];

@@ -32,7 +32,7 @@ export function dnsOf(zone: Partial<ZoneConfig> = {}, more: Partial<DnsConfig> =
   };
 }
 
-/** `regions`: that serve now. */
+/** `regions`: those that currently serve. */
 export function tableOf(generation: number, ...regions: readonly string[]) {
   const targets = regions.map((region, at) => target(region, 8001 + at));
   return table(generation, {

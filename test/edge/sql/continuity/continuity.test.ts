@@ -39,10 +39,10 @@ const ticketRow = encodeMessage(
   `\0\x03${Buffer.concat(["750", "0/3E8", "000000010000000000000000"].map(lengthPrefixed)).toString("latin1")}`,
 );
 const failure = (code: string) => encodeMessage("E", `SERROR\0VERROR\0C${code}\0\0`);
-/** To one statement of the edge. */
+/** The response to one statement of the edge. */
 const ownResponse = (tag: string) =>
   [..."33123"].map((type) => encodeMessage(type)).join("") + complete(tag) + encodeMessage("3");
-/** To a probe, without the messages that the edge ignores. */
+/** The response to a probe, without the messages that the edge ignores. */
 const probed = complete("SAVEPOINT") + ticketRow + complete("SELECT 1");
 const committed = complete("COMMIT") + ready("I");
 const begun = complete("BEGIN") + ready("T");
@@ -54,7 +54,7 @@ function findings(...rows: readonly (readonly string[])[]): string {
   );
 }
 const noFindings = findings();
-/** Of a catalog with one function, `f`. */
+/** The response for a catalog with one function, `f`. */
 function effectsWith(body: string) {
   const graph = new CallGraph();
   graph.add({ what: "body", name: "f", value: btoa(body) });

@@ -36,7 +36,7 @@ test("a version that rejects or redirects what the old one serves is worse, and 
   assert.equal(kindWith({ failed: 100 }, { ...old, failed: 900 }), "undecided");
 });
 
-/** Counts of one version as edges have them, from answers whose times and failures are drawn. */
+/** An edge's counters for one version, from responses with random latencies and failures. */
 class Counted {
   answered = 0;
   failed = 0;
@@ -53,7 +53,7 @@ class Counted {
   }
 }
 
-/** A tenth of the requests gets the new version, and both are compared after each of its answers. */
+/** The new version gets a tenth of the requests, and the versions are compared after each of its responses. */
 function tryVersion(random: Random, failing: { readonly old: number; readonly new: number }, most: number) {
   const [here, others] = [new Counted(), new Counted()];
   while (here.answered < most) {

@@ -42,7 +42,7 @@ function runWith(bake: "ordered" | "done"): Run {
   };
 }
 
-/** The run after all that one agent writes. `measured`: what its comparison says; null: it has none. */
+/** The run after all writes of one agent. `measured`: the result of its comparison, or null without one. */
 function after(run: Run, sights: Seen, measured: string | null, seenForMs = 0): Run {
   const facts: RunFacts = {
     self: "west/1",

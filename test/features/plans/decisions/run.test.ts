@@ -41,7 +41,7 @@ const leave = inSequence([
   { id: "go", act: { kind: "approval", text: "go on" } },
   { id: "served", act: served },
 ]);
-/** Two of them side by side. */
+/** Two steps run in parallel. */
 const steps: readonly PlanStep[] = leave.map((step) =>
   step.id === "scale" ? { ...step, after: ["requests"] } : step,
 );
@@ -66,20 +66,20 @@ function runOf(given: readonly PlanStep[] = steps): Run {
   };
 }
 
-/** Three agents, a store, and what their acts have changed. */
+/** Three agents, a store, and the effects of their actions. */
 class World {
   run = runOf();
   revision = 1;
   readonly boots = new Map<string, number>(["west", "central", "east"].map((name) => [name, 1]));
   readonly dead = new Set<string>();
-  /** `AGENT step` -> not told yet. */
+  /** `AGENT step` -> an outcome that is not reported yet. */
   readonly inHand = new Map<string, { readonly step: PlanStep; readonly by: string }>();
-  /** Step and try -> how often it has happened. */
+  /** Step and attempt -> how often its effect has happened. */
   readonly happened = new Map<string, number>();
   sights: Seen = {};
   /** Empty: all conditions are true. */
   comparison = "";
-  /** Steps that fail when they are tried for the first time. */
+  /** Steps whose first attempt fails. */
   readonly failing = new Set<string>();
 
   name = (region: string) => `${region}/${this.boots.get(region)}`;
@@ -98,7 +98,7 @@ class World {
     };
   }
 
-  /** `isKilled`: between its write and its effect. */
+  /** `isKilled`: the agent dies between its write and the effect. */
   look(region: string, isKilled = false): boolean {
     if (this.dead.has(region)) return false;
     const move = nextRunDecision(this.run, this.facts(region));
@@ -113,7 +113,7 @@ class World {
     return true;
   }
 
-  /** `isTold`: the agent lives long enough to write what came of it. Else it dies. */
+  /** `isTold`: the agent records the outcome. Otherwise it dies first. */
   finish(key: string, isTold: boolean): void {
     const found = this.inHand.get(key);
     if (!found) return;
@@ -154,7 +154,7 @@ class World {
     return false;
   }
 
-  /** Agents do all that they can without a person. */
+  /** Lets the agents do everything that needs no operator. */
   settle(regions: readonly string[]): void {
     for (let moves = 0; moves < 200; moves++) {
       const didLook = regions.some((region) => this.look(region));
@@ -242,7 +242,7 @@ test("under random crashes every run can finish, and a non-idempotent step is re
         else world.answer((may) => may[one.at]);
       }
       for (const region of regions) world.start(region);
-      // Every answer brings it on: after so many there is nothing left to ask.
+      // Every response advances the run, so this many are enough to finish it.
       for (let answers = 0; answers < 60 && world.run.ended === null; answers++) {
         world.settle(regions);
         if (world.run.ended === null)

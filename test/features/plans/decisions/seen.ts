@@ -10,13 +10,13 @@ const names = ["west", "central", "east"];
 
 export interface Seen {
   readonly leader?: string | null;
-  /** Their agents are silent. */
+  /** The regions whose agents are silent. */
   readonly dead?: readonly string[];
   /** Region -> number of the order. */
   readonly drained?: Readonly<Record<string, number>>;
   /** Orders that the routing table follows. Absent: all. */
   readonly followed?: Readonly<Record<string, number>>;
-  /** West shows a tenth of its requests version 2 of the first service, unless that is paused. */
+  /** West sends a tenth of its requests to version 2 of the first service, unless that is paused. */
   readonly trial?: "on" | "paused";
 }
 

@@ -38,7 +38,7 @@ const running = (topology: string, silentForMs = 0, runs = version) => ({
   silentForMs,
 });
 
-/** One agent that looks every half second; `sees` says what is there at an instant. */
+/** One agent that observes every half second. `sees` returns the facts at a given time. */
 function lookOn(
   record: RolloutRecord,
   sees: (

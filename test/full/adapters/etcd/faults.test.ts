@@ -18,7 +18,7 @@ import { revisionOf } from "../../../contract/store-model.ts";
 import { eventually } from "../../../contract/store-place.ts";
 import { Reader } from "../../../contract/store-reader.ts";
 
-/** What a renewal of the profile `fast` could be given. */
+/** The deadline that a renewal could have with the profile `fast`. */
 const WRITE_TIMEOUT_MS = 700;
 const deadline = (ms = 20_000) => AbortSignal.timeout(ms);
 
@@ -46,7 +46,7 @@ inCluster("a suspended member costs at most one attempt, and no event is lost", 
     await written(20);
     follower.signal("SIGCONT");
   });
-  // One attempt of 700 ms and a reconnection; the rest for a busy machine.
+  // One attempt of 700 ms and a reconnection, plus a margin for a busy machine.
   assert.ok(gapMs < 2500, `no write for ${gapMs} ms`);
 });
 
@@ -107,11 +107,11 @@ inCluster("a distant endpoint is not mistaken for an unresponsive one", async (c
   await using far = await startRelay(Number(new URL(one.url).port), 80);
   await using near = await startRelay(Number(new URL(other.url).port));
   const endpoints = [near, far].map(({ port }) => `http://127.0.0.1:${port}`);
-  // Less than there and back.
+  // Shorter than the round trip.
   const store = await openEtcdStore({ ...optionsOf(cluster), endpoints, callTimeoutMs: 150 });
   try {
     near.stall(true);
-    // The first one finds out, and its outcome is not known.
+    // The first write detects the fault, and its outcome is unknown.
     await store.compareAndSwap("a", 0, "a", deadline());
     // If it were, none would succeed. On a busy machine one may be late.
     const outcomes: string[] = [];
@@ -136,9 +136,9 @@ inCluster("the store does not return to a stalled endpoint when another one reco
     endpoints: [near, next, far].map(({ port }) => `http://127.0.0.1:${port}`),
     callTimeoutMs: 300,
   });
-  /** One attempt at what stalls, whose outcome is not known; all that follow go to one that answers. */
+  /** One attempt goes to the stalled member, with an unknown outcome. All later ones go to a responsive member. */
   const leaves = async (stalling: Relay, key: string) => {
-    // On a busy machine one slow answer keeps it away for a moment.
+    // On a busy machine, one slow response excludes it briefly.
     await eventuallyAsync(async () => {
       const before = far.bytes;
       await store.get("any", deadline());
@@ -185,7 +185,7 @@ inCluster("one slow response excludes the nearest endpoint only briefly", async 
       await store.get("any", deadline());
       return far.bytes === before;
     });
-    // It is asked after a second; the next round of those that were left is after ten.
+    // It is probed after a second. Excluded members are then probed every ten seconds.
     const awayMs = performance.now() - leftAt;
     assert.ok(awayMs < 5000, `it was away for ${awayMs} ms`);
   } finally {
@@ -213,7 +213,7 @@ inCluster("a timed-out call does not close a watch that is still receiving event
     leader.signal("SIGSTOP");
     assert.equal((await store.compareAndSwap("slow", 0, "slow", deadline(300))).kind, "unknown");
     leader.signal("SIGCONT");
-    // Longer than a connection that was left is kept, and than it is asked whether it answers again.
+    // Longer than an abandoned connection is kept, and than the interval of its probes.
     for (let n = 0; n < 25; n += 1) {
       await write(`meanwhile ${n}`);
       await setTimeout(100);
@@ -235,7 +235,7 @@ inCluster("killing the leader costs one election, and no event is lost", async (
     leader.start();
     await written(20);
   });
-  // An election at 1 s takes up to 2 s, and one more after a split vote.
+  // With a timeout of 1 s, an election takes up to 2 s, and another second after a split vote.
   assert.ok(gapMs < 8000, `no write for ${gapMs} ms`);
 });
 
@@ -286,7 +286,7 @@ inCluster(
 );
 
 inCluster("a blackholed endpoint costs one attempt, and no event is lost", async (cluster) => {
-  // The others are farther, so that it is the one in use.
+  // The others are farther away, so that the client uses this one.
   await using relays = new AsyncDisposableStack();
   const [relay, ...rest] = await Promise.all(
     cluster.endpoints.map(async (endpoint, index) =>
@@ -300,7 +300,7 @@ inCluster("a blackholed endpoint costs one attempt, and no event is lost", async
     relay!.stall(false);
     await written(5);
   });
-  // The attempt that it costs, and it was in use.
+  // The lost attempt shows that it was in use.
   assert.ok(300 < gapMs && gapMs < 2500, `no write for ${gapMs} ms`);
 });
 
@@ -346,7 +346,7 @@ inCluster(
         callTimeoutMs: 300,
       }),
     ];
-    // Lost from the beginning: two answers of some 190 ms each are needed before it is found again.
+    // It is down from the start, so it needs two responses of about 190 ms each before it is used again.
     for (const relay of slow) relay.stall(true);
     using reader = new Reader(store, "", 0);
     await reader.sees("lost", 1);
@@ -463,8 +463,8 @@ test("a write that a full etcd rejects has an unknown outcome", () => {
 });
 
 /**
- * Writes one record again and again through `endpoints` while another client watches, troubles the cluster, and checks
- * that every acknowledged write was told once and in order. Resolves with the longest time between two of them.
+ * Rewrites one record through `endpoints` while another client watches, injects a fault, and checks that the
+ * watch delivered every acknowledged write once and in order. Resolves with the longest gap between two writes.
  */
 async function underLoad(
   cluster: EtcdCluster,
@@ -516,7 +516,7 @@ async function writeOn(
       revision = outcome.revision;
       acknowledged.push({ revision, value, at: performance.now() });
     } else {
-      // Unknown, or a conflict with one that was unknown: only the record tells.
+      // After an unknown outcome, or a conflict with such a write, only the record shows what was applied.
       const record = await store.get("load", deadline(WRITE_TIMEOUT_MS)).catch(() => null);
       if (record !== null) revision = record.revision;
     }
@@ -559,7 +559,7 @@ async function comesBack(cluster: EtcdCluster, isLate: boolean): Promise<void> {
     [far, near].map(({ port }) => `http://127.0.0.1:${port}`),
   );
   using reader = new Reader(store, "", 0);
-  // On a busy machine a member takes longer than an attempt now and then: only a write that is certain is waited for.
+  // On a busy machine an attempt sometimes times out, so wait only for a write that was acknowledged.
   const write = async (key: string, tries = 3): Promise<void> => {
     const outcome = await store.compareAndSwap(`${key} ${tries}`, 0, key, deadline());
     if (outcome.kind === "succeeded") return reader.reaches(outcome.revision);

@@ -28,7 +28,7 @@ after(() => rmSync(root, { recursive: true, force: true }));
 
 const places = await installations();
 
-/** Ships until the place has all that the member has. */
+/** Ships WAL until the destination has everything that the member has. */
 async function ship(
   from: Database,
   place: PackedObjects,
@@ -135,7 +135,7 @@ for (const { name, binDir } of places)
     // A whole segment replaces its parts.
     const parts = withoutCovered(inTwo).filter(({ from, to }) => to - from < segmentBytes);
     assert.ok(parts.every(({ from }) => from >= upTo.position - (upTo.position % segmentBytes)));
-    // A place that was emptied, or is not mounted, gets nothing.
+    // Nothing is written to a destination that was emptied, or is not mounted.
     rmSync(join(folder, "orders-db"), { recursive: true });
     await using again = await Lab.make(binDir, []);
     const fresh = await lab.open("pg-b");

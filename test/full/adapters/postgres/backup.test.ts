@@ -44,7 +44,7 @@ const places = await installations();
 const [newest] = places;
 assert.ok(newest);
 
-/** One backup, of which each damage gets a copy of its own. */
+/** One backup, which is copied for each kind of damage. */
 let lab: Lab;
 let root: string;
 let whole: StoredBackup;
@@ -79,7 +79,7 @@ function restoreTest(backup: StoredBackup, binDir = newest?.binDir): Promise<Bac
   return testBackup({ backup, scratch, binDir, runAs: undefined, ...quiet }, within(120_000));
 }
 
-/** Nothing on a shelf but whole backups: no scratch, nothing half made. */
+/** The directory must hold only complete backups, without scratch or partial ones. */
 function assertTidy(folder: string): void {
   assert.deepEqual(
     readdirSync(folder).filter((name) => name.startsWith(".")),
@@ -131,7 +131,7 @@ test("no backup is taken after the clock was set back, because retention would r
   assert.deepEqual(readdirSync(folder), [whole.name]);
 });
 
-/** The largest file of a table: it holds the rows. */
+/** The largest table file, which holds the rows. */
 function tableFile(data: string): string {
   const base = join(data, "base");
   const files = readdirSync(base).flatMap((folder) =>
@@ -154,7 +154,7 @@ function flip(path: string, at: number): void {
   closeSync(file);
 }
 
-/** Damages the data, and says which file must be named. */
+/** Damages the data, and returns the file that the report must name. */
 const damages: Readonly<Record<string, (data: string) => string>> = {
   "a byte of a table that was flipped": (data) => {
     const file = tableFile(data);
@@ -245,7 +245,7 @@ for (const [what, damage] of Object.entries(damages))
     assertTidy(join(backup.folder, ".."));
   });
 
-/** As if PostgreSQL had sent it so: the manifest agrees with what is there. */
+/** As if PostgreSQL had sent the damaged file: the manifest matches it. */
 function agree(data: string, file: string): void {
   const path = join(data, "backup_manifest");
   const digest = (bytes: Buffer | string) => createHash("sha256").update(bytes).digest("hex");
@@ -263,7 +263,7 @@ test("a page that was corrupt before the backup is detected by its page checksum
 }, async () => {
   const backup = await damagedCopy("a page");
   const data = join(backup.folder, "data");
-  // A catalogue of template1, which nobody has written to: no WAL mends it, and no query reads its free space.
+  // A catalog of template1, which was never written: no WAL repairs it, and no query reads its free space.
   const file = "base/1/1255";
   const header = readFileSync(join(data, file)).subarray(3 * 8192);
   assert.ok(header.readUInt16LE(12) < header.readUInt16LE(14));
@@ -339,7 +339,7 @@ test("a backup that is interrupted leaves nothing", { timeout: 60_000 }, async (
     void (text.startsWith("copied") && stop.abort(new Error("enough")));
   await assert.rejects(takeBackup({ ...request, reportProgress }, stop.signal), /enough/);
   assert.deepEqual(readdirSync(folder), []);
-  // Nor a file that is open and has no name any more, which would keep its room on the disk.
+  // No deleted file may stay open either, because it would still use disk space.
   const open = readdirSync("/proc/self/fd").flatMap((fd) => {
     const link = `/proc/self/fd/${fd}`;
     return lstatSync(link, { throwIfNoEntry: false }) ? [readlinkSync(link)] : [];
@@ -373,7 +373,7 @@ test("leftovers of killed processes do not count as backups, and the next backup
   timeout: 60_000,
 }, async () => {
   const folder = mkdtempSync(join(root, "left-"));
-  // No process has this id: it is above what Linux gives.
+  // No process has this ID, which is above Linux's maximum.
   mkdirSync(join(folder, ".20261122T023000Z.taking-4194305", "data"), { recursive: true });
   mkdirSync(join(folder, ".testing-4194305", "data"), { recursive: true });
   mkdirSync(join(folder, `.20261122T023000Z.taking-${process.ppid}`));

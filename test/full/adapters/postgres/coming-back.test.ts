@@ -26,7 +26,7 @@ test("a server that cannot start for lack of memory keeps its data, and uses it 
   ok(await (before as Database).end(within(5000)));
   await (before as Database).close();
   const { dataDir } = lab.member("pg-b");
-  // As version 0.1.0 leaves a member: there are no settings of before that it could go back to.
+  // A member as version 0.1.0 leaves it, without previous settings to fall back to.
   rmSync(join(`${dataDir}.holdfast`, "settings.json"));
   const settings = { shared_buffers: "4TB" };
   const poorer = await lab.open("pg-b", { settings });
@@ -55,7 +55,7 @@ test("a standby is seeded although its primary writes more WAL than it normally 
       await client.query("checkpoint");
     }
   };
-  // Slow enough for that to come in between.
+  // Slow enough to be interrupted.
   const b = await lab.open("pg-b", { store: { ...lab.store, seedMegabytesPerSecondMax: 10 } });
   const onProgress = (text: string) => {
     if (/seeded \d+ %/.test(text) && writing.length === 0) writing.push(writeOn());
@@ -64,7 +64,7 @@ test("a standby is seeded although its primary writes more WAL than it normally 
   assert.equal(how, "seeded");
   assert.equal(writing.length, 1);
   await writing[0];
-  // Nothing is kept for it any more.
+  // No WAL is retained for it any more.
   const isLetGo = async () =>
     (await client.query("select from pg_replication_slots")).rowCount === 0 || undefined;
   await until(isLetGo, 20, within(10_000));
@@ -79,13 +79,13 @@ test("an unusable data directory is removed to free space for the new one", {
   ok(await (before as Database).end(within(5000)));
   await (before as Database).close();
   const { dataDir } = lab.member("pg-b");
-  // As an agent leaves it that was ended in the middle of a rewind, and one while it removed what it had replaced.
+  // The leftovers of an agent that was killed during a rewind, and of one killed while it removed the replaced data.
   const memory = join(`${dataDir}.holdfast`, "member.json");
   writeFileSync(
     memory,
     JSON.stringify({ ...JSON.parse(readFileSync(memory, "utf8")), unfinished: "rewind" }),
   );
-  // By version 0.1.0, beside the data folder.
+  // Left by version 0.1.0, beside the data directory.
   mkdirSync(join(`${dataDir}.replaced`, "base", "1"), { recursive: true });
   writeFileSync(join(`${dataDir}.replaced`, "base", "1", "1259"), "");
   const b = await lab.open("pg-b");
@@ -123,7 +123,7 @@ test("a member whose upstream hangs can follow another within seconds, and can b
   assert.match(becauseOf(await following), /the member was sealed in the meantime/);
 });
 
-/** A transaction with more savepoints than PostgreSQL tells standbys of is open, over a checkpoint, when the server dies. */
+/** When the server crashes, a transaction is open across a checkpoint, with more savepoints than PostgreSQL reports to standbys. */
 async function dieInSavepoints(lab: Lab, primary: Database): Promise<void> {
   const client = await lab.admin("pg-a");
   await client.query("create table steps (n int)");
@@ -162,7 +162,7 @@ test("a primary that crashed among savepoints rejoins as a standby, and its old 
   await eventually(a, ({ refused = "" }) => refused.includes(`is kept in ${kept}: remove it`));
 });
 
-/** A TCP relay that falls silent for all, for good, when so many bytes have come from the other side over one connection. */
+/** A TCP relay that drops all traffic permanently, once one connection has received this many bytes from the server. */
 class WayThatEnds implements AsyncDisposable {
   readonly address: { readonly host: string; readonly port: number };
   readonly #close: () => void;

@@ -31,7 +31,7 @@ function rejoin(database: Database, lab: Lab) {
   return database.rejoin({ upstream: lab.upstream("pg-a", 1), onProgress: () => undefined }, within(30_000));
 }
 
-/** PostgreSQL whose server ends with an I/O error as long as `broken` exists, and counts its starts in `starts`. */
+/** A PostgreSQL whose server exits with an I/O error while `broken` exists, and counts its starts in `starts`. */
 function wrapServer(lab: Lab) {
   const place = join(lab.root, "server");
   const [broken, starts, guard] = ["broken", "starts", "guard"].map((name) => join(place, name)) as [
@@ -96,7 +96,7 @@ test("an unreadable data directory is preserved when the member is reseeded", {
   ok(await database.end(within(5000)));
   const version = join(lab.member("pg-b").dataDir, "PG_VERSION");
   renameSync(version, `${version}.was`);
-  // Whoever asks for it is told ELOOP.
+  // Every access fails with ELOOP.
   symlinkSync("PG_VERSION", version);
   assert.equal((await database.inspect(1000)).state, "stopped");
   const { how, divergence } = ok(await rejoin(database, lab));
@@ -117,7 +117,7 @@ test("a standby with a failing disk is not reseeded, and streams again once the 
     assert.ok(standby);
     const broken = breakDisk(disk, { kind: "disk-fails" }, 600_000);
     await eventually(standby, (seen) => seen.state !== "standby");
-    // Its keeper does the same to one that does not answer.
+    // Its agent does the same to an unresponsive server.
     ok(await standby.end(within(10_000)));
     assert.equal((await standby.inspect(1000)).state, "stopped");
     for (let n = 0; n < 3; n++) {

@@ -23,8 +23,8 @@ const historiesOf = (lab: Lab, name: string) =>
   readdirSync(walOf(lab, name)).filter((file) => file.endsWith(".history"));
 
 /**
- * pg-a leads; pg-c is sealed first, pg-b after one write more, and pg-a has one that nobody else has. `dead` was promoted for
- * epoch 2 and told pg-c where, and is gone before pg-c has a byte of it. `end`: of pg-c.
+ * pg-a is primary. pg-c is sealed first, pg-b one write later, and pg-a has a further write. `dead` was promoted
+ * for epoch 2, and was lost after pg-c had fetched its timeline history, but none of its WAL. `end`: pg-c's position.
  */
 async function withHeardTimeline(lab: Lab, dead: "pg-a" | "pg-b") {
   const [a, b, c] = await lab.cluster(1);
@@ -138,7 +138,7 @@ void test("a standby discards a timeline that does not descend from its own hist
   ok(await a.end(within(3000)));
   const { position } = ok(await b.seal({ basis: 1 }, within(3000)));
   assert.ok(early < position);
-  // As a receiver leaves it that was refused: the primary of epoch 3 had left timeline 1 before this copy's end.
+  // What a refused WAL receiver leaves: the primary of epoch 3 left timeline 1 before this standby's end of WAL.
   writeFileSync(
     join(walOf(lab, "pg-c"), "00000003.history"),
     `1\t${formatLsn(early)}\tno recovery target specified\n`,

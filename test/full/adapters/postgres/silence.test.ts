@@ -15,7 +15,7 @@ import { findBinaries } from "../../../../src/adapters/postgres/server/process/b
 import { until } from "../../../../src/adapters/postgres/until.ts";
 import { within } from "../../../contract/database.ts";
 
-/** Takes connections and never says a word: as a region does that has vanished from the network. */
+/** Accepts connections and never responds, like a region that has vanished from the network. */
 const sockets = new Set<Socket>();
 const server = createServer((socket) => sockets.add(socket.on("error", () => undefined))).listen(
   0,
@@ -29,7 +29,7 @@ after(() => {
   server.close();
 });
 
-/** Until TCP asks whether the server is still there, of the one connection to it; null: it never will. */
+/** The time until the next TCP keepalive on the only connection to the server, or null without keepalives. */
 function asksAfterMs(): number | null {
   const hexPort = port.toString(16).toUpperCase().padStart(4, "0");
   for (const line of readFileSync("/proc/net/tcp", "utf8").split("\n").slice(1)) {
@@ -102,7 +102,7 @@ test("the relay that throttles a rewind sends a TCP keepalive within two seconds
 });
 
 test("a statement without a response times out, and its connection is closed", async () => {
-  // Welcomes whoever comes (AuthenticationOk, ReadyForQuery), and says no more.
+  // Accepts every login (AuthenticationOk, ReadyForQuery), and then never responds.
   const mute = createServer((socket) => {
     sockets.add(socket.on("error", () => undefined));
     socket.once("data", () => socket.write("R\0\0\0\x08\0\0\0\0Z\0\0\0\x05I", "latin1"));

@@ -10,13 +10,13 @@ import { installations, Lab } from "../../../adapters/postgres/lab.ts";
 import { edgeConfig, folder, startHere } from "../../../edge/parts/edges.ts";
 import { service, signed, table, target } from "../../../edge/parts/tables.ts";
 
-/** Above the bound of 5 s that PostgreSQL had for a peer that takes nothing, and the backoff of TCP's probes. */
+/** Longer than PostgreSQL's former limit of 5 s for a peer that does not read, plus the backoff of TCP's probes. */
 const pausesMs = 7000;
 const rows = 40_000;
 
 async function readsWithPause(client: Client): Promise<number> {
   const { stream } = (client as unknown as { readonly connection: { readonly stream: Socket } }).connection;
-  // 40 MB: more than the buffers of two sockets take.
+  // 40 MB exceeds the buffers of both sockets.
   const answer = client.query("select repeat('x', 1000) as row from generate_series(1, $1::int)", [rows]);
   answer.catch(() => undefined);
   await new Promise((resolve) => stream.once("data", resolve));

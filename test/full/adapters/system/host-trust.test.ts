@@ -41,7 +41,7 @@ test("a file that changes while a certificate is issued is picked up at the next
   const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
   const other = (await createCa("orders")).certificate;
   const opening = HostTrust.open(folder, wish, () => undefined);
-  // Making it takes hundreds of milliseconds.
+  // Creating it takes hundreds of milliseconds.
   await new Promise((done) => setTimeout(done, 20));
   writeFileSync(join(folder, "authority.pem"), authority.certificate + other);
   const trust = await opening;

@@ -39,7 +39,7 @@ function regionAt(name: string, host: string) {
   return { ...region, name, agent: { host, port: 7400 } };
 }
 
-/** What `holdfast apply` leaves in the control store when all regions have this topology. */
+/** The record that `holdfast config apply` leaves once all regions run this topology. */
 async function settle(now: Topology, secretsDir: string): Promise<void> {
   const store = await openMarkedStore(now, secretsDir, 5000);
   const stored = { number: 1, digest: now.digest, packed: "", keyId: "", signature: "" };
@@ -71,7 +71,7 @@ async function settle(now: Topology, secretsDir: string): Promise<void> {
   }
 }
 
-/** Of a host that was set up by "holdfast init". */
+/** A host that was set up by "holdfast init". */
 function newSecrets() {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-leave-"));
   writeFileSync(join(folder, "etcd-ca.key"), "");
@@ -101,14 +101,14 @@ test("removing a region from the topology removes its etcd member", async (conte
   assert.equal(await count(), 2, "an etcd that Holdfast did not set up");
   writeFileSync(join(secrets.folder, "etcd-ca.key"), "");
 
-  // The store says that the region is back, which this agent has yet to hear.
+  // The store shows that the region is back, but this agent has not received that yet.
   const later = { ...before, digest: "later" };
   await settle(later, secrets.folder);
   let looks = 0;
   await Promise.race([release(() => ++looks < 2), until(() => 1 < looks, "it has looked")]);
   assert.equal(await count(), 2, "an agent that was cut off removed the member of a host that joined since");
 
-  // Another change came before the first one had its effect.
+  // A second change arrived before the first took effect.
   const last = { ...now, digest: "last" };
   await settle(last, secrets.folder);
   const next = () => releaseMembers(now, last, secrets.folder, quiet, () => true);
@@ -129,7 +129,7 @@ test("a member that cannot be removed yet does not block the removal that must c
       .find((line) => line.startsWith(id))
       ?.split(", ")[3] ?? "";
   const [aliveId, deadId] = [await etcd.idOf(alive), await etcd.idOf(dead)];
-  // Another name of the same address, so that each region has a host of its own.
+  // Another name for the same address, so that each region has its own host.
   const alivePeer = (await peerOf(aliveId)).replace("127.0.0.1", "localhost");
   await etcd.control(["member", "update", aliveId, `--peer-urls=${alivePeer}`]);
   const clientBefore = (peer: string) => peer.replace(/\d+$/, (port) => String(Number(port) - 1));

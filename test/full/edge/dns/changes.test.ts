@@ -14,7 +14,7 @@ import { dnsOf, tableOf } from "../../../edge/dns/parts/zone.ts";
 import { edgeConfig, folder, startHere, until } from "../../../edge/parts/edges.ts";
 import { adminToken, signed } from "../../../edge/parts/tables.ts";
 
-/** A thousand are the promise (`HOLDFAST_DNS_CHANGES=1000`); fewer show the same in a suite that others wait for. */
+/** The target is a thousand (`HOLDFAST_DNS_CHANGES=1000`). Fewer keep the suite fast. */
 const changes = Number(process.env.HOLDFAST_DNS_CHANGES ?? 100);
 /** Of every 50 changes the second applier misses 20. */
 const [roundOf, stoppedAt, continuedAt] = [50, 20, 40];
@@ -31,7 +31,7 @@ after(async () => {
 
 interface Applier {
   readonly child: ChildProcess;
-  /** What edges said, as `GENERATION KIND`. */
+  /** The edges' reports, as `GENERATION KIND`. */
   readonly told: readonly string[];
   bring(table: SignedTable): void;
 }
@@ -47,7 +47,7 @@ function startApplier(): Applier {
   return { child, told, bring: (table) => child.stdin?.write(`${JSON.stringify(table)}\n`) };
 }
 
-/** Asks one edge at a steady pace until `isOver`, and returns how often. */
+/** Queries one edge at a steady rate until `isOver`, and returns the number of queries. */
 async function watch(port: number, isOver: () => boolean): Promise<number> {
   const questions = [ask("www.shop.example.com", types.A), ask("shop.example.com", types.SOA)];
   const start = performance.now();
@@ -96,7 +96,7 @@ test("no client gets an empty or older DNS response during many changes, even if
     () => stopped.told.length === 2 * changes,
     "the applier that was stopped has brought all it had",
   );
-  // The thread that answers gets the table a moment after the edge.
+  // The DNS thread gets the table a moment after the edge.
   await pause(200);
   isOver = true;
   const seconds = (performance.now() - start) / 1000;

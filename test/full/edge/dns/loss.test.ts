@@ -15,7 +15,7 @@ import { signed } from "../../../edge/parts/tables.ts";
 const name = "www.shop.example.com";
 const dir = folder();
 after(() => dir[Symbol.dispose]());
-/** As `tableOf` has it. */
+/** As in `tableOf`. */
 const ttlMs = 5000;
 
 test("a client resolves the surviving region within the TTL plus one second", {
@@ -36,7 +36,7 @@ test("a client resolves the surviving region within the TTL plus one second", {
   const ports = [west, central].map(({ dns }) => dns?.port ?? 0);
   for (const edge of [west, central]) await edge.apply(signed(tableOf(1, "west", "central")));
   await using resolver = await startUnbound(join(dir.path, "unbound"), { zone: "shop.example.com", ports });
-  /** null: it still asks the dead one. */
+  /** null: the client still uses the dead region. */
   const addresses = () =>
     exchange(resolver.port, ask(name, types.A, { flags: 0x0100 })).then(
       (answer) => read(answer).answers.length,
@@ -48,7 +48,7 @@ test("a client resolves the surviving region within the TTL plus one second", {
   await until(() => 10 < client.answers, "the client gets answers");
 
   central.child.kill("SIGKILL");
-  // What the other regions need to notice it.
+  // The time that the other regions need to detect the loss.
   await pause(2000);
   await west.apply(signed(tableOf(2, "west")));
   await until(async () => (await addresses()) === 1, "only the living region is named");

@@ -58,7 +58,7 @@ zone "example.com" { type primary; file "example.zone"; allow-update { key updat
   return startBind(at, zones, "example.com");
 }
 
-/** A name for each of a shop's customers: more than one message holds. */
+/** One name for each of a shop's customers, which is more than fits into one message. */
 const customers = Array.from({ length: 600 }, (_, at) => `customer-${at}`);
 
 async function addresses(port: number, name: string): Promise<string> {
@@ -179,7 +179,7 @@ for (const [name, program, start] of [
     const watching = (async () => {
       while (isAsking) seen.push(await www());
     })();
-    // It is stopped with an old table in its hands, and wakes when a newer one is there.
+    // It is frozen while it has an old table, and resumes after a newer one exists.
     other.child.kill("SIGSTOP");
     const late = apply(other, 2, "west");
     await apply(one, 3, "central");

@@ -72,7 +72,7 @@ for (const sslMode of ["disable", "require"]) {
       ...commands.flatMap((command) => ["-c", command]),
     ]);
 
-  /** A client that does not read the 32 MB that it has asked for. */
+  /** A client that requests 32 MB and does not read it. */
   const stall = async (seed: number) => {
     const client = await connect(port, isTls);
     const stream = client.connection.stream.pause();

@@ -19,7 +19,7 @@ const world = new SqlWorld();
 before(() => world.start());
 after(() => world.end());
 
-/** Each row must be there once. */
+/** Each row must exist exactly once. */
 async function writeThrough(connect: () => Promise<Client>, cancelChange: () => Promise<void>) {
   await world.observer.query("create table steps (who int, n int); grant all on steps to app");
   let isOver = false;

@@ -43,7 +43,7 @@ before(async () => {
   agent = new LiveTrust(new Credentials(await textsOf(agentOf("t", "west"))));
 });
 
-/** `isRequired`: the edge has heard that every process speaks TLS. */
+/** `isRequired`: the edge has learned that every process uses TLS. */
 async function start(stateDir: string, region: string, more: Partial<EdgeConfig>, isRequired = true) {
   const kept = { ...(await textsOf(edgeIn(region))), number: 1, isRequired };
   writeFileSync(join(stateDir, "certificate.json"), JSON.stringify(kept));
@@ -57,7 +57,7 @@ function adminOf(edge: TestEdge) {
   return { admin: { host: hostname, port: Number(port) }, token: adminToken, connector };
 }
 
-/** Passes everything on, and keeps it. `passesTls`: else it ends each connection that begins with that. */
+/** Forwards and records all bytes. Without `passesTls`, it closes each connection that begins with TLS. */
 async function startTap(port: number, passesTls = true) {
   const heard: Buffer[] = [];
   const sockets = new Set<Socket>();
@@ -165,7 +165,7 @@ test("a gate refuses a process that is not an edge, and sends the reason", async
   socket.destroy();
 });
 
-/** Its agent has heard that every process speaks TLS. */
+/** Its agent has learned that every process uses TLS. */
 async function requireTls(edge: TestEdge): Promise<void> {
   const { authorities } = await textsOf(edgeIn("north"));
   const notice = sign(
@@ -198,7 +198,7 @@ test("an idle plain-text session moves to TLS with its state once all processes 
   const { rows } = await observer.query(
     "select split_part(split_part(rolpassword, '$', 3), ':', 1) as key from pg_authid where rolname = 'app'",
   );
-  // Its primary may not be survived: this one lives.
+  // The data store is not synchronous, which is irrelevant while its primary runs.
   const terms = { dataStore: "orders-db", storedKeys: { app: rows[0].key }, isSynchronous: false };
   assert.equal((await edge.post("/v1/roles", terms)).status, 200);
 

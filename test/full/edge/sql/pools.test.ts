@@ -29,7 +29,7 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-/** As the guide says, for one address. */
+/** The guide's configuration, for one address. */
 async function startPgBouncer(path: string, to: number, lines: readonly string[]) {
   const port = await freePort();
   const users = join(path, "users.txt");
@@ -103,7 +103,7 @@ test("a PgBouncer between gate and PostgreSQL serves as PostgreSQL does", { skip
   await using stack = new AsyncDisposableStack();
   const world = new SqlWorld();
   stack.defer(() => world.end());
-  // What edges add to a start-up is PostgreSQL's to keep.
+  // The startup parameters that edges add are meant for PostgreSQL.
   const ignored = "ignore_startup_parameters = holdfast.client_address, holdfast.client_region";
   await world.start({
     behind: async (port) => {

@@ -11,8 +11,8 @@ import { userNamespaceProblem } from "../../../../src/lab/net/user-namespace.ts"
 import { holdfast } from "../../../cli/run.ts";
 
 /**
- * An order waits for its database, and the number of orders does not. It has its own names for the database, and a dump. As `next dev`
- * does, it listens first, and then finds that another instance has locked its folder.
+ * Orders use the database, and the order count does not. The service has its own names for the database,
+ * and a dump. Like `next dev`, it listens first, and then finds that another instance has locked its directory.
  */
 const service = `
   const { createServer } = require("node:http");
@@ -89,7 +89,7 @@ test("the loss of a region is judged per route, and dev leaves nothing behind", 
   const hurt = new Set(verdict.findings.filter(({ kind }) => kind === "hurt").map(({ route }) => route));
   assert.deepEqual([run.code, [...hurt]], verdict.survived ? [0, []] : [7, ["GET /count"]], told);
   assert.match(run.stdout, /writes acknowledged: \d+; lost: none; done twice: none/);
-  // What it does at its start and in its first request, such as migrations, it does alone.
+  // Its startup and first request, which may run migrations, must run without other instances.
   assert.match(readFileSync(join(folder, "order.log"), "utf8"), /^started (\S+)\nasked \1\n/);
   assert.match(run.stderr, /its database is at postgresql:\/\/shop:secret@127\.0\.0\.1:\d+\/shop\n/);
   const root = /PostgreSQL in (\S+)/.exec(run.stderr)?.[1] ?? "";

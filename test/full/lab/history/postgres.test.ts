@@ -109,7 +109,7 @@ for (const [what, sql, expected] of lies)
         .catch(() => []);
       return 0 < rows.length;
     });
-    // Again and again: what is written over before anybody reads it was never told.
+    // Repeat it, because a value that is overwritten before any client reads it leaves no evidence.
     let hasEnded = false;
     const ended = running.finally(() => {
       hasEnded = true;

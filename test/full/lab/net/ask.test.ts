@@ -11,7 +11,7 @@ import { submitRequest } from "../../../../src/lab/scenarios/operator-request.ts
 
 type Answers = (request: IncomingMessage, response: ServerResponse) => unknown;
 
-/** With one agent that answers so. */
+/** Runs the command against one agent with this response. */
 async function withAgent(answer: Answers, act: (stateFile: string) => Promise<void>): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-ask-"));
   const server = createServer((request, response) => void answer(request, response));
@@ -36,7 +36,7 @@ for (const status of ["succeeded", "refused"] as const)
   test(`a failback that is ${status} is reported with that status`, async () => {
     let asked: unknown;
     const answer: Answers = async (request, response) => {
-      // What the command looks at before it asks.
+      // The command reads this before it sends its request.
       if (request.method === "GET") return void response.writeHead(404).end();
       asked = { url: request.url, ...(JSON.parse(await text(request)) as object) };
       const record = { id: "1", kind: "failback", dataStore: "orders-db", status, detail: "as it is" };

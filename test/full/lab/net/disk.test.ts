@@ -53,7 +53,7 @@ function withDisk(name: string, body: (disk: string, folder: string) => Promise<
   });
 }
 
-/** How long it took, in ms. */
+/** The duration in milliseconds. */
 async function writeSynced(path: string, text: string): Promise<number> {
   const from = performance.now();
   const file = await open(path, "w");
@@ -111,7 +111,7 @@ withDisk(
     );
     for (let n = 0; n < 20; n++) {
       tookMs.push(await writeSynced(join(disk, "file"), String(n)));
-      // Elsewhere in the span each time.
+      // At a different point of the span each time.
       await sleep(37 * n);
     }
     const slow = tookMs.filter((ms) => 0.3 * upToMs < ms);
@@ -133,7 +133,7 @@ for (const fault of [
     breakDisk(process.argv[1], JSON.parse(process.argv[2]), Number(process.argv[3]));
     process.stdout.write("broken");
     setInterval(() => {}, 1000);`;
-  /** Whoever broke it is killed at once. */
+  /** The process that injected the fault is killed immediately. */
   const breakAndDie = async (disk: string, forMs: number) => {
     const args = ["--input-type=module-typescript", "-e", script, disk, JSON.stringify(fault), String(forMs)];
     const child = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "inherit"] });
@@ -150,7 +150,7 @@ for (const fault of [
     await breakAndDie(disk, 6000);
     await eventually("it is broken", 30_000, async () => {
       const from = performance.now();
-      // A disk that hangs keeps who writes to it: how long it took tells.
+      // A hung disk blocks its writers, so the duration reveals it.
       return !(await isWell(disk)) || 1000 < performance.now() - from;
     });
     await eventually("it is well", 60_000, () => isWell(disk));
@@ -176,11 +176,11 @@ withDisk("a lab that ends while a disk hangs leaves no shared memory of PostgreS
     .split("\n")
     .map((line) => line.trim().split(/\s+/))
     .find(([, id]) => id === segment);
-  // Where PostgreSQL writes it down: in line 7, and who has made it in line 1.
+  // PostgreSQL records the segment in line 7, and its creator in line 1.
   writeFileSync(join(disk, "postmaster.pid"), `${row?.[4]}${"\n".repeat(6)}${row?.[0]} ${segment}\n`);
   const stateFile = join(folder, "state.json");
   writeFileSync(stateFile, JSON.stringify({ processes: [], members: [{ dataDir: disk }] }));
-  // Taken for PostgreSQL: by its name, and by where it is.
+  // The process counts as PostgreSQL because of its name and working directory.
   const program = join(folder, "postgres");
   copyFileSync(findTool("dd") ?? "", program);
   breakDisk(disk, { kind: "disk-hang" }, longMs);

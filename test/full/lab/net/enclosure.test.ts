@@ -15,7 +15,7 @@ import { isAlive, reaperOf, running } from "../../../lab/net/lab-process.ts";
 import { Person } from "../../../lab/net/person.ts";
 import { isLeftOut } from "../../../lab/net/place-probe.ts";
 
-/** Whether this machine keeps its users from namespaces of their own, or lacks something else. */
+/** Whether this machine forbids user namespaces, or lacks another requirement. */
 function isLeftOutFor(person: Person, context: TestContext): boolean {
   if (isLeftOut(context, person.missing)) return true;
   const missing = person.ask("scenarios/requirements.ts", "tell(part.missingForLabs())") as string[];
@@ -97,7 +97,7 @@ for (const [who, isReaperKilled] of [
       const fault = person.holdfast("lab", "fault", "blackhole", "--region", "eu-west");
       assert.equal(fault.status, 0, fault.stderr);
       assert.match(fault.stdout, /eu-west is cut off in both directions/);
-      // Agents of the other regions are reached from the machine's place in the enclosure (NETWORK-3).
+      // The other regions' agents are reached from the machine's address inside the lab (NETWORK-3).
       await eventually("the status can be asked for from another shell", 60_000, () => {
         const { status, stdout } = person.holdfast("status", "--state", file);
         return status !== 4 && stdout.includes("eu-central");
@@ -112,7 +112,7 @@ for (const [who, isReaperKilled] of [
         const down = person.holdfast("lab", "down");
         assert.equal(down.status, 0, down.stderr);
       }
-      // The reaper is one of them, and the last.
+      // The reaper is one of them, and exits last.
       await eventually("everything is gone", 120_000, () => !inside.some(isAlive));
       assert.deepEqual(processesOf(enclosure), []);
       assert.equal(existsSync(dirname(state.topologyFile)), false);

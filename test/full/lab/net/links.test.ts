@@ -46,7 +46,7 @@ test("every region reports a cut and a lossy link, and an isolated region report
       everything,
       4000,
     );
-    // Until its losses have left the window of ten seconds.
+    // Waits until its losses have left the ten-second window.
     await sleep(15_000);
     assert.deepEqual(
       told.flat().filter((line) => line.includes("->")),
@@ -56,7 +56,7 @@ test("every region reports a cut and a lossy link, and an isolated region report
     const cutAt = performance.now();
     dropPackets([{ from: a, to: b }], everything, 60_000);
     dropPackets([{ from: c, to: d }], { kind: "loss", percent: 50 }, 60_000);
-    // How many links b knows depends on when it forgets what a has heard.
+    // The number of links that b knows depends on when it discards a's reports.
     const areNamed = () => told.every((lines) => lines.at(-1)?.endsWith(" a -> b, c -> d"));
     await until(areNamed, "both links are named").catch((error: Error) => {
       throw new Error(`${error.message}: ${JSON.stringify(told)}`);

@@ -49,7 +49,7 @@ test("a busy lab process is not reported as a stalled machine", {
     const busyMs = 2000;
     const from = monotonicNow();
     while (monotonicNow() - from < busyMs);
-    // What the thread has told meanwhile is read now.
+    // Lets the thread's pending messages arrive.
     await sleep(200);
     assert.ok((watch.longest.cpu?.ms ?? busyMs) < busyMs / 2, JSON.stringify(watch.longest));
   } finally {
@@ -64,7 +64,7 @@ test("a suspended process is reported as a CPU or disk stall", { timeout: 60_000
     const watch = await MachineWatch.start(${JSON.stringify(folder)});
     setInterval(() => console.log(JSON.stringify(watch.longest)), 50);
   `;
-  // A file: a thread inherits the options of its process, and takes no `--input-type`.
+  // Uses a file, because a thread inherits the options of its process, and rejects `--input-type`.
   const script = join(folder, "watch.mjs");
   writeFileSync(script, code);
   const child = spawn(process.execPath, [script], { stdio: ["ignore", "pipe", "inherit"] });

@@ -25,7 +25,7 @@ test("a process loses and regains the DNS names of regions, which never resolve 
   if (isLeftOut(context)) return;
   const root = mkdtempSync(join(tmpdir(), "holdfast-names-"));
   const west = { name: "eu-west", namespace: "", address: "127.0.0.77", prefix: [] };
-  // Nobody listens there: a lookup fails at once, and not after seconds.
+  // Nothing listens there, so a lookup fails immediately instead of timing out.
   const [place] = assignHostNames([west], "127.0.0.1", root);
   assert.ok(place);
   const [command, ...args] = [...place.prefix, process.execPath, "-e", teller, place.hostName];

@@ -31,7 +31,7 @@ interface Setting {
   readonly c: Probe;
 }
 
-/** Of 50 that were sent. */
+/** 50 were sent. */
 async function arriving(from: Probe, to: Probe): Promise<number> {
   await from.send(to.place, 50);
   return to.take(from.place);
@@ -92,7 +92,7 @@ test("the measured packet loss matches the configured rate", { timeout: 60_000 }
     dropPackets([{ from: a.place, to: b.place }], { kind: "loss", percent: 20 }, longMs);
     await a.send(b.place, 2000);
     const arrived = await b.take(a.place);
-    // 1600 expected, standard deviation 18: six of them.
+    // 1600 are expected, with a standard deviation of 18. This allows six deviations.
     assert.ok(1490 < arrived && arrived < 1710, `${arrived} of 2000 arrived`);
   });
 });
@@ -108,7 +108,7 @@ test("several loss rates on one link combine, and each expires separately", {
     dropPackets(way, { kind: "loss", percent: 20 }, 5000);
     await a.send(b.place, 2000);
     const arrived = await b.take(a.place);
-    // 800 expected, standard deviation 22: six of them.
+    // 800 are expected, with a standard deviation of 22. This allows six deviations.
     assert.ok(665 < arrived && arrived < 935, `${arrived} of 2000 arrived`);
     while (countDropRules(b.place) > 1) await sleep(50);
     assert.equal(countDropRules(b.place), 1);
@@ -128,7 +128,7 @@ test("a network that is removed leaves no namespace, no link and no process, wha
   const probe = await startProbe(place);
   const pids = processesIn(network.record);
   assert.equal(pids.length, 1);
-  // Found by its names alone: nobody has to remember it.
+  // The network is found by its names alone, without any saved state.
   const found = leftOverNetworks().find(({ slot }) => slot === network.record.slot);
   assert.ok(found);
   removeNetwork(found);
@@ -179,7 +179,7 @@ test("the hub delays packets by the configured time, and cuts apply there too", 
 
 test("a hub is removed if its network could not be created", { timeout: 60_000 }, async (context) => {
   if (isLeftOut(context)) return;
-  // A slot that no lab takes, and a name that no namespace can have.
+  // A slot that no lab uses, and an invalid namespace name.
   const network = describeNetwork(9, ["a/b"]);
   const folder = mkdtempSync(join(tmpdir(), "holdfast-hub-"));
   const links = { delay: 1, jitter: 0, lossPercent: 0, rateMbit: 0 };

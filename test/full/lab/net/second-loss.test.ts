@@ -11,7 +11,7 @@ import { isLeftOut } from "../../../lab/net/place-probe.ts";
 /** Each takes 1.5 minutes. `HOLDFAST_LOSSES=10` runs more. */
 const rounds = Number(process.env.HOLDFAST_LOSSES ?? 3);
 const kinds = ["cut", "kill", "freeze"];
-/** What holds on any machine, however busy. */
+/** Only the checks that hold on any machine, however busy. */
 const always = ["lost", "doubled", "other", "overlap", "epoch-shared", "no-promotion", "history"];
 
 for (let round = 0; round < rounds; round++) {

@@ -47,7 +47,7 @@ test("rows, tokens and passwords pass between regions in clear text before TLS, 
     await eventually("every process speaks TLS", 60_000, () =>
       existsSync(join(secretsDir, "trust/required")),
     );
-    // Agents look after certificates and connections every three seconds.
+    // Agents check certificates and connections every three seconds.
     await new Promise((done) => setTimeout(done, 7000));
     const encrypted = await recordWhile(context, lab, () => useAll(lab, "secretly-written"));
     const passwords = Object.values(
@@ -70,7 +70,7 @@ async function useAll(lab: Lab, marker: string): Promise<void> {
   for (const { edgeHost, ports } of regions) {
     const orders = `http://${edgeHost}:${ports.edge}/orders`;
     for (let n = 0; n < 5; n++) {
-      // Edges repeat it: a busy machine may need longer than its second.
+      // Edges retry it, because a busy machine may need more than a second.
       const headers = {
         "content-type": "application/json",
         "idempotency-key": `${marker}-${ports.edge}-${n}`,
@@ -107,7 +107,7 @@ async function run(lab: Lab, args: readonly string[]): Promise<void> {
   assert.equal(code, 0, `${args.join(" ")}: ${said}`);
 }
 
-/** All that passes between regions meanwhile, without clients and this machine. */
+/** Captures all traffic between regions meanwhile, except that of clients and this machine. */
 async function recordWhile(context: TestContext, lab: Lab, act: () => Promise<void>): Promise<string> {
   const { clients, record } = lab.network;
   const file = join(dirname(lab.world.layout.topologyFile), "traffic.pcap");
@@ -139,7 +139,7 @@ function tokenOf(lab: Lab): string {
   return readFileSync(join(lab.world.layout.secretsDir, "token"), "utf8").trim();
 }
 
-/** For people: what was said around it. */
+/** The surrounding bytes, for the failure message. */
 function contextOf(text: string, secret: string): string {
   const at = text.indexOf(secret);
   return text.slice(Math.max(0, at - 200), at + 100).replaceAll(/[^\x20-\x7e]+/g, ".");

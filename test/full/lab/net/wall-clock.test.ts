@@ -18,7 +18,7 @@ import {
 
 const hour = 3_600_000;
 
-/** null: left out, loudly. */
+/** null: the test is skipped, with a reason. */
 function libraryFor(context: TestContext): string | null {
   const library = findFaketime();
   if (library !== null) return library;

@@ -97,7 +97,7 @@ test("a cluster with authentication serves only the user whose role has the pref
     /grant the user's role/,
   );
 
-  // A token of a member that has forgotten it, or that has run out, is replaced without a word.
+  // A token that has expired, or that the member has forgotten, is replaced silently.
   const store = await openEtcdStore({ ...options, ...shown({ credentials: [agent] }), callTimeoutMs: 5000 });
   const [member] = cluster.members;
   await member!.kill();
@@ -105,7 +105,7 @@ test("a cluster with authentication serves only the user whose role has the pref
   const record = await store.get("a", deadline());
   assert.equal(record?.value, "1");
   assert.equal((await store.compareAndSwap("a", record.revision, "2", deadline())).kind, "succeeded");
-  // Whatever is changed in users and roles makes all tokens old.
+  // Any change to users or roles invalidates all tokens.
   await cluster.control([...root, "role", "add", "another"]);
   assert.equal((await store.get("a", deadline()))?.value, "2");
   await store.close();
@@ -125,11 +125,11 @@ test("a certificate renewed while the store is open is used from then on, and ne
   const folder = await mkdtemp(join(tmpdir(), "holdfast-tls-"));
   try {
     const first = await makeCertificates(folder);
-    // Another authority: nothing of the first pair is good any more once etcd trusts only the second.
+    // A second CA. The first pair is invalid once etcd trusts only this one.
     const next = await mkdtemp(join(folder, "next-"));
     const second = await makeCertificates(next);
     const secrets = join(folder, "secrets");
-    // As certbot and Kubernetes do: names that never change are links to what is swapped.
+    // Like certbot and Kubernetes: the fixed names are links to files that are swapped.
     await mkdir(secrets);
     const lay = async (version: string, pem: typeof first) => {
       await mkdir(join(folder, version));
@@ -166,7 +166,7 @@ test("a certificate renewed while the store is open is used from then on, and ne
     });
     await cluster.ready();
     const access = await openAccess(() => readEtcdSecrets(secrets));
-    // A write that comes late is unknown, and this is about certificates.
+    // A late write has an unknown outcome, which is irrelevant to this test of certificates.
     const store = await openEtcdStore({
       endpoints: cluster.endpoints,
       topology: "t",
@@ -175,7 +175,7 @@ test("a certificate renewed while the store is open is used from then on, and ne
     });
     const [member] = cluster.members;
 
-    // Half of it is on disk: the pair before stays in use, and the reason stands in what is said of it.
+    // The new pair is half written, so the previous one stays in use, and the error gives the reason.
     await rm(join(secrets, "etcd-cert.pem"));
     await writeFile(join(secrets, "etcd-cert.pem"), second.certificate.slice(0, 200));
     const half = /etcd-cert\.pem contains no certificate in PEM; the old content stays/;
@@ -185,7 +185,7 @@ test("a certificate renewed while the store is open is used from then on, and ne
     assert.equal((await access()).tls?.certificate, first.certificate);
     await member!.kill();
     member!.start();
-    // A write that the old connection took with it would be unknown.
+    // A write on the old connection could have an unknown outcome.
     assert.equal(await store.get("a", deadline()), null);
     assert.equal((await store.compareAndSwap("a", 0, "1", deadline())).kind, "succeeded");
 
@@ -207,7 +207,7 @@ test("files from two renewals are never combined, even if they match", async () 
   const second = { tls: { ca: "2", key: "2" } };
   let found = [first];
   const access = await openAccess(async () => (found.length > 1 ? found.shift() : found[0]) ?? first);
-  // Read while a client replaces them: the CA is still that of before.
+  // The files are read during their replacement, while the CA is still the old one.
   found = [{ tls: { ca: "1", key: "2" } }, second];
   const seen = new Set<string>();
   await eventually("the new files are in use", async () => {
@@ -311,11 +311,11 @@ async function worksWith(options: EtcdStoreOptions): Promise<void> {
   }
 }
 
-/** A login takes longer than an attempt may, and than there and back. */
+/** A login takes longer than an attempt's deadline, and than a round trip. */
 async function logsInFromAfar(options: EtcdStoreOptions): Promise<void> {
   await using relay = await startRelay(Number(new URL(options.endpoints[0]!).port), 60);
   const endpoints = [`http://127.0.0.1:${relay.port}`];
-  // A busy machine may measure nothing at the start, and then no attempt is long enough.
+  // A busy machine may measure no round trip at the start, and then every attempt would time out.
   const open = (triesLeft: number): ReturnType<typeof openEtcdStore> =>
     openEtcdStore({ ...options, endpoints, callTimeoutMs: 100, openTimeoutMs: 5000 }).catch((error) => {
       if (triesLeft === 0) throw error;

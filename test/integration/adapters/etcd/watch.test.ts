@@ -21,7 +21,7 @@ test("an idle watch still reports progress", async () => {
   }
 });
 
-/** Its last write is of revision 7. */
+/** Its last write has revision 7. */
 async function startQuietEtcd(): Promise<AsyncDisposable & { readonly url: string }> {
   const handler = connectNodeAdapter({
     routes: (router) => {
@@ -37,7 +37,7 @@ async function startQuietEtcd(): Promise<AsyncDisposable & { readonly url: strin
               yield { header, created: true };
             } else if (requestUnion.case === "progressRequest") {
               asked += 1;
-              // Nor to a watch that it still looks up the history for, which it does every 100 ms.
+              // The same holds for a watch that is still catching up, which etcd advances every 100 ms.
               if (1 < asked && from <= header.revision) yield { header };
             }
           }

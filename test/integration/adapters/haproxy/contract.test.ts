@@ -173,7 +173,7 @@ test("a thousand services fit, each found by host and by path, and a table of th
 }, async () => {
   await using west = await startOrigin((request, response) => response.end(`west ${request.url}`));
   using state = folder();
-  // Only two of them lead anywhere: the checks of a thousand would be the load of this test.
+  // Only two have real targets, because health checks for a thousand would overload the test.
   const targetsOf = (name: string) => [target("west", /-(0|999)$/.test(name) ? west.port : 1)];
   const names = Array.from({ length: 1000 }, (_, n) => `shop-${n}`);
   const bind = { host: "127.0.0.1", port: await freePort() };

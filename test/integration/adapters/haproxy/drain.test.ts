@@ -24,7 +24,7 @@ test("reads continue while their region is partly drained, fully drained and und
   const origins = await Promise.all(
     regions.map((region) =>
       startOrigin(async (_, response) => {
-        // Some are always under way.
+        // Some requests are always in flight.
         await pause(20);
         response.end(region);
       }),
@@ -71,7 +71,7 @@ test("reads continue while their region is partly drained, fully drained and und
     }
   };
   const sharesOf = async () => {
-    // What was under way may still come from where it was sent.
+    // Requests in flight may still get responses from the region that they were sent to.
     await pause(200);
     answered = [];
     await until(() => answered.length >= 200, "200 reads are answered", 30_000);

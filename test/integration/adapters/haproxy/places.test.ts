@@ -23,7 +23,7 @@ import { keys, service, signed, table } from "../../../edge/parts/tables.ts";
 
 const soon = () => AbortSignal.timeout(5000);
 
-/** One service with one target, and the router that lets it in. */
+/** One service with one target, and its router. */
 async function layoutTo(url: string, path: string) {
   const targets = [{ region: "west", url, healthPath: "/", weight: 1 }];
   const layout: HaproxyLayout = {
@@ -46,9 +46,9 @@ async function layoutTo(url: string, path: string) {
 
 async function listenAt(host: string, port: number, listener: RequestListener, quietMs = 0) {
   const server = createServer(listener).listen(port, host);
-  // Another protocol from here on, which begins with a pause.
+  // The connection switches protocol here, and begins with a pause.
   server.on("upgrade", (_, socket) => {
-    // The answer to the key of RFC 6455, 1.3.
+    // The response to the key in RFC 6455, section 1.3.
     const accept = "sec-websocket-accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=";
     socket.write(
       `HTTP/1.1 101 Switching Protocols\r\nconnection: upgrade\r\nupgrade: websocket\r\n${accept}\r\n\r\n`,
@@ -130,7 +130,7 @@ test("TLS to a server verifies the CA and the host name", { skip }, async () => 
     const { port } = server.address() as { port: number };
     using state = folder();
     const { layout, router, next, base } = await layoutTo(`https://localhost:${port}`, state.path);
-    // Whom this machine trusts is not a test's to change.
+    // A test must not change this machine's trusted CAs.
     const config = readFileSync(configPathOf(layout), "utf8");
     assert.match(config, / ca-file @system-ca /);
     writeFileSync(configPathOf(layout), config.replace("@system-ca", certFile));
@@ -138,7 +138,7 @@ test("TLS to a server verifies the CA and the host name", { skip }, async () => 
     try {
       await router.apply(next, soon());
       await until(async () => (await fetch(base)).status === expected, `${name}: ${expected}`);
-      // Health checks have looked twice by then: whoever is refused stays refused.
+      // Two health checks have run by then, so a rejected target stays rejected.
       await pause(1200);
       assert.equal((await fetch(base)).status, expected);
     } finally {

@@ -72,7 +72,7 @@ test("a certificate's expiry is reported, and an untrusted certificate is a fail
   assert.equal(ok, true, problem);
   assert.deepEqual([address, (await handshake()).address], ["127.0.0.1", "127.0.0.1"]);
   assert.equal((await handshake()).certificateEndsAt, certificateEndsAt);
-  // It is made for one day.
+  // The certificate is valid for one day.
   const leftMs = (certificateEndsAt ?? 0) - Date.now();
   assert.ok(80_000_000 < leftMs && leftMs <= 86_400_000, String(leftMs));
 });

@@ -121,7 +121,7 @@ test("a migration that an undo has overtaken fails without completing", async ()
   const slow: Store = {
     ...mortal(from, { left: 1e9, lastIsDone: false }),
     async compareAndSwap(key, expect, value, signal) {
-      // All leases are out: the very last write that could still be taken back.
+      // All leases are removed. This is the last write that can still be rolled back.
       if (key === "migration" && value?.includes('"left"') && !undone) {
         undone = true;
         assert.equal((await undo(optionsOf(from, to))).kind, "undone");
@@ -151,7 +151,7 @@ test("a migration suspended at any point during an undo takes no lease afterward
     });
     const ended = await migrate(optionsOf(halted(from), halted(to))).catch(() => null);
     if (undone.length === 0) break;
-    // Before there is a mark, and when the leases are given.
+    // Before the marker is written, and when the leases are written.
     if (undone[0] === "refused") continue;
     points += 1;
     const [here, there] = [await contents(from), await contents(to)];
@@ -311,7 +311,7 @@ test("an abandoned store is neither migrated to a third one nor copied back over
   await migrate(optionsOf(from, to));
   const elsewhere = await migrate(optionsOf(from, third, { to: { name: "third", store: third } }));
   assert.ok(elsewhere.kind === "refused" && /was moved to new/.test(elsewhere.because.join()));
-  // The new store was restored from a copy of before.
+  // The new store was restored from an earlier backup.
   await put(to, { "lease/orders-db": JSON.stringify(leaseOf("pg-a", 4)) });
   const older = await migrate(back(optionsOf(from, to)));
   assert.ok(older.kind === "refused" && /knows epoch 5/.test(older.because.join()), JSON.stringify(older));
@@ -349,7 +349,7 @@ async function noLeaseTwiceOrLost(from: Store, to: Store, when: string): Promise
     assert.ok(!(key in here && key in there), `${when}: ${name} stands in both stores`);
     const texts = [here[key], there[key], here[parcel], there[parcel]].filter((text) => text !== undefined);
     assert.ok(0 < texts.length, `${when}: ${name} is lost`);
-    // Agents start on neither store as long as a lease stands in none of them.
+    // Agents start with neither store while a lease is in neither.
     if (key in here || key in there) continue;
     await assert.rejects(refuseIfMoved(from, "old", deadline()), { code: "HOLDFAST_STORE_MOVED" }, when);
     await assert.rejects(refuseIfMoved(to, "new", deadline()), { code: "HOLDFAST_STORE_MOVED" }, when);

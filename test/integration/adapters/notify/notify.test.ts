@@ -45,7 +45,7 @@ interface Taken {
   readonly body: string;
 }
 
-/** Answers as the services' documentation says, or with `status`. */
+/** Responds as each service documents, or with `status`. */
 async function receiver(status = 202) {
   const taken: Taken[] = [];
   const server = createServer((request, response) => {
@@ -120,7 +120,7 @@ test("names cannot become markup in a chat", async () => {
     readonly blocks: readonly { readonly text: { readonly type: string; readonly text: string } }[];
   };
   assert.match(short, /writes to &lt;orders&gt; are/);
-  // All that Mattermost, Rocket.Chat and Discord show.
+  // Mattermost, Rocket.Chat and Discord show only this field.
   for (const part of [...notice.lines, notice.link]) assert.ok(short.includes(part), short);
   const long = messageOf({ ...notice, lines: ["x".repeat(3000)] });
   assert.ok(long.text.length < 2000 && long.text.includes(notice.link));
@@ -244,7 +244,7 @@ test("the emails of one alert form one thread", async () => {
   }
 });
 
-/** A mail server as distributions install it: mail without a login, and STARTTLS with a certificate that it has signed itself. */
+/** A mail server with a distribution's defaults: no login, and STARTTLS with a self-signed certificate. */
 async function relay(refusals: readonly string[]) {
   const [left, mails, greetings] = [[...refusals], [] as string[], [] as string[]];
   const server = new SMTPServer({

@@ -44,7 +44,7 @@ test("a hung mount blocks only one thread, and callers time out", async () => {
   const base = mkdtempSync(join(root, "hung-"));
   mkdirSync(join(base, "orders-db"));
   const pipe = join(base, "orders-db", "a");
-  // Whoever opens it to read waits for a writer.
+  // A reader of this file blocks until there is a writer.
   execFileSync("mkfifo", [pipe]);
   const place = new DirectoryObjects(base, "orders-db");
   try {
@@ -76,7 +76,7 @@ test("a bucket keeps the same contract, and a late, truncated or failed response
     server.disturb(() => fault);
     await assert.rejects(place.get(name, within()), { code: "HOLDFAST_ARCHIVE_PLACE" }, String(fault));
     await assert.rejects(place.list("b/", within()), { code: "HOLDFAST_ARCHIVE_PLACE" }, String(fault));
-    // There is no half of an empty answer.
+    // An empty response cannot be truncated.
     const put = place.put("b/2", Buffer.from("two"), within());
     if (fault === "half") await put;
     else await assert.rejects(put, { code: "HOLDFAST_ARCHIVE_PLACE" }, String(fault));
@@ -91,7 +91,7 @@ test("a bucket keeps the same contract, and a late, truncated or failed response
     return asked % 2 === 1 ? 503 : "slow";
   });
   assert.equal(String(await place.get(name, within())), "one");
-  // The store has it, and its answer was lost.
+  // The store has the object, but its response was lost.
   let lost = false;
   server.disturb((method) => {
     if (method !== "PUT" || lost) return "pass";

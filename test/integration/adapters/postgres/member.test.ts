@@ -94,7 +94,7 @@ void test("when the postmaster dies, its busy sessions are killed and the agent 
   const [database] = await lab.cluster(0);
   assert.ok(database);
   const client = await lab.client("pg-a");
-  // It looks at nothing but its sum, and would go on for minutes.
+  // This query never checks for interrupts, and would run for minutes.
   const sum = assert.rejects(client.query("select sum(n) from generate_series(1, 10000000000) n"));
   const place = lab.treePlace("pg-a");
   const other = await lab.client("pg-a");
@@ -150,17 +150,17 @@ void test("a suspended postmaster counts as hung, and a dead one as stopped, whi
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const [first] = await lab.cluster(0);
   await first?.close();
-  // Its agent did not start it, and hears of its end by looking only.
+  // The agent did not start this server, so it notices the exit only by inspection.
   const database = await lab.open("pg-a");
   const postmaster = findTree(lab.treePlace("pg-a"))[0];
   assert.ok(postmaster);
   const { freePercent } = await eventually(database, (seen) => seen.freePercent !== null);
   const { connections } = await eventually(database, (seen) => seen.connections !== undefined);
-  // Three of 100 are kept for superusers. Those of the agent are counted, as PostgreSQL does.
+  // Three of 100 connections are reserved for superusers. The agent's own count too, as in PostgreSQL.
   assert.equal(connections?.max, 97);
   assert.ok(1 <= connections.taken && connections.taken < 20, `${connections.taken} are taken`);
   process.kill(postmaster.pid, "SIGSTOP");
-  // The kernel stops it when it is next to run.
+  // The kernel stops the process when it is next scheduled.
   const hung = await eventually(database, (seen) => seen.state === "hung");
   assert.ok(
     typeof hung.freePercent === "number" && Math.abs(hung.freePercent - Number(freePercent)) <= 1,
@@ -233,7 +233,7 @@ void test("a seed that is interrupted or finds the disk full is never started, a
     ok(await a.initialize({ epoch: 1 }, within(30_000)));
     ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));
     const upstream = lab.upstream("pg-a", 1);
-    // 2 MB/s: 15 s for the whole.
+    // At 2 MB/s, the whole clone takes 15 s.
     const b = await lab.open("pg-b", { store: { ...lab.store, seedMegabytesPerSecondMax: 2 } });
     const cut = new AbortController();
     let told = "";
@@ -252,7 +252,7 @@ void test("a seed that is interrupted or finds the disk full is never started, a
     assert.match(told, /seeded \d+ %/);
     assert.equal((await b.inspect(500)).state, "absent");
     assert.deepEqual(readdirSync(lab.member("pg-b").dataDir), []);
-    // Killed in the middle, by version 0.1.0: the remains bear a name that is never started.
+    // Version 0.1.0 was killed during the clone. Its leftovers have a name that is never started.
     const remains = `${lab.member("pg-b").dataDir}.seed`;
     mkdirSync(remains);
     writeFileSync(join(remains, "PG_VERSION"), "15\n");
@@ -285,7 +285,7 @@ void test("two members promoted from the same position to the same timeline are 
   await using lab = await Lab.make(binDir);
   const [a, b, c] = await lab.cluster(1);
   assert.ok(a && b && c);
-  // PostgreSQL writes records of its own now and then: both must have the last one before the end.
+  // PostgreSQL writes background records, so both standbys must have the last one before the primary stops.
   const haveAll = async () => {
     const [at, ...others] = await Promise.all([a, b, c].map((one) => one.inspect(5000)));
     return others.every((one) => one.position === at?.position) || undefined;
@@ -294,7 +294,7 @@ void test("two members promoted from the same position to the same timeline are 
   ok(await a.end(within(3000)));
   const position = ok(await b.seal({ basis: 1 }, within(3000))).position;
   assert.equal(ok(await c.seal({ basis: 1 }, within(3000))).position, position);
-  // B's claim is lost before it is committed; C claims the next.
+  // B's claim is lost before it is committed, and C claims the next epoch.
   const twin = ok(await b.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(5000)));
   ok(await b.end(within(3000)));
   const leader = ok(await c.promote({ epoch: 3, acknowledgements: 0, standbys: [] }, within(5000)));
@@ -319,7 +319,7 @@ void test("two members promoted from the same position to the same timeline are 
   assert.ok(
     readdirSync(back.divergence?.keptIn as string).some((name) => /^00000002[0-9A-F]{16}$/.test(name)),
   );
-  // What was never given up is not lost to a joke: the old primary, which has less, just joins.
+  // The abandoned claim causes no data loss: the old primary, which has less WAL, simply rejoins.
   assert.equal(
     ok(await a.rejoin({ upstream: lab.upstream("pg-c", 3), onProgress: () => undefined }, within(60_000)))
       .divergence,
@@ -336,7 +336,7 @@ void test("a sealed standby that is given the promotion's fork point streams the
   ok(await a.end(within(3000)));
   const sealedB = ok(await b.seal({ basis: 1 }, within(3000))).position;
   const sealedC = ok(await c.seal({ basis: 1 }, within(3000))).position;
-  // Whatever the old primary was writing at its end may have reached either of them alone.
+  // The old primary's last write may have reached only one of them.
   const [first, second] = sealedB >= sealedC ? (["pg-b", "pg-c"] as const) : (["pg-c", "pg-b"] as const);
   const [leader, follower] = sealedB >= sealedC ? [b, c] : [c, b];
   const { position, timeline, fork } = ok(
@@ -355,13 +355,13 @@ void test("a sealed standby that is given the promotion's fork point streams the
       Number(on),
     ),
   );
-  // Who lacks the tail of the old timeline has to ask for that first, and goes on to the new one.
+  // A standby that lacks the end of the old timeline must request that first, and then switches to the new one.
   if (fork && Math.min(sealedB, sealedC) < fork.at) asked.delete(fork.parent);
   assert.deepEqual([...asked], [timeline], said);
   const client = await lab.client(first);
   await client.query("create table after (i int)");
   await client.end();
-  // One that says what is not so is recovery's to judge: it stays where it is, and nothing is lost.
+  // Recovery rejects a wrong hint: the standby stays where it is, and nothing is lost.
   ok(await leader.end(within(3000)));
   const end = ok(await follower.seal({ basis: 2 }, within(3000))).position;
   const wrong = { timeline: 3, parent: timeline, at: end - 8192 };
@@ -381,7 +381,7 @@ void test("in a switchover, standbys make no futile connections to the stopping 
   const logOf = (member: string) =>
     readFileSync(join(lab.root, member, "data.holdfast", "postgresql.log"), "utf8");
   const upstream = lab.upstream("pg-b", 2);
-  // While the old upstream streams it is nobody's to take away.
+  // The standby must keep its old upstream while that still streams.
   c.expect(upstream);
   await pause(200);
   assert.equal((await c.inspect(5000)).streaming, true);
@@ -402,11 +402,11 @@ void test("in a switchover, standbys make no futile connections to the stopping 
     await b.promote({ epoch: 2, acknowledgements: 1, standbys: ["pg-c"] }, within(5000)),
   );
   ok(await c.follow({ upstream, promotedAt: position, ...(fork && { fork }) }, within(5000)));
-  // Said again, or late, it takes nothing away.
+  // A repeated or late hint changes nothing.
   c.expect(upstream);
   await pause(200);
   assert.equal((await c.inspect(5000)).streaming, true);
-  // It is told to be a standby like any other when commits have come through, and receives all the while.
+  // It gets the ordinary standby settings once commits succeed, and keeps receiving WAL throughout.
   const arrived = () => logOf("pg-c").slice(before).split("started streaming WAL").at(-1) ?? "";
   await until(
     () => (arrived().includes('"wal_init_zero" changed to "on"') ? true : undefined),
@@ -428,7 +428,7 @@ void test("an idle connection made while a member stops does not delay the shutd
     silent.push(connect(address).on("error", () => undefined));
   }, 2);
   try {
-    // PostgreSQL would wait a minute (authentication_timeout) for whoever came after it had told the others to go.
+    // PostgreSQL would wait a minute (authentication_timeout) for a client that connects after the shutdown signal.
     const { position } = ok(await database.stopGracefully(within(10_000)));
     assert.equal(ok(await database.startSealed({ basis: 1 }, within(20_000))).position, position);
   } finally {
@@ -532,7 +532,7 @@ void test("a planned stop skips the shutdown if all standbys have all WAL, and p
   const shutdown = /database system is shut down|received fast shutdown request/;
   const before = logOf().length;
   ok(await a.prepareStop(within(10_000)));
-  // What a transaction leaves that is given up is on no standby before somebody commits.
+  // The WAL of an aborted transaction reaches no standby before the next commit.
   const client = await lab.client("pg-a");
   await client.query("begin");
   await client.query("create table given_up (i int)");
@@ -543,7 +543,7 @@ void test("a planned stop skips the shutdown if all standbys have all WAL, and p
   for (const standby of [b, c])
     assert.equal(ok(await standby.seal({ basis: 1 }, within(5000))).position, position);
   ok(await b.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(5000)));
-  // A subscriber would miss the last change, and its slot with it.
+  // A subscriber would miss the last change, and so would its slot.
   const target = {
     address: lab.member("pg-b").address,
     password: secrets.replicator,

@@ -58,7 +58,7 @@ for (const { name, binDir } of await installations())
       replicas.some(({ member, streaming }) => member === walCopy.name && streaming),
     );
 
-    /** The primary crashes and leads again, so that its next writes are of another timeline. */
+    /** The primary crashes and is promoted again, so its next writes are on a new timeline. */
     const leadAgain = async (epoch: number) => {
       ok(await a.end(within(5000)));
       ok(await a.startSealed({ basis: 5 }, within(30_000)));
@@ -66,18 +66,18 @@ for (const { name, binDir } of await installations())
       ok(await copy.follow({ upstream: lab.upstream("pg-a", epoch), promotedAt: null }, within(20_000)));
       ok(await a.setQuorum({ epoch, acknowledgements: 1, standbys: [walCopy.name] }, within(5000)));
     };
-    // So the standby ends a few bytes after a change of timelines.
+    // The standby's WAL therefore ends a few bytes after a timeline switch.
     await leadAgain(2);
     ok(await b.follow({ upstream: lab.upstream("pg-a", 2), promotedAt: null }, within(20_000)));
 
-    // The standby is away, and comes back after the primary is lost.
+    // The standby is down, and returns after the primary is lost.
     const before = ok(await b.seal({ basis }, within(5000))).position;
     const written: string[] = [];
     const writer = await lab.writer("pg-a");
     for (let n = 0; n < 300; n++) {
       await writer.write(`a${n}`);
       written.push(`a${n}`);
-      // An agent that starts again goes on where it ended.
+      // A restarted agent resumes the WAL copy where it stopped.
       if (n === 150) {
         await copy.close();
         copy = await openCopy(lab, walCopy);
@@ -87,7 +87,7 @@ for (const { name, binDir } of await installations())
       }
     }
     writer.close();
-    // PostgreSQL finds a new timeline only from the one before it.
+    // PostgreSQL finds a new timeline only through its predecessor.
     await leadAgain(3);
     await leadAgain(4);
     const again = await lab.writer("pg-a");
@@ -98,7 +98,7 @@ for (const { name, binDir } of await installations())
     const { position } = ok(await copy.seal({ basis }, within(5000)));
     assert.ok(before < position);
     assert.equal(ok(await take(b, copy, position)).position, position);
-    // As a copy of its own it counts for what it had by itself, also after a restart (PROOF-8).
+    // As evidence, it counts by its position before the fetch, even after a restart (PROOF-8).
     ok(await b.end(within(5000)));
     assert.ok(ok(await b.startSealed({ basis }, within(30_000))).position <= before);
     assert.equal((await b.inspect(5000)).position, position);
@@ -110,7 +110,7 @@ for (const { name, binDir } of await installations())
       [],
     );
 
-    // The copy goes on with the next timeline, and alone confirms what is written there.
+    // The WAL copy follows the next timeline, and is the only standby that confirms its writes.
     const next = { upstream: lab.upstream("pg-b", 5), promotedAt: null };
     ok(await copy.follow(next, within(20_000)));
     ok(await b.setQuorum({ epoch: 5, acknowledgements: 1, standbys: [walCopy.name] }, within(5000)));
@@ -118,7 +118,7 @@ for (const { name, binDir } of await installations())
     assert.equal((await copy.inspect(100)).incarnation, incarnation);
     assert.equal((await copy.inspect(100)).timeline, 5);
 
-    // What the former primary wrote alone is on no other copy: it may not go on from there.
+    // The former primary has writes that no other member has, so it may not continue from there.
     ok(await copy.seal({ basis: 9 }, within(5000)));
     ok(await a.startSealed({ basis }, within(30_000)));
     const refused = await take(a, copy, (await copy.inspect(100)).position);
@@ -126,7 +126,7 @@ for (const { name, binDir } of await installations())
     if (!isPart) assert.match(refused.because, /has records that no other member has/);
     reader.close();
 
-    // After a power cut the end of the last file may be anything.
+    // After a power cut, the end of the last file may be garbage.
     await copy.close();
     const folder = join(lab.root, "wal", "orders-db");
     const last = readdirSync(folder)
@@ -153,7 +153,7 @@ test("a WAL copy sets aside another cluster's WAL, and starts over with the new 
   assert.ok(installed);
   await using lab = await Lab.make(installed.binDir, ["pg-a"], walCopy);
   await lab.cluster(0);
-  // An earlier installation of this host had come to a later epoch.
+  // An earlier installation on this host had reached a later epoch.
   const folder = join(lab.root, "wal");
   const old = join(folder, "orders-db");
   mkdirSync(old, { recursive: true });
@@ -173,7 +173,7 @@ test("a WAL copy sets aside another cluster's WAL, and starts over with the new 
   const aside = join(folder, "orders-db.of-cluster-42");
   assert.deepEqual(readdirSync(aside).sort(), ["0000000003000000.wal", "state.json"]);
   assert.ok(said.some((text) => text.includes(aside)));
-  // Of this cluster, an earlier epoch is a sign that the control store has forgotten something.
+  // For the same cluster, an earlier epoch means that the control store has lost records.
   ok(await copy.seal({ basis: 3 }, within(5000)));
   await copy.close();
   const file = join(old, "state.json");
@@ -237,7 +237,7 @@ test("standbys whose WAL the primary has removed do not count as streaming while
   const copy = await openCopy(lab, walCopy);
   const request = { upstream: lab.upstream("pg-a", 1), onProgress: () => undefined };
   ok(await copy.rejoin(request, within(30_000)));
-  // As while it begins to follow.
+  // As when it begins to follow a primary.
   const ofStandby = await lab.admin("pg-b");
   await ofStandby.query("alter system set wal_retrieve_retry_interval = '10ms'");
   await ofStandby.query("select pg_reload_conf()");
@@ -251,7 +251,7 @@ test("standbys whose WAL the primary has removed do not count as streaming while
   await eventually(standby, ({ state, streaming }) => state === "standby" && !streaming);
   await admin.query("alter role replicator login");
   await admin.end();
-  // One look that finds a copy streaming lets its agent wait anew before it makes a new copy.
+  // One inspection that finds the standby streaming resets the agent's wait before a new clone.
   const looks = { standby: "", copy: "" };
   for (const until = performance.now() + 1500; performance.now() < until; await pause(1))
     for (const [name, each] of [
@@ -261,7 +261,7 @@ test("standbys whose WAL the primary has removed do not count as streaming while
       looks[name] += (await each.inspect(1000)).streaming ? "S" : ".";
   const again = await copy.rejoin(request, within(30_000));
   await copy.close();
-  // The first try may count: nothing was refused before it.
+  // The first attempt may count, because nothing was refused before it.
   for (const [name, seen] of Object.entries(looks)) assert.match(seen, /^\.*S*\.+$/, name);
   assert.equal(ok(again).how, "seeded");
 });

@@ -112,7 +112,7 @@ test("an unwritable directory is named in the error", async (context) => {
       await chmod(folder, 0o755);
       return;
     }
-    // Root may write in any folder, but on no file system that is mounted read-only.
+    // Root can write to any directory, but not to a read-only mount.
     await withTmpfs(context, folder, "1m", async (mount) => {
       const there = join(mount, "control.db");
       await (await open({ path: there, topology: "shop" })).close();
@@ -283,7 +283,7 @@ test("the change log keeps only its configured number of revisions", async () =>
   });
 });
 
-/** Stores opened by the running test: closed whatever becomes of it, since an open one keeps the process. */
+/** The current test's stores. They are always closed, because an open one keeps the process alive. */
 const opened: Store[] = [];
 
 async function open(options: SqliteStoreOptions): Promise<Store> {
@@ -302,7 +302,7 @@ async function inFolder(body: (path: string, folder: string) => Promise<void>): 
   }
 }
 
-/** Needs root and the right to mount. Where CI promises the parts, a missing one is a failure. */
+/** Needs root and the right to mount. In CI, a missing requirement is a failure. */
 async function withTmpfs(
   context: TestContext,
   folder: string,

@@ -8,7 +8,7 @@ import { missing, startKnot } from "../../../edge/dns/parts/peers.ts";
 import { folder } from "../../../edge/parts/edges.ts";
 
 test("a DNS server that no datagram can be sent to is reported as unresponsive, with the reason", async () => {
-  // No such host can exist, so nobody is asked for it.
+  // No such host can exist, so no server is queried.
   const server = { host: "a..b", port: 53 };
   const told = await queryDnsServer({ server, name: "example.com", type: "A" });
   assert.equal(told.kind, "silent");
@@ -23,7 +23,7 @@ test("a resolver is used to find a DNS server of the parent zone", { skip: missi
   await using knot = await startKnot(dir.path, zones, "example");
   const resolver = { host: "127.0.0.1", port: knot.port };
   const expected = { host: "2001:db8::53", port: 53 };
-  // Between the two there may be names that are no zones.
+  // Names between the two need not be zones.
   for (const domain of ["shop.example", "shop.eu.example"])
     assert.deepEqual(await findParentServer(resolver, domain), expected);
   assert.equal(await findParentServer(resolver, "shop.test"), null);

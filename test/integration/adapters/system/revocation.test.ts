@@ -52,7 +52,7 @@ test("every trusted CA has a revocation list, and a revoked process issues itsel
     assert.ok(authority);
     return (await issueLeaf(authority, wish)).certificate;
   };
-  /** Empty: it is believed. */
+  /** Empty: the certificate is trusted. */
   const whyNot = (certificate: string) => {
     const file = join(root, "leaf.pem");
     writeFileSync(file, certificate);
@@ -71,7 +71,7 @@ test("every trusted CA has a revocation list, and a revoked process issues itsel
   assert.equal(await order({ act: "revoke", certificates }), "");
   assert.match(await order({ act: "revoke", certificates }), /refuses this certificate already/);
   assert.deepEqual([whyNot(good), /revoked/.test(whyNot(bad))], ["", true]);
-  // A region that was away gets the newest change alone.
+  // A region that was down gets only the newest change.
   const password = { number: west.number + 1, did: "rotate app", by: "ann" };
   const later = await west.prepareChange(
     (contents, make, at) =>
@@ -86,7 +86,7 @@ test("every trusted CA has a revocation list, and a revoked process issues itsel
   const next = await openCredentials(trust, wish);
   assert.notEqual(next?.certificate.serialNumber, own.certificate.serialNumber);
 
-  // The next authority is believed, then issues, and then alone counts.
+  // The next CA is first trusted, then issues certificates, and finally replaces the old one.
   for (const step of ["believed", "issues"]) {
     assert.equal(await order({ act: "rotate" }), "");
     assert.deepEqual(

@@ -27,7 +27,7 @@ const dayMs = 24 * 3_600_000;
 const west = agentOf("orders", "eu-west");
 const edge: Identity = { topology: "orders", region: "eu-north", role: "edge", name: "edge north/1" };
 
-/** What the server finds at the other end. */
+/** The peer's identity, as the server sees it. */
 async function greet(server: Credentials, client: Credentials | null): Promise<Peer> {
   const listener = createServer();
   const met = new Promise<Peer>((resolve, reject) =>
@@ -93,7 +93,7 @@ test("without the CA's key an existing certificate is used unchanged, and a miss
 test("a certificate that cannot be saved is still used", async () => {
   const trust = join(folder, "full");
   await makeTrust(trust, "orders");
-  // Neither read nor replaced, by root too.
+  // Even root can neither read nor replace this.
   mkdirSync(join(trust, "agent-eu-west.pem"));
   assert.deepEqual((await openCredentials(trust, { identity: west, hosts: [] }))?.identity, west);
 });

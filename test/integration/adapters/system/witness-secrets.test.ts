@@ -82,7 +82,7 @@ async function rotate(
   return change.record;
 }
 
-/** The secrets of `full` that `witness` finds in its folder, or in what it can decrypt of `record`. */
+/** The secrets of `full` that `witness` finds in its directory, or can decrypt from `record`. */
 function leaked(
   witness: SecretsDirectory,
   full: SecretsDirectory,

@@ -114,7 +114,7 @@ test("the daily check tells every agent of a command that the required host does
     });
     return { troubles, look: runtime.look };
   });
-  /** As west knows them, which has nothing to do with either step. */
+  /** As seen by west, which is involved in neither step. */
   const troublesAfter = async (minutes: number) => {
     now += minutes * 60_000;
     for (const agent of [...agents, ...agents]) await agent.look();

@@ -61,7 +61,7 @@ describe("an edge that orders its certificate", { skip: whyNoAuthority }, () => 
     return serialOf(socket);
   };
   const kept = () => join(place.path, west, "acme-https.pem");
-  /** As if the edge had it for longer than it is valid in all. */
+  /** As if the edge had held the certificate for longer than its whole lifetime. */
   const age = () => utimesSync(kept(), 0, Date.now() / 1000 - 48 * 3600);
 
   before(async () => {
@@ -158,7 +158,7 @@ async function serialOf(socket: TLSSocket): Promise<string> {
   return serialNumber;
 }
 
-/** As libpq begins: it asks for encryption first. */
+/** Like libpq, it requests encryption first. */
 async function shownToSql(at: { host: string; port: number } | undefined, ca: string): Promise<string> {
   const socket: Socket = connectTcp(at?.port ?? 0, at?.host);
   socket.write(Buffer.from([0, 0, 0, 8, 4, 210, 22, 47]));

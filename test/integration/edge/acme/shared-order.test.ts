@@ -16,7 +16,7 @@ const account = newKey().export({ type: "pkcs8", format: "pem" }) as string;
 const problem = (status: number, type: string) =>
   [status, { type: `urn:ietf:params:acme:error:${type}` }] as const;
 
-/** `late`: what a second finalization gets: an error, or the order as the first has left it. `edges`: they all get the first order. */
+/** `late`: the response to a second finalization, either an error or the order's current state. `edges`: this many get the first order. */
 async function startCa(t: TestContext, edges: number, late: "refused" | "accepted" | "bad-csr") {
   const place = folder();
   t.after(() => place[Symbol.dispose]());
@@ -30,7 +30,7 @@ async function startCa(t: TestContext, edges: number, late: "refused" | "accepte
         stdio: "pipe",
       },
     ).toString();
-  /** The certificate of each order; empty: it is open. */
+  /** The certificate of each order, or empty while it is pending. */
   const orders: string[] = [];
   let isAuthorized = false;
   // Every edge reaches these steps before any of them gets its response.

@@ -12,7 +12,7 @@ const limits = { ...shortLimits, headWithinMs: 1500, bodyWithinMs: 1500 };
 const http2 = { tls: true, cleartext: true, streamsMax: 100, resetBurst: 50, resetsPerSecond: 1 };
 const pieces = 12;
 
-/** Below 1 MiB the edge keeps a body until it is whole, above it streams. */
+/** The edge buffers a body below 1 MiB, and streams a larger one. */
 for (const pieceBytes of [1000, 200_000])
   test(`a steady upload of ${pieces * pieceBytes} bytes outlasts the body timeout, over HTTP/1.1 and HTTP/2`, async () => {
     using state = folder();

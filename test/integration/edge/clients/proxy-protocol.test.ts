@@ -93,7 +93,7 @@ for (const isTrusted of [true, false])
       return /from .*$/.exec(await text(client).catch(() => ""))?.[0] ?? "refused";
     };
     for (const url of [it.edge.http, it.edge.https]) {
-      // What a client says of itself counts only if the balancer speaks HTTP, and appends to it.
+      // A client's own forwarding header counts only if the balancer speaks HTTP, and appends to it.
       assert.equal(await answerOf(url, null), isTrusted ? "from 10.9.9.9, 127.0.0.1" : "from 127.0.0.1");
       assert.equal(await answerOf(url, v4), isTrusted ? "from 198.51.100.7" : "refused");
       assert.equal(await answerOf(url, health), isTrusted ? "from 10.9.9.9, 127.0.0.1" : "refused");

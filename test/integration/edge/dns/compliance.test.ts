@@ -34,11 +34,11 @@ await until(async () => read(await exchange(port, ask(zone, types.SOA))).code ==
 
 interface Expected {
   readonly status?: "NOERROR" | "BADVERS" | "NOTIMP";
-  /** Whether the SOA record is in the answer; by default: if there is no error. */
+  /** Whether the response has the SOA record. By default it does unless there is an error. */
   readonly hasAnswer?: boolean;
-  /** Whether the answer has an OPT record, whose version is always 0. */
+  /** Whether the response has an OPT record, whose version is always 0. */
   readonly hasOpt?: boolean;
-  /** Whether it repeats that signatures are wanted. */
+  /** Whether the response copies the DO bit. */
   readonly dnssecOk?: boolean;
 }
 
@@ -75,7 +75,7 @@ async function dig(at: number, options: string): Promise<string> {
   return stdout;
 }
 
-/** What is wrong with the answer; empty: nothing. */
+/** What is wrong with the response, or empty. */
 function faultsOf(told: string, { status = "NOERROR", ...expected }: Expected): readonly string[] {
   const hasAnswer = expected.hasAnswer ?? status === "NOERROR";
   const flags = /;; flags:([^;]*);/.exec(told)?.[1]?.trim().split(" ") ?? [];
@@ -150,7 +150,7 @@ test("invalid EDNS gets an error, and the server keeps running", async () => {
   const good = ask(zone, types.SOA);
   const opt = good.slice(-11);
   const twice = good.slice(0, 10) + u16(2) + good.slice(12) + opt;
-  // An option that says it is longer than the record.
+  // An option whose stated length exceeds the record.
   const cut = ask(zone, types.SOA, { edns: { options: u16(100) + u16(50) } });
   for (const broken of [twice, cut, good.slice(0, -3)])
     assert.equal(read(await exchange(port, broken)).code, 1);

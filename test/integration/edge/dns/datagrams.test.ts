@@ -24,7 +24,7 @@ for (const host of ["127.0.0.1", "::1"])
     });
     try {
       const sent = clients.map(({ name }) => Array.from({ length: 100 }, (_, at) => `${name}${at}`));
-      // In turns, so that neighbours in a batch come from different clients.
+      // Clients alternate, so that adjacent datagrams in a batch come from different ones.
       for (let at = 0; at < 100; at++)
         for (const [index, { socket }] of clients.entries()) socket.send(sent[index]?.[at] ?? "", port, host);
       await until(() => asked.size === 300, "all have arrived");

@@ -151,7 +151,7 @@ test("ten thousand queries get the same responses as from Knot with the same rec
   assert.deepEqual(different.slice(0, 5), [], `${different.length} differ`);
 });
 
-/** Addresses that are added for convenience are each server's own affair. */
+/** Each server chooses its own additional addresses. */
 function comparable({ flags, code, answers, authority }: Told): string {
   const sorted = (records: Told["answers"]) => records.map(show).sort();
   return JSON.stringify({ flags, code, answers: sorted(answers), authority: sorted(authority) });
@@ -170,7 +170,7 @@ test("a region whose edges are down is removed from DNS responses without a new 
   await watching.apply(next);
   const at = watching.dns?.port ?? 0;
   try {
-    // Longer than three looks: one that answers is not taken for dead.
+    // Longer than three probes: a responsive edge must not be marked as down.
     await pause(3500);
     assert.equal((await addresses(at)).length, 2);
   } finally {

@@ -19,7 +19,7 @@ const dir = folder();
 after(() => dir[Symbol.dispose]());
 const www = "www.shop.example.com";
 
-/** Records of others, at names between and around ours; and what people wrote for `www` before. */
+/** Unrelated records at names between and around ours, and earlier manual records for `www`. */
 const others = [
   ["example.com", "MX", "10 mail.example.com"],
   ["other.shop.example.com", "A", "192.0.2.99"],
@@ -55,7 +55,7 @@ function credentialsOf(kind: Kind, text: string = providers[kind].credentials): 
   return file;
 }
 
-/** An edge's part: brings the names of a table to the server. */
+/** Does what an edge does: applies a table's DNS records to the server. */
 function writerTo(kind: Kind, { url }: ProviderServer, credentialsFile = credentialsOf(kind)) {
   const target = providerUpdateTarget(
     { kind, zoneId: "Z1", credentialsFile, url },
@@ -144,7 +144,7 @@ for (const [kind, count] of [
     await bring(1, "west", "central");
     assert.deepEqual([...lead()], ["192.0.2.1,192.0.2.2,2001:db8::1"]);
 
-    // One edge is held up with an old table, and another one between two parts of the new one: a third goes on.
+    // One edge stalls with an old table, and another between two batches of the new one. A third continues.
     const old = server.hold();
     const late = bring(2, "west");
     await old.arrived;

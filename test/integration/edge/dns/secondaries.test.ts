@@ -120,7 +120,7 @@ test("a validating resolver accepts records, denials of existence and an unsigne
   for (const [name, type, code, count] of cases) {
     const told = read(await exchange(resolver.port, ask(name, type, { flags: 0x0120 }), 5000));
     const found = told.answers.filter((record) => record.type !== types.RRSIG).length;
-    // 0x20 is AD: the resolver vouches for it.
+    // 0x20 is AD: the resolver has validated the response.
     assert.deepEqual(
       [told.code, found, told.flags & 0x20],
       [code, count, 0x20],
@@ -157,7 +157,7 @@ test("a zone signed with an RSA key validates too", {
   }
 });
 
-/** `say`: how the server hears of a change. */
+/** `say`: how the server is notified of a change. */
 async function follows(peer: Peer): Promise<void> {
   for (const regions of [["central"], ["west"], ["west", "central"]]) {
     await shift(...regions);

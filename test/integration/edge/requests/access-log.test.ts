@@ -222,7 +222,7 @@ test("a blocked log drops and counts lines, and delays no request", async () => 
   await using origin = await startOrigin((_request, response) => response.end("ok"));
   const fifo = join(state.path, "fifo");
   execFileSync("mkfifo", [fifo]);
-  // Held open, and never read: after 64 KB the kernel takes no more.
+  // The pipe is open but never read, so writes block after 64 KB.
   const reader = await open(fifo, "r+");
   const accessLog = { file: fifo, query: false, bufferMaxBytes: 64 * 1024 };
   await using edge = await startHere(edgeConfig(state.path, { accessLog }));

@@ -8,7 +8,7 @@ import { accustom, edgeConfig, folder, startHere, until } from "../../../edge/pa
 import { type Listener, startOrigin } from "../../../edge/parts/origins.ts";
 import { patient, rules, service, signed, table, target } from "../../../edge/parts/tables.ts";
 
-/** A busy machine needs a moment for a sign of life, which has half of this time. */
+/** A liveness probe gets half of this time, which must be enough on a busy machine. */
 const hasty = { ...rules, tryTimeoutMs: 1500 };
 
 async function startTwo(west: Listener, central: Listener, how: ServiceRoute["rules"] = hasty) {
@@ -29,7 +29,7 @@ async function startTwo(west: Listener, central: Listener, how: ServiceRoute["ru
   };
 }
 
-/** Takes longer than a silent target is given, and counts. */
+/** Responds later than the timeout for a silent target, and counts its requests. */
 function slowService() {
   const seen: string[] = [];
   const listener: Listener = async ({ method, url }, response) => {
@@ -62,7 +62,7 @@ test("a slow request is executed once, and gets its response", async () => {
 
 test("services whose only worker is busy with a slow request execute it once", async () => {
   let asked = 0;
-  // Whoever comes later waits in its queue, health checks too.
+  // Later requests wait in its queue, including health checks.
   const oneWorker = (): Listener => {
     let last = Promise.resolve();
     return ({ url }, response) => {
@@ -111,7 +111,7 @@ test("PACE-1: long polls displace no other request, with or without other traffi
     else response.end("page");
   };
   await using it = await startTwo(listener, listener, { ...patient, holdMaxMs: 60_000 });
-  // More than an upstream gets at first, and than it has connections.
+  // More than an upstream's initial limit, and than its connections.
   const clients = Array.from({ length: 600 }, (_, at) => fetch(`${it.edge.http}/news?client=${at}`));
   await until(() => polls.length === clients.length, "all of them wait at the service");
   const page = await fetch(`${it.edge.http}/page`);

@@ -13,7 +13,7 @@ import { rules, service, signed, table, target } from "../../../edge/parts/table
 
 const hasty = { ...rules, tryTimeoutMs: 200, holdMaxMs: 1000 };
 
-/** More than an edge keeps of a body before it passes it on. */
+/** More than an edge buffers of a body before it streams it. */
 const long = Buffer.alloc(1024 * 1024 + 1, "x");
 
 test("an incomplete error response does not leak its upstream connection", async () => {
@@ -60,7 +60,7 @@ test("EXCHANGE-6: an upload may outlast the try timeout and the hold time", asyn
 test("EXCHANGE-6: clients that stop in the middle of an upload do not eject its service", async () => {
   using state = folder();
   await using west = await startOrigin((request, response) => {
-    // Once ejected it stays so.
+    // Once ejected, it stays ejected.
     if (request.url === "/healthz") response.writeHead(500).end();
     else request.resume();
   });

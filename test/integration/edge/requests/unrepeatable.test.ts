@@ -90,7 +90,7 @@ test("EXCHANGE-5: a request is retried after a late nothing-done response", asyn
 test("EXCHANGE-5: the edge waits until answerTimeoutMs while the target accepts connections", async () => {
   for (const isBusy of [false, true]) {
     using state = folder();
-    // A service with one worker answers nobody meanwhile.
+    // A service with one worker responds to no other request meanwhile.
     await using west = await startOrigin(({ method }, response) => {
       if (method === "GET" && !isBusy) response.end("west");
     });

@@ -38,7 +38,7 @@ async function waitFor(standbys: "nobody" | ""): Promise<void> {
   if (standbys === "nobody") await until(doCommitsWait, "commits wait");
 }
 
-/** PostgreSQL's checkpointer tells all sessions, some milliseconds after the setting is shown. */
+/** PostgreSQL's checkpointer applies the setting some milliseconds after SHOW reports it. */
 async function doCommitsWait(): Promise<boolean> {
   const { host, port, user, database, password } = world.observer;
   const probe = new Client({ host, port, user, database, password });
@@ -56,7 +56,7 @@ const waiting = "from pg_stat_activity where wait_event = 'SyncRep'";
 
 const hidden = { options: "-c client_min_messages=error" };
 const insert = (way: string) => `insert into t values ('${way}')`;
-/** How a session comes to hear no warning, and then writes. */
+/** Ways in which a session suppresses the warning, and then writes. */
 const sessions: Readonly<Record<string, readonly [more: object, ...does: string[]]>> = {
   "hears warnings": [{}, insert("hears warnings")],
   "by its start-up": [hidden, insert("by its start-up")],

@@ -84,7 +84,7 @@ const part = fc.oneof(
   name.map((named) => `${bind("", named)}${encodeMessage("E", "\0\0\0\0\x01")}`),
   fc.constant(flush),
 );
-/** Each is answered with one ReadyForQuery. */
+/** Each gets one ReadyForQuery. */
 const request = fc.oneof(
   { weight: 3, arbitrary: sql.map((text) => encodeMessage("Q", `${text}\0`)) },
   fc.array(sql, { minLength: 2, maxLength: 3 }).map((texts) => encodeMessage("Q", `${texts.join("\n;")}\0`)),
@@ -120,7 +120,7 @@ interface Outcome {
   readonly rows: unknown;
 }
 
-/** `losesAt`: the connection is lost whenever PostgreSQL has sent so many messages. */
+/** `losesAt`: the connection is lost each time PostgreSQL has sent this many messages. */
 async function play(
   turns: readonly (readonly string[])[],
   through: Continuity | null,

@@ -18,7 +18,7 @@ import { isThorough } from "../../../thorough.ts";
 
 const world = new FailoverWorld();
 
-/** The first value of the last result, else its command tag; of a failure its SQLSTATE, or `closed`. */
+/** The first value of the last result, or else its command tag. For a failure, its SQLSTATE or `closed`. */
 function outcomeOf(client: Client, text: string, values?: unknown[], name?: string): Promise<string> {
   return client.query({ text, rowMode: "array", ...(values && { values }), ...(name && { name }) }).then(
     (results) => {
@@ -33,7 +33,7 @@ type Sql = string | readonly [text: string, values: unknown[], name?: string];
 const send = (client: Client, sql: Sql) =>
   typeof sql === "string" ? outcomeOf(client, sql) : outcomeOf(client, ...sql);
 
-/** Sends messages past the driver, and waits for ReadyForQuery. */
+/** Sends raw messages, bypassing the driver, and waits for ReadyForQuery. */
 async function sendRaw({ connection }: Client, messages: string): Promise<void> {
   const types = ["parseComplete", "commandComplete", "copyInResponse", "errorMessage"];
   const listeners = types.map((type) => connection.listeners(type));
@@ -576,7 +576,7 @@ describe("without a failover", () => {
       send(extended, [`${update} $1 returning n`, [14]]),
     ];
     await world.untilTrue("select count(*) = 2 from pg_stat_activity where wait_event = 'advisory'");
-    // The edge runs in this process, and so stands still until the rival has got its lock.
+    // The edge runs in this process, so it is blocked until the competing session has its lock.
     const rival = world.observer.query(
       "select pg_advisory_unlock(13); set local lock_timeout = '3s'; lock table mutexes",
     );
@@ -621,7 +621,7 @@ describe("without a failover", () => {
     const client = await world.connect({ options: "-c search_path=own,public" });
     const asked = async () => /sessions_asked_total\{[^}]*\} (\d+)/.exec(await world.edge.metrics())?.[1];
     const askedBefore = await asked();
-    // The session never rests: only its edge's request leads to a report.
+    // The session is never idle, so only its edge's request causes a report.
     await send(client, "do $$ begin end $$");
     await until(
       async () => (await send(client, "select 1")) === "1" && (await asked()) !== askedBefore,

@@ -34,7 +34,7 @@ async function trustIn(region: string): Promise<LiveTrust> {
   return trust;
 }
 
-/** Only listens. */
+/** Accepts connections, and nothing else. */
 async function startGate(trust: LiveTrust) {
   const edges = new EdgeTls(trust, (client) => void open.push(client.on("error", () => undefined).resume()));
   const server = createServer((socket) => {

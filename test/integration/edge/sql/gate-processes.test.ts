@@ -57,7 +57,7 @@ async function workers(): Promise<[number, number]> {
   return pids();
 }
 
-/** Ends all sessions, and returns the workers. */
+/** Closes all sessions, and returns the workers. */
 async function openNextEpoch(): Promise<[number, number]> {
   const pids = await workers();
   epoch++;
@@ -188,7 +188,7 @@ test("a frozen worker delays no renewal; a hold is confirmed only once it is dea
     server.write(committed);
     await order("open");
     assert.equal(stateOf(frozen), "T");
-    // An agent repeats an order that is not confirmed.
+    // An agent retries an order that is not confirmed.
     await Promise.race([order("hold"), order("hold")]);
     assert.equal(stateOf(frozen), "gone");
   });

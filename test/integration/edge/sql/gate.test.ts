@@ -227,7 +227,7 @@ test("waiting clients connect one at a time when the gate opens", async () => {
   await until(async () => (await gate.drain("pg-west", AbortSignal.timeout(50))) === 0, "they wait");
   await gate.order(order("open", 1));
   await until(() => waiting.every((client) => client.received().endsWith("I")), "all are in");
-  // All 20 without the order; one with it, unless this process stood still for a turn.
+  // Without the order, all 20 would pass. With it one does, unless this process stalled for a turn.
   assert.ok(postgres.mostStarting() < 10, `${postgres.mostStarting()} at once`);
 });
 
@@ -283,7 +283,7 @@ test("before the lease is committed, clients may authenticate but do not receive
   for (const { socket } of clients) socket.write(message("p", "secret\0"));
   await until(() => postgres.passwords.length === 2, "both are let in");
   for (const { socket } of clients) socket.write(query("commit"));
-  // Longer than a turn: what was held by mistake would have come.
+  // Longer than a turn, so a wrongly held response would have arrived.
   await new Promise((resolve) => setTimeout(resolve, 150));
   assert.deepEqual(
     [asking, early, late].map((client) => client.received()),

@@ -23,7 +23,7 @@ test("a session whose client has disconnected is not moved", async () => {
     client.connection.stream.end();
   }
   await until(async () => (await sessions()) === 0, "their sessions end", 5000);
-  // Each was begun again at once, and nobody would ever have ended those.
+  // Each would be restarted immediately, and nothing would ever close those sessions.
   await new Promise((resolve) => setTimeout(resolve, 300));
   assert.equal(await sessions(), 0);
 });

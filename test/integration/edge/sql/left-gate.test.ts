@@ -23,7 +23,7 @@ const offer = (isMoveRequested: boolean, more: Partial<StateReport> = {}): Buffe
 
 interface Session {
   readonly socket: Socket;
-  /** What it said first. */
+  /** The first bytes that it sent. */
   readonly start: string;
   readonly queries: string[];
   hasEnded: boolean;
@@ -31,7 +31,7 @@ interface Session {
 
 const welcome = Buffer.concat([message("R", Buffer.alloc(4)), ready("I")]);
 
-/** Closes nothing by itself. `letsIn`: everybody, at once. */
+/** A gate that never closes a connection. With `letsIn`, it accepts every login immediately. */
 async function startGate({ letsIn = true } = {}) {
   const sessions: Session[] = [];
   const lets = { in: letsIn };
@@ -40,7 +40,7 @@ async function startGate({ letsIn = true } = {}) {
       .on("error", () => undefined)
       .once("data", (first) => {
         const start = first.toString("latin1");
-        // An edge says that it is there.
+        // An edge's heartbeat.
         if (start.startsWith("HOLDFAST-EDGE")) return;
         const session: Session = { socket, start, queries: [], hasEnded: false };
         sessions.push(session);
@@ -77,7 +77,7 @@ const ledBy = (epoch: number, { address }: Gate): RoutingTable => {
   return table(epoch, { epoch, services: {}, stores: { s: { epoch, writer, changing: false } } });
 };
 
-/** A client that has come to the first session of `gate`. */
+/** A client that is connected to the first session of `gate`. */
 async function startSession(
   gate: Gate,
   { region = "west", trust = new LiveTrust(null), primary = gate, onLost = (): void => undefined } = {},
@@ -104,7 +104,7 @@ async function startSession(
   };
 }
 
-/** The same, whose session leaves that gate while an INSERT is on its way there. */
+/** The same, but its session leaves that gate while an INSERT is in flight. */
 async function startLeaving(gate: Gate) {
   const one = await startSession(gate);
   one.client.socket.write(query("insert"));
@@ -130,7 +130,7 @@ test("a request that a gate has executed after its offer is not executed again",
   using gate = await startGate();
   await using one = await startLeaving(gate);
   await until(() => gate.sessions.length === 2, "it goes elsewhere");
-  // The change was cancelled before the gate heard that.
+  // The switchover was cancelled before the gate learned of it.
   one.first.socket.end(Buffer.concat([done("INSERT 0 1"), ready("I")]));
   await until(() => one.client.isClosed, "its outcome is unknown");
   assert.deepEqual(gate.sessions[1]?.queries, []);

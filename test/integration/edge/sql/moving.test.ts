@@ -11,7 +11,7 @@ import { isThorough } from "../../../thorough.ts";
 const pidOf = async (client: Client): Promise<number> =>
   (await client.query("select pg_backend_pid() as pid")).rows[0].pid;
 
-/** What a session does, and what it must find afterwards: the same answer. */
+/** What a session runs, and a query whose result must be the same after the move. */
 const restored: Readonly<Record<string, readonly [does: string, asks: string]>> = {
   "nothing at all": ["select 1", "select current_user::text as it"],
   "SET search_path": ["set search_path = shop, public", "select current_setting('search_path') as it"],
@@ -87,7 +87,7 @@ const restoredSince17: typeof restored = {
   ],
 };
 
-/** What cannot be restored: the session must end. */
+/** State that cannot be restored, so the session must close. */
 const ends: Readonly<Record<string, string>> = {
   "a temporary table": "create temporary table t (n int)",
   "a temporary view": "create temporary view v as select 1 as n",
@@ -169,7 +169,7 @@ for (const major of isThorough ? [15, 18] : [15]) {
         assert.deepEqual((await client.query(asks)).rows, expected, what);
         assert.notEqual(await pidOf(client), pid, what);
       }
-      // And once more: what was restored is known to the next one as well.
+      // A second move: the restored state must move too.
       await world.change();
       for (const { what, client, asks, expected } of cases) {
         assert.deepEqual((await client.query(asks)).rows, expected, what);
@@ -303,7 +303,7 @@ for (const major of isThorough ? [15, 18] : [15]) {
       const named = { name: "add", text: "select $1::int + $2::int as sum" };
       assert.equal((await client.query({ ...named, values: [1, 2] })).rows[0].sum, 3);
       await world.change();
-      // node-postgres sends Bind alone: it remembers that it has prepared it.
+      // node-postgres sends only Bind, because it remembers that it has prepared the statement.
       assert.equal((await client.query({ ...named, values: [3, 4] })).rows[0].sum, 7);
       await client.end();
     });
@@ -365,7 +365,7 @@ for (const major of isThorough ? [15, 18] : [15]) {
         const error = client
           .query(`insert into cancelled values (${values ? "$1" : 1})`, values)
           .catch(({ code }) => code);
-        // Once: PostgreSQL too lets a request that comes late meet the next statement.
+        // Cancel only once, because in PostgreSQL too a late request can hit the next statement.
         await new Promise(setImmediate);
         await sendCancel(world, client);
         assert.equal(await error, "57014");

@@ -48,7 +48,7 @@ test("a gate serves readers until its agent's deadline, and closes them before i
     "on",
   );
 
-  // Who comes to the standby's gate without an edge that says that it only reads would take it for the primary.
+  // A client that bypasses the edge's read-only listener would mistake the standby for the primary.
   await assert.rejects(clientOf(near.port).connect());
 
   const ended = new Promise((resolve) => reader.once("end", resolve));
@@ -69,7 +69,7 @@ test("a gate serves readers until its agent's deadline, and closes them before i
   assert.equal(await order(4, 300), true);
   await until(() => isOver, "its time is over");
 
-  // Before a planned change they go elsewhere, here to the primary, also if they are busy when they hear of it.
+  // Before a switchover they move, here to the primary, even if they are busy when they are notified.
   await gate.order({ member: "pg-east", epoch: 4, mode: "open", ...forEver });
   assert.equal(await order(4, 60_000), true);
   const busy = await Promise.all(

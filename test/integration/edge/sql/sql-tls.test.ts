@@ -18,7 +18,7 @@ import { cancelRequest, sslRequest, startup } from "../../../edge/parts/wire-ser
 const account = findOsUser(undefined);
 const programs = dirname((await findBinaries({ account })).postgres);
 const skip = !existsSync(join(programs, "psql")) && "there is no psql here";
-/** Its libpq speaks `sslnegotiation=direct`, also below an older psql. */
+/** Its libpq supports `sslnegotiation=direct`, even under an older psql. */
 const newest = await findBinaries({ account, major: 18 }).catch(() => null);
 const libraries = newest === null ? "" : join(newest.binDir, "..", "lib");
 
@@ -27,7 +27,7 @@ const state = folder();
 let made: MadeCertificate;
 let postgres: Postgres;
 let edge: EdgeHere;
-/** Takes clients over TLS only. */
+/** Accepts only TLS clients. */
 let strict: EdgeHere;
 
 before(async () => {
@@ -105,7 +105,7 @@ test("no TLS record has more than the 8 KB that an asynchronous libpq client is 
   for (const port of [edgePort(), gatePort()]) {
     const client = clientOf(port, { ssl: { rejectUnauthorized: false } });
     await client.connect();
-    // Node emits each record by itself.
+    // Node emits each record separately.
     const sizes: number[] = [];
     client.connection.stream.on("data", ({ length }: Buffer) => sizes.push(length));
     await client.query("select repeat('x', 200000)");
@@ -114,7 +114,7 @@ test("no TLS record has more than the 8 KB that an asynchronous libpq client is 
   }
 });
 
-/** However it ends. */
+/** Resolves on any kind of close. */
 function closed(socket: Socket): Promise<void> {
   return new Promise((resolve) => {
     socket
@@ -191,7 +191,7 @@ test("pgbench, and a dump by several sessions, work over TLS as on a direct conn
     const args = ["-Fd", "-j", "3", "-f", file, "-d", conninfo];
     assert.equal(await run(join(programs, "pg_dump"), args), "0\n");
     const text = await run(join(programs, "pg_restore"), ["-f", "-", file]);
-    // A key of the dump's own making, and when it was made.
+    // Removes the dump's random key and timestamps.
     return text.replace(/^(\\(un)?restrict|-- (Started|Completed)) .*$/gm, "");
   };
   assert.equal(await dump(secure, "through"), await dump(uri(postgres.port), "directly"));

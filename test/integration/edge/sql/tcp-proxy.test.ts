@@ -169,7 +169,7 @@ for (const processes of [1, 2])
     await until(() => client.received().includes("one"), "it is in");
     assert.equal(client.isClosed, false);
 
-    // The next one is expected in vain: another region claims.
+    // The expected successor never takes over: another region claims.
     await order("login", 3);
     await until(() => client.isClosed, "its session was of the lower epoch");
     const vain = await logIn();
@@ -275,7 +275,7 @@ test("sessions to real PostgreSQL work through edge and gate, drain without an e
     });
   const client = clientOf(tcpPort(edge));
   try {
-    // The client comes before the gate is open: its connection waits and is tried again.
+    // The client connects before the gate is open, so its connection is held and retried.
     await point(edge, 1, storeAt(1, edge.gates["pg-west"]!.port, "pg-west"));
     const connected = client.connect();
     await order("open", 1);
@@ -287,7 +287,7 @@ test("sessions to real PostgreSQL work through edge and gate, drain without an e
 
     await order("hold", 1);
     assert.equal(await gate.drain("pg-west", AbortSignal.timeout(50)), 1);
-    // A large answer, an error, and the extended protocol, all inside the transaction that may finish.
+    // A large result, an error and the extended protocol, all inside the transaction that may finish.
     assert.equal((await client.query("select n from t")).rows.length, 20_000);
     await client.query("savepoint s");
     await assert.rejects(client.query("select no_such_column from t where n = $1", [1]));
@@ -419,7 +419,7 @@ test("repeated drains during transactions cause no error and no duplicate row", 
       await until(() => committed > before + 100, "the sessions write");
       await order("hold");
       assert.equal(await gate.drain("pg-west", AbortSignal.timeout(5000)), 0);
-      // Acknowledged is what is there: nothing is under way behind a drained gate.
+      // The rows are exactly the acknowledged ones, because a drained gate has nothing in flight.
       const rows = async () => (await observer.query("select count(*)::int as n from t")).rows[0].n as number;
       const count = await rows();
       await until(() => committed === count, "every commit is acknowledged");

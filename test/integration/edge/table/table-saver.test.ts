@@ -14,7 +14,7 @@ type Edge = Awaited<ReturnType<typeof startProcess>>;
 const isUnsaved = async (edge: Edge) =>
   /^holdfast_edge_table_unsaved(\{.*\})? 1$/m.test(await edge.metrics());
 
-/** Each breaks the folder of the tables after the first one, and returns its repair. */
+/** Each breaks the tables' directory after the first table, and returns a function that repairs it. */
 const faults: Record<string, (tables: string, edge: Edge) => () => void> = {
   hangs(tables, edge) {
     // Opening a pipe without a reader blocks a thread, as a hung volume does. It has the name of the next temporary file.
@@ -44,7 +44,7 @@ for (const [name, breakDisk] of Object.entries(faults))
         const repair = breakDisk(tables, edge);
         const { kind } = await edge.apply(tableOf(first === "newer" ? 3 : 1));
         assert.equal(kind, first === "newer" ? "applied" : "refused");
-        // More than the threads that a process has for files.
+        // More than the process has threads for file I/O.
         for (const generation of [4, 5, 6, 7, 8, 9])
           assert.deepEqual(await edge.apply(tableOf(generation)), { kind: "applied", generation });
         assert.equal((await edge.apply(tableOf(8))).kind, "refused");

@@ -21,7 +21,7 @@ test("a console login sets a cookie that is valid only for the console's own pag
   const store = await openSharedStore(root);
   const west = await openRegion(root, "west", store);
   const provider = await startProvider("holdfast");
-  // Where the browser comes back to. It shows its own address.
+  // The browser's redirect target, which displays its own URL.
   const page = createServer(({ url }, response) => response.end(url));
   await once(page.listen(0, "127.0.0.1"), "listening");
   t.after(async () => {

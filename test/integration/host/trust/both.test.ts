@@ -33,7 +33,7 @@ let north: Credentials;
 let expired: Credentials;
 const servers: Server[] = [];
 const clients: Agent[] = [];
-/** Ended also if a test fails. */
+/** Closed even if a test fails. */
 const held: { destroy(): unknown }[] = [];
 
 async function credentials(identity: Identity, at = Date.now()): Promise<Credentials> {
@@ -54,7 +54,7 @@ after(async () => {
   await Promise.all(clients.map((client) => client.destroy()));
 });
 
-/** Answers with who asked. */
+/** Responds with the client's identity. */
 async function serve(trust: LiveTrust | null): Promise<number> {
   const server = createServer((asked, answer) => {
     const peer = tlsPeerOf(asked.socket);
@@ -109,7 +109,7 @@ test("a plaintext connection closes as soon as TLS is required, before another t
   socket.write("GET / HTTP/1.1\r\nhost: a\r\n\r\n");
   const [answer] = await once(socket, "data");
   assert.match(String(answer), /plain/);
-  // Renewed alone, it stays.
+  // A renewal alone keeps the connection open.
   trust.replace(west);
   socket.write("GET / HTTP/1.1\r\nhost: a\r\n\r\n");
   await once(socket, "data");
@@ -151,7 +151,7 @@ test("a trusted peer resumes its session without a new verification, even after 
   assert.deepEqual(await visit(), [true, "eu-north"]);
   trust.replace(await credentials(agentOf("orders", "eu-west")));
   assert.deepEqual(await visit(), [true, "eu-north"]);
-  // Whom it believes has changed: everybody is judged again.
+  // The revocation list has changed, so every peer is verified again.
   const list = await revocationList(authority, [north.certificate.serialNumber]);
   trust.replace(new Credentials({ ...west.texts, revoked: list }));
   assert.deepEqual(await visit(), [false, "its certificate was revoked"]);
@@ -227,7 +227,7 @@ test("processes that both missed a CA rotation can still reach each other for a 
   await assert.rejects(dialTo(dialer, place), /a CA that is not trusted here/);
 });
 
-/** Between a client and a server: what the client says after its greeting waits until it is let go. */
+/** A relay that holds the client's bytes after its ClientHello, until it is released. */
 async function holdBack(port: number) {
   const { promise: free, resolve: letGo } = Promise.withResolvers<void>();
   const between = createTcpServer((client) => {

@@ -18,7 +18,7 @@ import { isRevoked, readLists, revocationsIn } from "../../../../src/host/trust/
 const root = mkdtempSync(join(tmpdir(), "hf-lists-"));
 after(() => rmSync(root, { recursive: true, force: true }));
 
-/** An authority that numbers its certificates 01, 02 ... as `openssl ca` does. */
+/** A CA that numbers its certificates 01, 02 and so on, as `openssl ca` does. */
 function foreignAuthority(folder: string, name: string) {
   const at = join(root, folder);
   mkdirSync(at);
@@ -83,7 +83,7 @@ test("revocation lists of external CAs are read in each of their formats", { tim
   west.revoke(bad, "-crl_reason", "keyCompromise");
   west.revoke(held, "-crl_hold", "holdInstructionReject");
   const other = foreignAuthority("other", "/CN=Another");
-  // Each authority has a certificate with the number 01.
+  // Each CA has a certificate with the serial number 01.
   const same = other.issue();
   assert.equal(same.serialNumber, bad.serialNumber);
   const pem = west.list();

@@ -57,7 +57,7 @@ test("the history of clients whose primary crashed is valid, and spans two epoch
     historyFile,
     signal: AbortSignal.timeout(150_000),
   });
-  // The middle of the run, not a wait for something.
+  // This waits for the middle of the run, not for a condition.
   await sleep(3000);
   await killTree({ dataDir, pidFile: `${dataDir}/postmaster.pid` }, AbortSignal.timeout(5000));
   const result = await running;
@@ -78,7 +78,7 @@ test("the history of clients whose primary crashed is valid, and spans two epoch
   const acknowledged = history.operations.flatMap(({ outcome }) =>
     outcome.kind === "ok" ? [outcome.by] : [],
   );
-  // Enough to prove something; how many there are in 6 s is the machine's affair (266 on a slow one).
+  // Enough for a meaningful check. The count in 6 s depends on the machine (266 on a slow one).
   assert.ok(50 < acknowledged.length, why);
   const epochs = new Set(acknowledged.map((by) => by?.epoch));
   assert.ok(2 <= epochs.size, `acknowledged in the epochs ${[...epochs].join()}`);
@@ -112,6 +112,6 @@ test("SIGKILL of the demo itself leaves no process and no port", {
   assert.ok(12 <= demo.state.processes.length, "three whole regions run");
   demo.signal("SIGKILL");
   await demo.ended;
-  // On a quiet machine it takes some seconds. Its folder stays: whoever killed it may want to look.
+  // This takes some seconds on an idle machine. The directory stays, for debugging after a kill.
   await demo.leavesNothing({ withinMs: 60_000, files: false });
 });

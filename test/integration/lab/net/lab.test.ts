@@ -20,7 +20,7 @@ import { thoroughTest } from "../../../thorough.ts";
 
 const cli = fileURLToPath(new URL("../../../../src/cli/cli.ts", import.meta.url));
 
-/** The command line alone takes a second; with a load of 20 it was more than half a minute. */
+/** The CLI alone takes a second, and over 30 s at a load average of 20. */
 const patient = { timeoutMs: 150_000 };
 
 test("an unknown or missing scenario is refused, and the known ones are listed", async () => {
@@ -44,7 +44,7 @@ test("a scenario file with a mistake is refused before anything is started", asy
   }
 });
 
-/** Of what holds on any machine, however busy. */
+/** Only the checks that hold on any machine, however busy. */
 const always = ["lost", "doubled", "other", "overlap", "epoch-shared", "no-promotion", "history"];
 
 test("a blackholed region fails over without loss, and a missed objective keeps logs and recordings", {
@@ -59,7 +59,7 @@ test("a blackholed region fails over without loss, and a missed objective keeps 
       faults: [{ fault: "blackhole", at: "primary", for: "12s" }],
       expect: { promotion: "required", leaderChangesMax: 9, writeGapMax: "1ms", safeFailedMax: 9999 },
     };
-    // YAML takes JSON.
+    // JSON is valid YAML.
     writeFileSync(join(folder, "mine.yaml"), JSON.stringify(scenario));
     const [json, logs] = [join(folder, "verdicts.json"), join(folder, "logs")];
     const args = ["lab", "run", "mine", "--scenarios", folder, "--json", json, "--logs", logs];

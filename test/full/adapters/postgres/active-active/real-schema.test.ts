@@ -20,7 +20,7 @@ const refused: Readonly<Record<string, RegExp>> = {
   "shop.cache": /not logged/,
   "shop.open_orders": /no table/,
 };
-/** What the refusals advise. */
+/** Follow the advice in the refusals. */
 const corrections = `
   alter table shop.documents drop column attachment;
   alter table shop.order_lines drop constraint order_lines_order_id_fkey;

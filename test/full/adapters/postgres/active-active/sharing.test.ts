@@ -52,7 +52,7 @@ before(async () => {
   world = await SharingWorld.make(lab, regions, tables);
   for (const name of regions)
     await user(name).query(name === "west" ? create : create.replace(/create role .*?;/, ""));
-  // They were there before the table was shared.
+  // These rows existed before the table was replicated.
   await user("mid").query("insert into profiles (id, name) values ('old', 'Ada')");
   for (const name of regions) world.begin(name);
   await world.untilAllShare();
@@ -111,7 +111,7 @@ test("unexplained differences are detected and repaired", async () => {
     "select count(*) from profiles where name = 'same'",
     ([row]) => Number((row as { count: string }).count) === 50,
   );
-  // As damage would: the triggers leave out this role.
+  // Simulates corruption: the triggers ignore this role.
   await user("east").query(
     "set role holdfast_shared; delete from profiles where id = 'd7'; update profiles set name = 'other' where id = 'd8'; reset role",
   );
@@ -170,7 +170,7 @@ test("the owner's global schema change is applied once in each region, including
     /is not replicated to other regions/,
   );
   await user("west").query("reset session authorization");
-  // As where migrations run in each region.
+  // As when migrations run in every region.
   await user("east").query("set session authorization shopper");
   await everywhere(
     "alter table orders drop column old, add column fine boolean not null default is_ordinary()",
@@ -235,7 +235,7 @@ test("concurrent writes to the same rows fail no transaction and lose no counter
   const shop = async (name: Name, number: number) => {
     const client = await world.newUser(name);
     for (let turn = 0; performance.now() < until; turn++) {
-      // In the order of their keys, so that users do not wait for one another in a circle.
+      // Writes in key order, so that users do not deadlock.
       const products = [turn % 7, (turn * 3 + number) % 7]
         .sort()
         .filter((one, at, all) => one !== all[at - 1]);
@@ -315,7 +315,7 @@ test("a table owner's code never runs with more privileges than the owner or the
     "insert into guarded values (1, 'again'); truncate guarded; insert into guarded values (2, 'c')",
   );
   await sameEverywhere("select text from guarded", ([row]) => (row as { text?: string })?.text === "c");
-  // In the west, its trigger fires for rows of others too.
+  // In west, its trigger also fires for rows from other regions.
   await asShopper("update guarded set text = 'd'", "mid");
   await sameEverywhere("select text from guarded", ([row]) => (row as { text?: string })?.text === "d");
   await asShopper("alter table guarded add column fine boolean not null default is_ordinary()");

@@ -24,15 +24,15 @@ import { installations } from "../../../../adapters/postgres/lab.ts";
 const isLong = process.env.HOLDFAST_SOAK_MINUTES !== undefined;
 const minutes = Number(process.env.HOLDFAST_SOAK_MINUTES ?? 0.3);
 const seed = Number(process.env.HOLDFAST_SOAK_SEED ?? Date.now() % 100_000);
-/** Of each of six users; for two seconds in each half minute they write 30 times as much. */
+/** The rate of each of six users. For two seconds in every thirty, they write 30 times as much. */
 const writesPerSecond = Number(process.env.HOLDFAST_SOAK_RATE ?? 10);
 const cooldownMaxMs = isLong ? 30_000 : 3000;
-/** So few that regions often write the same row. */
+/** Few enough that regions often write the same row. */
 const keys = 8;
 const [{ binDir } = { binDir: "" }] = await installations();
 const names = ["west", "mid", "east"];
 
-/** In each value of the table `notes`, which has no events, and of `patients`, which is not shared. */
+/** A marker in every value of `notes`, which has no events, and of `patients`, which is not replicated. */
 const marks = { notes: "of-a-note", patients: "of-a-patient" };
 
 test(`after ${minutes} minutes of load, cuts and kills all regions are equal`, async (t) => {
@@ -52,7 +52,7 @@ test(`after ${minutes} minutes of load, cuts and kills all regions are equal`, a
           followed.set(event.subject, event);
         response.writeHead(204).end();
       },
-      // Its sender was killed.
+      // The sender was killed.
       () => undefined,
     );
   }).listen(0, "127.0.0.1");
@@ -94,7 +94,7 @@ test(`after ${minutes} minutes of load, cuts and kills all regions are equal`, a
         tookMs.push(performance.now() - begun);
         if (isCounted) steps.done++;
       } catch (error) {
-        // The server was killed: nobody knows what became of it.
+        // The server was killed, so the outcome is unknown.
         if (error instanceof DatabaseError && !/^(57P|08)/.test(error.code ?? ""))
           failures.push(error.message);
         else if (client && isCounted) steps.unknown++;
@@ -129,7 +129,7 @@ test(`after ${minutes} minutes of load, cuts and kills all regions are equal`, a
     },
   } as const;
   const count: Record<string, number> = {};
-  // Agents report this to all regions, also to those where no row may be.
+  // Agents report this to all regions, including those that may hold no rows.
   const reporting = setInterval(
     () => lookAt("in reports")(JSON.stringify(names.map((name) => world.viewOf(name)))),
     250,
@@ -185,7 +185,7 @@ test(`after ${minutes} minutes of load, cuts and kills all regions are equal`, a
     await world.until("events have told of all rows", () => items.every(isFollowed), 120_000);
     assert.deepEqual(Object.keys(seen), ["notes between regions"]);
     assert.ok(waits.has("on-purpose"), "waits are found");
-    // A machine that other tests keep busy stops a session for longer, with the locks that it has.
+    // A busy machine can stall a session for longer, while it holds its locks.
     if (isLong)
       assert.deepEqual(
         [...waits.keys()].filter((holder) => holder.includes("holdfast")),

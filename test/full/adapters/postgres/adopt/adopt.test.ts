@@ -41,7 +41,7 @@ async function fill(old: OldCluster): Promise<void> {
   await shop.end();
 }
 
-/** Of all that is in a cluster, as its superuser sees it. */
+/** A superuser's dump of the whole cluster. */
 async function dump({ binaries, account }: OldCluster, host: string, port: number): Promise<string> {
   const common = { binaries, account, cwd: "/", signal: within(30_000) };
   const where = ["-h", host, "-p", String(port), "-U", account.name];
@@ -55,7 +55,7 @@ async function dump({ binaries, account }: OldCluster, host: string, port: numbe
     program: join(binaries.binDir, "pg_dump"),
     args: [...where, "shop"],
   });
-  // Each dump has a key of its own, and Holdfast's two roles are no secret. What frames their headings is empty.
+  // Ignores each dump's random key, Holdfast's two roles, and the empty comment lines around headings.
   const isOwn = /^\\(un)?restrict|\b(holdfast|replicator)\b|^(--)?$/;
   return [roles, shop]
     .join("\n")

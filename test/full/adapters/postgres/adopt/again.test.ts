@@ -31,7 +31,7 @@ test("a released cluster is adopted again with its newer writes, and its standby
     ok(await a.promote({ epoch, acknowledgements: 0, standbys: [] }, within(5000)));
     const upstream = lab.upstream("pg-a", epoch);
     const rejoin = () => b.rejoin({ upstream, onProgress: () => undefined }, within(60_000));
-    // The release dropped Holdfast's table: while the copy replays that, its queries are cancelled, and an agent tries again.
+    // The release dropped Holdfast's table. While the standby replays that, its queries are cancelled, and an agent retries.
     const first = await rejoin();
     return (first.kind === "succeeded" ? first : ok(await rejoin())).how;
   };
@@ -45,7 +45,7 @@ test("a released cluster is adopted again with its newer writes, and its standby
   assert.equal((await a.inspect(500)).adoptable, true);
   assert.notEqual(await lead(2), "seeded");
   ok(await a.end(within(5000)));
-  // A session from before the release may be the one that is asked first.
+  // A session from before the release may be used first.
   const isSealed = async () => (await b.seal({ basis: 1 }, within(5000))).kind === "succeeded";
   await until(isSealed, "the copy is sealed", 10_000);
   ok(await b.promote({ epoch: 3, acknowledgements: 0, standbys: [] }, within(10_000)));

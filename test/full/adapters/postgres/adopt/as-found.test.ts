@@ -78,7 +78,7 @@ test("leftovers of a restore and of a backup tool are reported with their conseq
   appendFileSync(join(file, "postgresql.conf"), "wrok_mem = 5MB\n");
   const [broken, misspelt, ...others] = (await look(old)).survey.obstacles;
   assert.match(broken?.what ?? "", new RegExp(`cannot read line ${lines} of .*pg_hba.conf`));
-  // PostgreSQL would pass over all other settings too.
+  // PostgreSQL would ignore all other settings too.
   assert.match(misspelt?.what ?? "", /postgresql.conf \(unrecognized configuration parameter\)/);
   assert.deepEqual(others, []);
 });
@@ -150,7 +150,7 @@ test("settings that would fail silently after an adoption are reported before it
     (await look(old)).survey.notes.some((note) => note.startsWith("archiving fails now"));
   await until(isFailing, "it has tried to archive");
 
-  // Rules that have trusted an address ask for a password from now on, and an MD5 one is enough.
+  // Rules that trusted an address now require a password, and an MD5 one is enough.
   appendFileSync(join(configDir, "pg_hba.conf"), "host all md5er 10.0.0.0/8 trust\n");
   const { hba } = (await look(old)).adoption.brings;
   assert.deepEqual(
@@ -236,7 +236,7 @@ test("a cluster whose settings allowed no standby is adopted, and its leftovers 
     "wal_level = minimal\nmax_wal_senders = 0\nrestore_command = 'sleep 60'\nrecovery_target_time = '2020-01-01'\n",
   );
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a", "pg-b"]);
-  // As on a host with a disk for data: the folder of the distribution is a link.
+  // As on a host with a data disk: the distribution's directory is a link.
   const link = join(lab.root, "link");
   symlinkSync(old.dataDir, link);
   const member = { ...lab.member("pg-a"), dataDir: link };
@@ -249,7 +249,7 @@ test("a cluster whose settings allowed no standby is adopted, and its leftovers 
   ok(await a.initialize({ epoch: 1 }, within(30_000)));
   ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));
   const request = { upstream: lab.upstream("pg-a", 1), onProgress: () => undefined };
-  // An agent too repeats what had no answer in time.
+  // An agent also retries an operation that timed out.
   const follows = async () => (await b.rejoin(request, within(60_000))).kind === "succeeded";
   await until(follows, "the copy follows", 60_000);
   ok(await a.end(within(5000)));

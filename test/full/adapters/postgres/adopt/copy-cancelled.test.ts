@@ -36,7 +36,7 @@ test("a cancelled and removed copy leaves no state that affects the member's nex
   assert.equal(handoverOf(member)?.from.password, "");
   assert.equal(existsSync(join(stateDirectoryOf(member), "handover.pgpass")), false);
 
-  // A person has put another cluster there.
+  // An operator has put another cluster there.
   rmSync(member.dataDir, { recursive: true });
   mkdirSync(member.dataDir);
   writeFileSync(join(member.dataDir, "PG_VERSION"), `${old.binaries.major}\n`);
@@ -99,7 +99,7 @@ test("after a cancelled copy of one cluster, the member copies another, and the 
   await cancelCopy(member);
   const looked = await inspectRemotePrimary({ member, from: second.from });
   assert.deepEqual(looked.survey.obstacles, []);
-  // As a disk that is mounted there, it cannot be renamed.
+  // Like a mount point, it cannot be renamed.
   const stuck = { ...looked, keepsIn: join(member.dataDir, "within") };
   await assert.rejects(beginCopy(member, stuck), {
     code: "HOLDFAST_PG_FOLDER",

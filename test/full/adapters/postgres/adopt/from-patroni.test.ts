@@ -49,7 +49,7 @@ test("a paused Patroni hands its writes over, and neither starts its leader agai
   ok(await a.initialize({ epoch: 1 }, within(60_000)));
   ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));
   t.diagnostic("handed over");
-  // Some loops of Patroni.
+  // Long enough for several of Patroni's loops.
   for (let look = 0; look < 10; look++) {
     assert.notEqual((await inspectOldPrimary(from)).kind, "writes");
     await sleep(300);

@@ -15,7 +15,7 @@ import { within } from "../../../../contract/database.ts";
 
 const [installation] = await installations();
 const binDir = (installation as { binDir: string }).binDir;
-/** `pg_ctl` hands it on to the old primary. The members of Holdfast get an environment of their own. */
+/** `pg_ctl` passes this to the old primary. Holdfast's members get their own environment. */
 process.env.LANGUAGE = "de";
 const conf = `lc_messages = '${translated.lc_messages}'\nwal_keep_size = 0\n`;
 
@@ -33,7 +33,7 @@ test("a standby is reseeded if the primary has removed WAL that it needs (COPY-2
 
   await killTree(lab.treePlace("pg-a"), within(5000));
   const admin = await old.admin();
-  // Its sender may not have seen the end of the connection yet.
+  // The WAL sender may not have noticed the disconnection yet.
   const isFree = async () =>
     (await admin.query("select from pg_replication_slots where active")).rows.length === 0 || undefined;
   await until(isFree, 50, within(60_000));

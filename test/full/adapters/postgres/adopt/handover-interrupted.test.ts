@@ -22,7 +22,7 @@ import { ok, within } from "../../../../contract/database.ts";
 const fenced = "the old primary starts as a standby from now on";
 const crashed = "the old primary crashes instead of being stopped";
 
-/** What is on disk when a step is done, in the order of the steps. */
+/** The state on disk after each step, in order. */
 function stepsOf(old: string, member: Member): Readonly<Record<string, () => boolean>> {
   const phase = () => handoverOf(member)?.phase;
   const isPromoted = () => !existsSync(join(member.dataDir, "standby.signal"));
@@ -68,7 +68,7 @@ test("a handover that is interrupted at any step leaves at most one primary, and
     t.diagnostic(`${isCut ? "killed when" : "was through before"} ${step}`);
     let lastOfAll = last;
     if (isCrash) {
-      // Nobody has stopped it, so it still writes; then it crashes, and its service starts it again.
+      // It was never stopped, so it still accepts writes. Then it crashes, and its service restarts it.
       lastOfAll = await write();
       await old.crash();
     }

@@ -33,7 +33,7 @@ import { Lab } from "../../../../adapters/postgres/lab.ts";
 import type { OldCluster } from "../../../../adapters/postgres/old-cluster.ts";
 import { ok, within } from "../../../../contract/database.ts";
 
-/** In order, so that its WAL ends with the record of a shutdown. */
+/** A clean shutdown, so that its WAL ends with a shutdown record. */
 async function restart(old: OldCluster): Promise<void> {
   process.kill(findPostmaster(old.dataDir)?.pid as number, "SIGINT");
   await until(() => (findPostmaster(old.dataDir) === null ? true : undefined), 20, within(20_000));
@@ -66,7 +66,7 @@ test("an old primary is stopped only by a valid order, and only for a standby th
   const a = await lab.open("pg-a");
   await untilCopied(a);
 
-  // The copy has received an earlier shutdown, and nothing since.
+  // The standby has received an earlier shutdown record, and nothing since.
   await run(old, from, "alter system set max_wal_senders = 0");
   await restart(old);
   await write(old, from);
@@ -78,10 +78,10 @@ test("an old primary is stopped only by a valid order, and only for a standby th
   assert.equal((await a.initialize({ epoch: 1 }, within(20_000))).kind, "failed");
   await write(old, from);
 
-  // A server that refuses a login is not gone.
+  // A server that refuses a login is still running.
   assert.equal((await inspectOldPrimary({ ...from, password: "wrong" })).kind, "refuses");
 
-  // It was lost while it was being stopped, a person gave it up, and its service has started it again.
+  // It was lost during its shutdown, an operator declared it gone, and its service has restarted it.
   await run(old, from, "alter system reset max_wal_senders");
   await withWriter(from, (client) => runOnOldPrimary(client, "refuse"));
   await restart(old);
@@ -132,7 +132,7 @@ test("a late order changes nothing once an earlier one was executed or the copy 
   for (const first of ["following", "ready"] as const)
     for (const phase of ["taken", "fenced", "adopted", "cancelled"] as const) {
       await writeHandover(stateDir, { ...before, phase: first }, old.account);
-      // The checkpoint of the order takes long.
+      // The old primary is frozen, so the checkpoint of the handover order takes long.
       process.kill(pid, "SIGSTOP");
       const ordered = orderHandover(member, "agent");
       await writeHandover(stateDir, { ...before, phase }, old.account);
@@ -140,7 +140,7 @@ test("a late order changes nothing once an earlier one was executed or the copy 
       await ordered;
       assert.equal(handoverOf(member)?.phase, phase);
     }
-  // The copy was inspected once more before the handover began.
+  // The standby was inspected once more before the handover began.
   await writeHandover(stateDir, { ...before, phase: "taken" }, old.account);
   await assert.rejects(beginCopy(member, looked), /already taking over the writes of/);
   assert.equal(handoverOf(member)?.phase, "taken");
@@ -159,7 +159,7 @@ test("an old primary that keeps accepting writes is never marked as stopped", {
   const signal = join(old.dataDir, "standby.signal");
   const isMarked = () => handoverOf(member)?.phase === "fenced";
 
-  // The person's command could not stop it.
+  // The operator's command could not stop it.
   await orderHandover(member, "person");
   const given = a.initialize({ epoch: 1 }, within(60_000));
   await until(() => (isMarked() ? true : undefined), 1, within(60_000));
@@ -173,7 +173,7 @@ test("an old primary that keeps accepting writes is never marked as stopped", {
   assert.equal((await given).kind, "failed");
   await write(old, from);
 
-  // Nothing can be made of a file that is a folder.
+  // A directory in place of the file makes the write fail.
   mkdirSync(signal);
   await orderHandover(member, "person");
   const refused = await a.initialize({ epoch: 1 }, within(60_000));

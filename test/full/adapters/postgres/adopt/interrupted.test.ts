@@ -29,7 +29,7 @@ const isStanding =
   (name: string) =>
     existsSync(join(dataDir, name));
 
-/** What is on disk when a step is done, in the order of the steps. */
+/** The state on disk after each step, in order. */
 function stepsOf(old: OldCluster, member: Member) {
   const has = isStanding(member);
   const phase = () => adoptionOf(member)?.phase;
@@ -78,7 +78,7 @@ test("an adoption killed at any step leaves at most one server, and resumes when
     const isCut = await killedWhen(isThere, "adopt", request);
     cuts += Number(isCut);
     t.diagnostic(`${isCut ? "killed when" : "was through before"} ${step}`);
-    // Every other time the host goes too, and whatever starts the old service at boot does so.
+    // Every second time, the host reboots too, and starts the old service if that is still enabled.
     if (cuts % 2 === 0) {
       await killTree(treePathsOf(old.dataDir), within(5000));
       try {

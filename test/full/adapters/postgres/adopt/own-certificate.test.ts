@@ -62,7 +62,7 @@ test("standbys of an adopted TLS cluster are seeded both before and after plaint
       }),
     );
   }
-  // Its agent brings the certificate in beside it; until then, the copy fails as for an agent that tries again.
+  // Its agent installs the certificate meanwhile. Until then the clone fails, and is retried as by an agent.
   const signal = within(60_000);
   const c = await lab.open("pg-c", { trust: trusts[2] });
   const copy = () => c.rejoin({ upstream, onProgress: () => undefined }, signal);
@@ -71,7 +71,7 @@ test("standbys of an adopted TLS cluster are seeded both before and after plaint
   ok(copied);
   ok(await b.rejoin({ upstream, replace: true, onProgress: () => undefined }, within(60_000)));
 
-  // Its own region is lost: the copies go on with each other.
+  // The original region is lost, and the standbys continue without it.
   ok(await a.end(within(5000)));
   ok(await b.seal({ basis: 1 }, within(5000)));
   ok(await b.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(10_000)));

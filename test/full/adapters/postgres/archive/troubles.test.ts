@@ -46,11 +46,11 @@ test(
     await backUp(lab, place, signal);
     let rows = 0;
     for (const fault of [500, 503, 412, "never", "slow", "half"] satisfies Fault[]) {
-      // More than a segment at first, and parts of one after that.
+      // More than a segment at first, and partial segments afterwards.
       rows = await fill(lab, "pg-a", fault === 500 ? 5000 : 10);
       s3.disturb(() => fault);
       const shipped = shipAll(a, place, upTo, fault === "never" ? within(500) : signal);
-      // The answer to an object that was stored has no body.
+      // The response to a successful upload has no body.
       if (fault === "slow" || fault === "half") upTo = await shipped;
       else await assert.rejects(shipped, String(fault));
     }
@@ -88,7 +88,7 @@ test(
     const { name } = await backUp(lab, writing, signal);
     await fill(lab, "pg-a", 5000);
     await shipAll(a, writing, first, signal);
-    // An agent that was killed before it noted how far it was.
+    // An agent that was killed before it recorded its progress.
     const upTo = await shipAll(a, writing, first, signal);
     await fill(lab, "pg-a", 10);
     await a.end(signal);
@@ -121,7 +121,7 @@ test("a full disk stops archiving with the reason, and leaves no partial base ba
     upTo = await shipAll(a, place, upTo, signal);
     const free = () => statfsSync(path).bavail * statfsSync(path).bsize;
     const ballast = join(path, "ballast");
-    // Room for the small pieces of a backup, and not for all.
+    // Enough space for a backup's small pieces, but not for all of it.
     const pieces = (await place.list("base/", signal)).reduce((sum, { bytes }) => sum + bytes, 0);
     writeFileSync(ballast, Buffer.alloc(free() - Math.floor(pieces * 0.9)));
     const room = free();

@@ -8,7 +8,7 @@ import { until } from "../../../../../src/adapters/postgres/until.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 
-/** What a program does whose server is away: ssh says 255 at once, or waits for the network. */
+/** How a command behaves while its server is down: ssh exits with 255 at once, or waits for the network. */
 const troubles = { refuses: "exit 255", hangs: "sleep 600" };
 
 for (const { name, binDir } of await installations())
@@ -18,7 +18,7 @@ for (const { name, binDir } of await installations())
         await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
         const at = (file: string) => join(lab.root, file);
         const script = at("archive");
-        // Its first word names the file that shows that it was asked.
+        // Its first argument names the file that records the call.
         writeFileSync(script, `#!/bin/sh\n[ -e ${at("away")} ] || exit 1\ntouch $1\n${trouble}\n`);
         chmodSync(script, 0o755);
         chmodSync(lab.root, 0o777);
@@ -43,7 +43,7 @@ for (const { name, binDir } of await installations())
         const [admin, reader] = [await lab.admin("pg-a"), await lab.admin("pg-b")];
         await admin.query("checkpoint");
         await admin.end();
-        // It ends with the server, or when the command does.
+        // It exits with the server, or when the command does.
         const cleaning = reader.query("checkpoint").catch(() => undefined);
         const isThere = (file: string) =>
           until(() => existsSync(at(file)) || undefined, 10, within(20_000)).catch(() => assert.fail(file));

@@ -27,7 +27,7 @@ test("a rolling restart with more connections, before every agent has the new fi
   const members = new Map(names.map((name, index) => [name, index])) as ReadonlyMap<Name, number>;
   const open = [...(await lab.cluster(1))];
   const at = (name: Name) => open[members.get(name) ?? 0] as Database;
-  // The file reaches the agent of the primary, and that of one standby.
+  // The new topology reaches the agents of the primary and of one standby.
   for (const name of ["pg-a", "pg-b"] as const) {
     await at(name).close();
     open[members.get(name) ?? 0] = await lab.open(name, { settings: { max_connections: "130" } });
@@ -108,7 +108,7 @@ test("a standby starts with lower settings if its host is too small for those of
   await using lab = await Lab.make(first.binDir, ["pg-a", "pg-b"]);
   const [, b] = await lab.cluster(1);
   assert.ok(b);
-  // No host is large enough: with all other processes, these are more than PostgreSQL can number.
+  // No host can run this: with the other processes, it exceeds PostgreSQL's maximum.
   const coupled = { max_connections: 262_143 };
   ok(await b.restart({ as: "standby", atLeast: coupled }, within(30_000)));
   ok(await b.end(within(10_000)));

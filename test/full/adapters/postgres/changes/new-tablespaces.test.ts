@@ -28,16 +28,16 @@ for (const [at, { name, binDir }] of (await installations()).entries()) {
     const admin = await lab.admin("pg-a");
     await admin.query(`create tablespace fast location '${folder}'`);
     await admin.query("create table hot (n int) tablespace fast");
-    // Both members are on this host: what the primary has there would hide that the standby lacks it.
+    // Both members share this host, so the primary's files would hide that the standby lacks the directory.
     await admin.query("drop table hot");
     await admin.query("drop tablespace fast");
     await admin.query("create table after (n int)");
     rmSync(join(lab.root, "fast"), { recursive: true });
-    // Its administrator has begun to mend it, and forgotten whom the folder has to belong to.
+    // An administrator has created the directory, but with the wrong owner.
     if (isMade) mkdirSync(folder, { recursive: true });
     const said: string[] = [];
     const upstream = lab.upstream("pg-a", 1);
-    // As its agent does, it joins again each time that it has ended: also when that happens only after it had streamed.
+    // Rejoins after every exit, as its agent does, even if it had already streamed.
     const hasCaughtUp = async () => {
       const outcome = await b.rejoin({ upstream, onProgress: () => undefined }, within(20_000));
       if (outcome.kind !== "succeeded") return void said.push(outcome.because);

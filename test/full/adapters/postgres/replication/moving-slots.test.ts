@@ -19,7 +19,7 @@ test("a backup tool's slot exists on each new primary, and is removed when it is
     await admin.end();
     return rows as { name: string; keeps: boolean }[];
   };
-  /** Both agents look, as they do all the time. */
+  /** Both agents inspect their members, as they do continuously. */
   const untilThere = async (name: string, wanted: readonly { name: string; keeps: boolean }[]) => {
     let found: unknown;
     const isThere = async () => {

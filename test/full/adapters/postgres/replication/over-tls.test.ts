@@ -73,7 +73,7 @@ test("a standby switches to TLS, another is seeded over TLS, and a revoked one r
     ["pg-b", b],
   ] as const)
     trust.replace(await credentialsOf(authority, name));
-  // Each agent finds out by itself that every process speaks TLS.
+  // Each agent learns separately that every process uses TLS.
   for (const trust of [a, b]) {
     trust.isRequired = true;
     trust.replace(trust.credentials);

@@ -21,7 +21,7 @@ test("literals are redacted from a reported statement", () => {
   assert.equal(redactLiterals(`select ${"x".repeat(200)}`).length, 80);
 });
 
-/** Until the standby says that it is held up in this way. */
+/** Waits until the standby reports that its replay is blocked for this reason. */
 function held(database: Database, by: RegExp): Promise<MemberInspection> {
   return eventually(database, (seen) => by.test(seen.replay?.heldBy ?? ""));
 }
@@ -81,7 +81,7 @@ for (const { name, binDir } of await installations()) {
     await next.query("insert into sales values (101, 'y')");
     assert.equal((await next.query("select count(note)::int as n from sales")).rows[0].n, 101);
 
-    // Paused by a person, with more to come.
+    // An operator has paused replay, and more WAL follows.
     const admin = await lab.admin("pg-c");
     const byHand =
       /^a manual pause; to end it, on the host of \S+ run: (?=sudo -u \w+ |runuser -u \w+ -- )(.* psql -h \S+ -p \d+ -U holdfast \w+ -c 'select pg_wal_replay_resume\(\)')$/;
@@ -91,7 +91,7 @@ for (const { name, binDir } of await installations()) {
     };
     const { replay } = await pause();
     if (process.getuid?.() === 0) {
-      // As a person types it.
+      // As an operator would type it.
       const [, typed = ""] = byHand.exec(replay?.heldBy ?? "") ?? [];
       const env = { ...process.env, PATH: `${binDir}:${process.env.PATH}` };
       execFileSync("sh", ["-c", typed], { env, stdio: "pipe" });
@@ -148,7 +148,7 @@ for (const { name, binDir } of await installations()) {
     await next.query("commit prepared 'transfer 1'");
     assert.equal((await next.query("select count(*)::int as n from t")).rows[0].n, 1);
 
-    // The old one comes back, and the next primary has more than it by then: its replay stops, until it is started again.
+    // The old primary returns, and its replay stops at the new primary's higher setting until it restarts.
     ok(await a.rejoin({ upstream: lab.upstream("pg-b", 2), onProgress }, within(60_000)));
     await b.end(within(5000));
     await b.close();

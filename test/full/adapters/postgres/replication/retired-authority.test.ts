@@ -12,7 +12,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 import { eventually } from "../../../../eventually.ts";
 
-/** The first one issues. */
+/** The first CA issues the certificates. */
 async function credentialsOf(
   authorities: readonly [CertificateAuthority, ...CertificateAuthority[]],
   name: string,
@@ -48,7 +48,7 @@ test("standbys with certificates of a retired CA reconnect one by one, and one o
   await follow("pg-b");
   await follow("pg-c");
 
-  // As "holdfast trust rotate" does it: all believe both, and show certificates of the next one.
+  // As in "holdfast security tls rotate": all trust both CAs, and present certificates of the new one.
   for (const [name, trust] of trusts) trust.replace(await credentialsOf([next, old], name));
   const admin = await lab.admin("pg-a");
   const inForce = async () => {
@@ -91,7 +91,7 @@ test("standbys with certificates of a retired CA reconnect one by one, and one o
     const now = await senders();
     return standbys.every((name) => now.get(name)?.serial === serialOf(name));
   });
-  // Any connection that it disturbs has ended by now.
+  // Any affected connection has closed by now.
   await new Promise((done) => setTimeout(done, 1000));
   isOver = true;
   await writing;

@@ -48,7 +48,7 @@ test("a connection is closed only if the issuing CA has revoked its certificate"
   const theirs = await revocationList(other, [serial]);
   trust.replace(credentialsWith((await revocationList(authority, [])) + theirs));
   await eventually("the lists are in force", 20_000, listsInForce);
-  // Connections are ended 300 ms later.
+  // Connections are closed 300 ms later.
   await new Promise((done) => setTimeout(done, 1500));
   assert.equal(isEnded, false, "another authority's list has ended it");
 

@@ -54,7 +54,7 @@ for (const { name, binDir } of old) {
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
     const { a, b } = await withCopy(lab);
-    // Long enough for a look at its slots, with inspections in the middle of it.
+    // Long enough for a check of its slots, with inspections in between.
     for (const end = performance.now() + 3500; performance.now() < end; )
       assert.equal((await b.inspect(1000)).slots, undefined);
     ok(await a.stopGracefully(within(20_000)));

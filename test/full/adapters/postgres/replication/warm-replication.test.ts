@@ -23,7 +23,7 @@ interface Far {
   readonly log: () => string;
 }
 
-/** pg-a leads, pg-b and pg-c stream from it; pg-b is far from pg-c. */
+/** pg-a is primary, and pg-b and pg-c stream from it. pg-b is far from pg-c. */
 async function prepare(lab: Lab, way: Relay): Promise<Far> {
   const address = { host: "127.0.0.1", port: way.port };
   const members = lab.store.members.map((each) => (each.name === "pg-b" ? { ...each, address } : each));
@@ -36,7 +36,7 @@ async function prepare(lab: Lab, way: Relay): Promise<Far> {
   for (const each of [b, c]) ok(await each.rejoin({ upstream, onProgress: () => undefined }, within(60_000)));
   ok(await a.setQuorum({ epoch: 1, acknowledgements: 1, standbys: ["pg-b", "pg-c"] }, within(5000)));
   while (way.connections === 0) await pause(10);
-  // Connected, authenticated, and asked once.
+  // Connected, authenticated, and queried once.
   await pause(12 * delayMs);
   const log = join(lab.root, "pg-c", "data.holdfast", "postgresql.log");
   return {
@@ -70,7 +70,7 @@ for (const isBehind of [false, true])
       await b.promote({ epoch: 2, acknowledgements: 1, standbys: ["pg-c"] }, within(5000)),
     );
     await pause(4 * delayMs);
-    // WARM-1: it is in memory, and nowhere else.
+    // WARM-1: the WAL is only in memory.
     assert.equal((await c.inspect(1000)).position, own);
     assert.equal((await c.inspect(1000)).streaming, false);
     const [connections, said] = [way.connections, log().length];
@@ -106,7 +106,7 @@ void test("an unexpected primary, or a lost prepared connection, falls back to a
   ok(await c.follow({ upstream, promotedAt: position }, within(5000)));
   const client = await lab.writer("pg-b");
   await client.write("first");
-  // What carries it is lost, and the next is made.
+  // The connection is lost, and a new one is opened.
   way.cut();
   await client.write("second");
   client.close();

@@ -86,7 +86,7 @@ test("after a newer PostgreSQL is installed, a member keeps its version, and a n
   ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));
   const { dataDir } = lab.member("pg-a");
   const major = majorOf(dataDir);
-  // This host's agent is told of the other version, or finds it first.
+  // This host's agent is configured with the other version, or finds it first.
   const b = await lab.open("pg-b", { binDir: other.binDir });
   const upstream = lab.upstream("pg-a", 1);
   ok(await b.rejoin({ upstream, onProgress: () => undefined }, within(60_000)));

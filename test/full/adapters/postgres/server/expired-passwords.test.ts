@@ -28,7 +28,7 @@ for (const { name, binDir } of await installations())
     await admin.query("alter role shop valid until 'infinity'");
     await told((refused) => refused === "");
     await admin.query("create database shop");
-    // As if VACUUM had not got through for 1.2 billion transactions.
+    // As if VACUUM had not completed for 1.2 billion transactions.
     await admin.query(`update pg_database set datname = datname, datfrozenxid =
       mod(4294967296 + pg_current_xact_id()::text::bigint - 1200000000, 4294967296)::text::xid where datname = 'shop'`);
     const numbers = await told((refused) => refused !== "");

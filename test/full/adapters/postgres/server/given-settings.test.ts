@@ -14,7 +14,7 @@ import { ok, within } from "../../../../contract/database.ts";
 
 const account = findOsUser(undefined);
 
-/** Setting -> what is told of it. */
+/** Setting -> the expected message. */
 const wrong: readonly (readonly [name: string, value: string, told: RegExp])[] = [
   [
     "effective_cache_sise",
@@ -69,7 +69,7 @@ for (const { name, binDir } of await installations()) {
         message: told,
       });
 
-    // With data its region needs it more than the setting.
+    // A member with data must start, even without the setting.
     mkdirSync(member.dataDir);
     writeFileSync(join(member.dataDir, "PG_VERSION"), "15\n");
     const notes: string[] = [];

@@ -50,7 +50,7 @@ test("a standby that logs elsewhere requests only the new timeline's WAL from a 
   await Promise.all(others.map((each) => each.close()));
   const b = await lab.open("pg-b", { settings: { log_replication_commands: "on" } });
   const c = await lab.open("pg-c", { settings: { log_destination: "syslog" } });
-  // Settings come into force without a restart.
+  // These settings take effect without a restart.
   const { dataDir } = lab.member("pg-c");
   const inForce = () =>
     readFileSync(join(dataDir, "postgresql.conf"), "utf8").includes("syslog") || undefined;

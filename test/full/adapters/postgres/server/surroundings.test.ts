@@ -19,7 +19,7 @@ const variables = {
   PGCONNECT_TIMEOUT: "1",
 };
 
-/** For people's own sessions. */
+/** For users' own sessions. */
 const settings = [
   "alter database orders set default_transaction_read_only = on",
   "alter database orders set default_transaction_isolation = serializable",
@@ -40,7 +40,7 @@ const closing = [
   "alter database orders rename to shop",
 ];
 
-/** As in the manual of PostgreSQL 17, without its question whether this is a standby. */
+/** The example from the manual of PostgreSQL 17, without its check for a standby. */
 const loginTrigger = `
   set default_transaction_read_only = off;
   create table logins (who text, at timestamptz);
@@ -90,14 +90,14 @@ for (const { name, binDir } of await installations())
     assert.deepEqual([seen.state, seen.problem], ["standby", ""]);
 
     ok(await b.seal({ basis: 1 }, within(10_000)));
-    // Nobody else has this, as after a loss.
+    // No other member has this write, as after a failover.
     await outside.query("set synchronous_commit = local");
     await outside.query("create table public.alone (n int)");
     const ended = outside.end().catch(() => undefined);
     await a.end(within(5000));
     await ended;
     ok(await b.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(10_000)));
-    // Longer than its sessions may be idle.
+    // Longer than the idle timeout of its sessions.
     await new Promise((wake) => setTimeout(wake, 200));
     const now = await b.inspect(2000);
     assert.deepEqual([now.state, now.epoch, now.problem], ["primary", 2, ""]);
@@ -172,7 +172,7 @@ test("a standby is seeded and promoted after the database postgres was dropped",
   await admin.end();
   const seen = await a.inspect(2000);
   assert.deepEqual([seen.state, seen.problem], ["primary", ""]);
-  // As the next agent of a primary does, it writes its row where it can log in.
+  // Like the primary's next agent, it writes its row in the databases where it can log in.
   ok(await a.promote({ epoch: 1, acknowledgements: 1, standbys: ["pg-b"] }, within(10_000)));
   const onProgress = () => undefined;
   ok(await b.rejoin({ upstream: lab.upstream("pg-a", 1), replace: true, onProgress }, within(60_000)));

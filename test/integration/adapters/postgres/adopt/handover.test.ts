@@ -96,7 +96,7 @@ test("logical replication slots are not carried over, and the report says so", {
     "and --finish too",
   );
   assert.match(notes, /logical replication slots are not carried over \(warehouse\)/);
-  // A consumer that only began anew would silently lack what was written in between.
+  // A consumer that simply restarted would silently miss the writes in between.
   assert.match(notes, /a new copy of its tables/);
   assert.match(
     notes,

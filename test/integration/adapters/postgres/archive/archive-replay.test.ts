@@ -79,7 +79,7 @@ test("REPLAY-2: the standby gets every archived row across segments and timeline
   const end = await archive();
   assert.equal((await findArchiveReach(place, sealedAt, within(30_000)))?.end, end);
 
-  // The old primary goes on archiving.
+  // The old primary keeps archiving.
   const { position, summary } = await replay(b, async () => {
     await fill(lab, "pg-a", 1);
     await archive();

@@ -39,7 +39,7 @@ const place = openDestination(
   "orders-db",
 );
 
-/** The place, which does something else before each call of one kind. */
+/** Wraps the destination, and runs a hook before each call of one kind. */
 function watched(kind: "put" | "get", first: (name: string) => unknown): Objects {
   return {
     title: place.title,
@@ -55,7 +55,7 @@ function watched(kind: "put" | "get", first: (name: string) => unknown): Objects
 let upTo = await shipAll(a, place, null, signal);
 await fill(lab, "pg-a", 10);
 const admin = await lab.admin("pg-a");
-// More than the pieces that are on their way at a time, so that the backup waits before it reads the control file.
+// More pieces than are uploaded concurrently, so that the backup waits before it reads the control file.
 for (const n of [1, 2, 3, 4, 5, 6])
   writeFileSync(join(lab.member("pg-a").dataDir, `ballast${n}`), Buffer.alloc(2 ** 24), { mode: 0o644 });
 let checkpoint: Promise<unknown> | null = null;
@@ -85,7 +85,7 @@ await careless.query("drop database dropped");
 await careless.end();
 await shipAll(b, place, upTo, signal);
 const rows = await fill(lab, "pg-b", 10);
-// As two agents do that take turns: the parts overlap.
+// As when two agents alternate: the parts overlap.
 upTo = await shipAll(b, place, upTo, signal);
 await b.end(signal);
 
@@ -114,7 +114,7 @@ test("an interrupted restore resumes where it stopped, and reports the remaining
   const plan = await planRestore(place, null, signal);
   const told: RestoreProgress[] = [];
   const request = { plan, folder: join(lab.root, "again"), binDir, runAs: undefined, clock };
-  /** Resolves with what it has asked for. */
+  /** Resolves with the objects that it requested. */
   const failAt = async (end: string) => {
     const asked: string[] = [];
     const failing = watched("get", (name) => {

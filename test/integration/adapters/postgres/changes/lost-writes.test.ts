@@ -29,7 +29,7 @@ for (const { name, binDir } of await installations())
     await client.query('create table "Lone" as select 1 as n');
     await client.query(`insert into bill overriding system value values (100, 9, '{"it''s": 1}')`);
     await client.query("update bill set note = null where id = 1");
-    // No write of a user.
+    // This is not a user's write.
     await client.query("analyze paid");
     await client.end();
     ok(await a.end(within(5000)));
@@ -46,7 +46,7 @@ for (const { name, binDir } of await installations())
       transactions: 5,
       tables: ["orders.public.Lone", "orders.public.bill", "orders.public.paid"],
     });
-    // Its rows are entered again as the page says, beside what was written meanwhile.
+    // Restores the rows as in the guide, beside those that were written meanwhile.
     assert.deepEqual(rows, [join(folder, "orders.sql")]);
     const served = await lab.client("pg-b");
     await served.query("set datestyle = 'ISO, MDY'");
@@ -67,11 +67,11 @@ for (const { name, binDir } of await installations())
       { id: 1, paid: 9, note: [1], twice: 18, due },
       { id: 100, paid: 9, note: { "it's": 1 }, twice: 18, due },
     ]);
-    // The sequence of the new primary had not counted that row.
+    // The new primary's sequence had not counted that row.
     assert.equal(await now("insert into bill (paid) values (9) returning id > 100"), true);
     await served.end();
     assert.ok(from < to && folder === divergence?.keptIn && folder.endsWith(id));
-    // Another agent of the same member knows it too, until a person has removed the folder.
+    // A restarted agent reports it too, until an operator removes the directory.
     const again = await lab.open("pg-a");
     await eventually(again, (seen) => seen.aside?.length === 1);
     rmSync(folder, { recursive: true });

@@ -34,7 +34,7 @@ for (const { name, binDir } of await installations())
       );
 
     const more = await open({ max_prepared_transactions: "2" });
-    // The standby raises it by itself, before its primary may have it.
+    // The standby raises the setting by itself, and only then may its primary.
     await until(
       async () => {
         await more[1].inspect(1000);

@@ -79,7 +79,7 @@ for (const [where, shm] of [
     const left = join(`${lab.member("pg-a").dataDir}.holdfast`, "unarchived", "pg_wal", written[0] as string);
     assert.equal(statSync(left).dev, statSync(walDir).dev, "no copy fills the disk of the data");
 
-    // PostgreSQL writes new WAL into files that it needs no more.
+    // PostgreSQL recycles old files for new WAL.
     const [leader, standby] = [await lab.admin("pg-b"), await lab.admin("pg-a")];
     for (let n = 0; n < 8; n++)
       await leader.query("select pg_logical_emit_message(false, 'test', 'new'), pg_switch_wal()");

@@ -49,7 +49,7 @@ for (const { name, binDir } of await installations())
     await within1("create table t (i int, filler text)");
     await client.query("commit");
     for (let i = 0; i < 20; i += 1) {
-      // Long ones cross pages, and segments now and then.
+      // Long records cross pages, and sometimes segments.
       await within1(
         `insert into t select ${i}, repeat(md5(random()::text), 20) from generate_series(1, ${i * i})`,
       );
@@ -75,7 +75,7 @@ for (const { name, binDir } of await installations())
     const waldump = join(binDir, "pg_waldump");
     if (existsSync(waldump)) assert.deepEqual(listed, dumpCommits(waldump, walDir, from, to));
     else assert.ok(!existsSync(join(binDir, "psql")), "only the npm package comes without pg_waldump");
-    // Nothing that is not WAL is taken for it: beyond the end lie zeros, or a segment's life before.
+    // Zeros and recycled contents after the end must not be read as WAL.
     assert.deepEqual(
       await listCommits(openWalSource(walDir, parseHistory(1, "")), to, Number.POSITIVE_INFINITY),
       [],
@@ -83,7 +83,7 @@ for (const { name, binDir } of await installations())
     assert.ok(readdirSync(walDir).length > 0);
   });
 
-/** What pg_waldump says, in our words. */
+/** The output of pg_waldump, in our format. */
 function dumpCommits(waldump: string, walDir: string, from: number, to: number) {
   const args = ["-p", walDir, "-r", "Transaction", "-s", formatLsn(from), "-e", formatLsn(to), "-t", "1"];
   const text = execFileSync(waldump, args, { encoding: "utf8", env: { TZ: "UTC", LC_ALL: "C" } });
@@ -98,7 +98,7 @@ function dumpCommits(waldump: string, walDir: string, from: number, to: number) 
   });
 }
 
-/** Where the WAL ends once all of it is on disk: a position is told only up to the end of a record that was seen. */
+/** The end of the WAL once it is flushed. A position is reported only up to the end of a complete record. */
 async function flushed(database: Database): Promise<number> {
   const seen = await eventually(
     database,

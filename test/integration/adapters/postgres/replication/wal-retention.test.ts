@@ -20,7 +20,7 @@ test("a standby behind a slow link keeps streaming while more than wal_keep_size
   ok(await a.initialize({ epoch: 1 }, within(30_000)));
   ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));
 
-  // The link: what it has taken it passes on, and then it takes nothing until it is free.
+  // A slow link: it forwards each chunk, and then pauses before it reads the next.
   let isFree = true;
   const sockets: Socket[] = [];
   const { address } = lab.member("pg-a");
@@ -34,7 +34,7 @@ test("a standby behind a slow link keeps streaming while more than wal_keep_size
       near.write(chunk);
       if (isFree) return;
       far.pause();
-      // Signs of life still arrive, and 4 MB/s.
+      // Keepalives still arrive, and 4 MB/s of WAL.
       setTimeout(() => far.resume(), 1000 * (chunk.length / (4 * MB)));
     });
   }).listen(0, "127.0.0.1");
@@ -59,7 +59,7 @@ test("a standby behind a slow link keeps streaming while more than wal_keep_size
     };
     const begun = await behind();
     await admin.query("create table big (n int, t text)");
-    // The limit is small here, and the load fast: each part waits for the look that it is worth.
+    // The limit is small and the load fast here, so each batch waits for an inspection.
     const keepSize = async () =>
       (await admin.query("select pg_size_bytes(current_setting('wal_keep_size'))::float8 as n")).rows[0].n;
     const isKept = async () => ((await behind())?.bytes ?? 0) + 16 * MB < (await keepSize()) || undefined;
@@ -74,7 +74,7 @@ test("a standby behind a slow link keeps streaming while more than wal_keep_size
     assert.ok(farthest && 112 * MB < farthest.bytes, `it is only ${farthest?.bytes} bytes behind`);
     const kept = await keepSize();
     assert.ok(kept <= 2048 * MB, `${kept / MB} MB are retained for a standby that streams`);
-    // Its connection is lost: what it misses must still be there.
+    // Its connection is lost, and the WAL that it misses must be retained.
     isFree = true;
     for (const socket of sockets) socket.destroy();
     let now: Awaited<ReturnType<typeof behind>>;

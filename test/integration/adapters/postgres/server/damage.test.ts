@@ -8,7 +8,7 @@ import type { Database } from "../../../../../src/ports/database.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 
-/** Bytes in the middle of the first two pages, of the member's own copy: a backup counts none where a file has only one. */
+/** Corrupts the middle of the first two pages on this member. A backup counts no failure if a file has only one. */
 function damage(lab: Lab, name: string, file: string): void {
   const path = openSync(join(lab.member(name).dataDir, file), "r+");
   const bytes = Buffer.alloc(8);
@@ -20,7 +20,7 @@ function damage(lab: Lab, name: string, file: string): void {
   closeSync(path);
 }
 
-/** A primary and its standby with a table of some pages, on disk on both sides, that PostgreSQL will not write to again. */
+/** A primary and its standby, with a table of several pages that both have flushed and will not write again. */
 async function fill(lab: Lab, primary: Database, standby: Database): Promise<string> {
   const client = await lab.client("pg-a");
   await client.query(
@@ -81,7 +81,7 @@ for (const { name, binDir } of await installations()) {
       within(5000),
     );
 
-    // The next life of PostgreSQL counts from nothing, that of the agent knows nothing.
+    // A restart resets PostgreSQL's counter, and the agent's memory.
     ok(await standby.end(within(5000)));
     const { damaged: stopped } = await standby.inspect(5000);
     assert.deepEqual(stopped, damaged);

@@ -36,7 +36,7 @@ function refusal(code: string, message: RegExp) {
   };
 }
 
-/** All that is below it: paths, and what files hold. */
+/** A snapshot of all paths and file contents below the directory. */
 function contentOf(folder: string): readonly string[] {
   return readdirSync(folder, { recursive: true, encoding: "utf8" })
     .sort()
@@ -178,7 +178,7 @@ test("a mount or symlink at the data directory, and users' files in it, survive 
   };
   using _ = { [Symbol.dispose]: unmount };
   const device = statSync(dataDir).dev;
-  // WAL on a disk of its own; where that is a whole one, as mkfs leaves it.
+  // The WAL has its own disk, which may be a fresh file system from mkfs.
   const walOf = (name: string) => join(lab.root, `wal-${name}`);
   for (const [name, folder] of [
     ["pg-a", dataDir],
@@ -187,7 +187,7 @@ test("a mount or symlink at the data directory, and users' files in it, survive 
     mkdirSync(join(walOf(name), "lost+found"), { recursive: true });
     symlinkSync(walOf(name), join(folder, "pg_wal"));
   }
-  // What file systems and file managers put anywhere is in nobody's way.
+  // Files that file systems and file managers create anywhere are ignored.
   mkdirSync(join(dataDir, "lost+found"), { recursive: true });
   chmodSync(join(dataDir, "lost+found"), 0o700);
   writeFileSync(join(dataDir, ".DS_Store"), "");
@@ -220,14 +220,14 @@ test("a mount or symlink at the data directory, and users' files in it, survive 
     for (const each of [folder, wal]) assert.equal(existsSync(join(each, "pgsql_tmp.holdfast")), false);
   };
   for (const folder of [dataDir, folderB]) write(folder);
-  // As an agent leaves it that was killed while it removed what it had replaced.
+  // The leftovers of an agent that was killed while it removed the replaced data.
   const replaced = join(folderB, "pgsql_tmp.holdfast", "old");
   mkdirSync(join(replaced, "base", "1"), { recursive: true });
   for (const path of ["PG_VERSION", "base/1/1259", "notes.3"]) writeFileSync(join(replaced, path), "");
   await lab.open("pg-b");
   await until(() => !existsSync(dirname(replaced)) || undefined, 10, within(10_000));
   assert.ok(existsSync(join(folderB, "notes.3")));
-  // By version 0.1.0, beside the data folder: the first was killed within initdb.
+  // Left by version 0.1.0 beside the data directory. The first was killed during initdb.
   const binaries = await findBinaries({ account: findOsUser(undefined), binDir });
   const beside = `${folderB}.init`;
   execFileSync("install", ["-d", "-o", String(statSync(elsewhere).uid), beside]);
@@ -241,7 +241,7 @@ test("a mount or symlink at the data directory, and users' files in it, survive 
   assert.equal(ok(await b.rejoin(anew, within(60_000))).how, "seeded");
   check(folderB);
 
-  // The other leads with what it has, while this one writes on alone.
+  // The other member is promoted, while this one keeps writing alone.
   ok(await b.end(within(5000)));
   const writer = await lab.writer("pg-a");
   await writer.write("diverged");

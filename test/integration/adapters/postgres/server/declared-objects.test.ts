@@ -80,7 +80,7 @@ for (const { name, binDir } of await installations())
     );
     await admin.end();
 
-    // A copy finds Holdfast's table wherever it is.
+    // A standby finds Holdfast's table in any database.
     const copy = await lab.open("pg-b", {
       store: { ...lab.store, databases: [{ ...shop, extensions }], roles },
       rolePasswords,

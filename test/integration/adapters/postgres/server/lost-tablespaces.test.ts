@@ -24,7 +24,7 @@ for (const { name, binDir } of await installations())
     const admin = await lab.admin("pg-a");
     await admin.query(`create tablespace fast location '${disk}'`);
     await admin.query("create table hot tablespace fast as select generate_series(1, 1000) as n");
-    // The rows are in the tablespace alone: no WAL that is still to be replayed has them.
+    // The rows are only in the tablespace: no WAL that is still to be replayed has them.
     await admin.query("checkpoint");
     await admin.end();
     ok(await a.end(within(5000)));

@@ -62,7 +62,7 @@ for (const { name, binDir } of await installations()) {
     await until(() => said.some((text) => text.includes("changed outside")) || undefined, 10, within(10_000));
     assert.match(said.join("\n"), /settings of pg-a .* were changed outside it.*synchronous_standby_names/);
 
-    // A freeze that comes first takes effect all the same.
+    // A freeze that comes first still takes effect.
     await admin.query("alter system set synchronous_standby_names = ''");
     ok(await a.freeze(within(5000)));
     assert.equal((await a.inspect(5000)).frozen, true);

@@ -31,7 +31,7 @@ void test("rotating passwords one region at a time locks out no client", {
     );
   };
 
-  // As a server of an older version, which asks its agent for the password.
+  // Like an older server, which gets the password from its agent.
   for (const name of ["pg-a", "pg-b"]) {
     const { dataDir } = lab.member(name);
     const file = join(dataDir, "pg_hba.conf");
@@ -44,7 +44,7 @@ void test("rotating passwords one region at a time locks out no client", {
   await new Promise((wake) => setTimeout(wake, 200));
   await Promise.all([a.close(), b.close()]);
 
-  // The standby's region first. It can be started again, and follows with the password that is in force.
+  // The standby's region goes first. It can restart, and streams with the current password.
   const next = { secrets: { ...renewed, digest: "new" } };
   const standby = await lab.open("pg-b", next);
   const seen = await standby.inspect(2000);
@@ -63,18 +63,18 @@ void test("rotating passwords one region at a time locks out no client", {
   assert.equal(await login("pg-a", secrets.app), "28P01");
   await eventually(primary, ({ outdated }) => outdated === undefined);
 
-  // Away while they changed, it finds out; there all the time, it sees it in its copy.
+  // A standby that was down during the change detects it. One that was running reads it from its own data.
   await standby.end(within(5000));
   ok(await standby.rejoin({ upstream, onProgress }, within(30_000)));
   assert.match(readFileSync(`${lab.member("pg-b").dataDir}.holdfast/pgpass`, "utf8"), /new\\:repl\\\\icator/);
   await eventually(standby, ({ state, streaming }) => state === "standby" && streaming);
 
-  // A second login: what either makes belongs to both, and the settings of the first hold for it.
+  // The second login shares ownership with the first, and inherits its settings.
   const admin = await lab.admin("pg-a");
   await admin.query(
     `alter role app set search_path = 'my shop', public; alter role app in database orders set work_mem = '5MB'`,
   );
-  // Its sessions move with what they logged in with (`edge/sql/handover/login.ts`).
+  // Its sessions move with their original credentials (`edge/sql/handover/login.ts`).
   const verifier = "select rolpassword as it from pg_authid where rolname = 'app'";
   const before = (await admin.query(verifier)).rows;
   await primary.close();

@@ -20,13 +20,13 @@ for (const { name, binDir } of await installations())
           ? true
           : undefined;
       };
-      // On a busy machine, a session takes long to open, and the next look waits for twenty times as long.
+      // On a busy machine a session is slow to open, and the next check then waits twenty times as long.
       await until(isSo, 50, within(40_000));
     };
     await named(undefined);
     const client = await lab.client("pg-a");
     await client.query("begin; create unlogged table carts (n int primary key)");
-    // Its files are there, and nobody else can know its name yet.
+    // Its files exist, but no other session can see its name yet.
     for (const end = performance.now() + 1500; performance.now() < end; ) await named(undefined);
     await client.query("commit");
     await named(["orders.public.carts"]);
