@@ -104,7 +104,7 @@ test("a promotion waits until the gate confirms that reads have stopped, or unti
     () => performance.now(),
   );
   await silent.readers.end("pg-east", 5);
-  assert.ok(since + 990 <= silent.now(), "it waits for as long as anybody may read");
+  assert.ok(since + 990 <= silent.now(), "it waits while any client may still read");
   assert.match(silent.notes.join(), /the gate has not confirmed/);
   const again = silent.now();
   await silent.readers.end("pg-east", 6);

@@ -54,7 +54,7 @@ test("a request or a change of phase, epoch or handover triggers an inspection, 
       revision: 1,
       record: { epoch: 1, phase: "committed", handover: null, ...more } as LeaseRecord,
     }) as const;
-  assert.equal(stirs(lease({})), true, "the first that is heard of it");
+  assert.equal(stirs(lease({})), true, "its first report");
   assert.equal(stirs(lease({ renewal: 2 })), false);
   assert.equal(stirs(lease({ handover: { to: "pg-north", request: "r" } })), true);
   assert.equal(stirs(lease({ phase: "vacant" })), true);

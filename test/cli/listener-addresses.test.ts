@@ -76,7 +76,7 @@ test("a probe location counts as internal once any private address has responded
   assert.equal(await surroundings.isInside(), true);
   answers["10.2.0.8"] = false;
   lookAtAll();
-  assert.equal(await surroundings.isInside(), true, "what answered before has failed since");
+  assert.equal(await surroundings.isInside(), true, "what responded before has failed since");
 });
 
 test("loopback, public addresses and names are not private", () => {

@@ -1,4 +1,4 @@
-/** What every adapter of the port `store` must do: `storeContract(name, newPlace)` registers the cases. */
+/** The contract of the `store` port: `storeContract(name, newPlace)` registers the cases. */
 import assert from "node:assert/strict";
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { suite, test } from "node:test";
@@ -60,7 +60,7 @@ export function storeContract(
     });
 
     withStore(
-      "a record is created only where none stands, and a conflict shows what stands",
+      "a record is created only if it does not exist, and a conflict returns the current one",
       async (store) => {
         const first = await swap(store, "lease/a", 0, "1");
         const second = await store.compareAndSwap("lease/a", 0, "2", deadline());
@@ -76,7 +76,7 @@ export function storeContract(
     );
 
     withStore(
-      "a record is replaced and deleted at its last revision only, and revisions only rise",
+      "a record is replaced or deleted only at its latest revision, and revisions only increase",
       async (store) => {
         const first = await swap(store, "a", 0, "1");
         const other = await swap(store, "b", 0, "1");
@@ -94,36 +94,33 @@ export function storeContract(
       },
     );
 
-    withStore(
-      "a write over one whose outcome is not waited for stands, whichever of the two comes first",
-      async (store) => {
-        for (const order of [0, 1]) {
-          const key = `over-${order}`;
-          const first = await swap(store, key, 0, "1");
-          const renew = () => store.compareAndSwap(key, first, "2", deadline());
-          const over = () => store.compareAndSwap(key, first, "3", deadline(), "2");
-          const outcomes = await Promise.all(order === 0 ? [renew(), over()] : [over(), renew()]);
-          assert.equal(outcomes[1 - order]?.kind, "succeeded", JSON.stringify(outcomes));
-          const standing = await store.get(key, deadline());
-          assert.equal(standing?.value, "3");
-          // A write that matches neither condition must not be overwritten.
-          const late = await store.compareAndSwap(key, first, "4", deadline(), "2");
-          assert.deepEqual(late, { kind: "conflict", current: standing });
-        }
-        assert.deepEqual(await store.compareAndSwap("absent", 7, "1", deadline(), "2"), {
-          kind: "conflict",
-          current: null,
-        });
-      },
-    );
+    withStore("a write that supersedes one in flight wins, whichever arrives first", async (store) => {
+      for (const order of [0, 1]) {
+        const key = `over-${order}`;
+        const first = await swap(store, key, 0, "1");
+        const renew = () => store.compareAndSwap(key, first, "2", deadline());
+        const over = () => store.compareAndSwap(key, first, "3", deadline(), "2");
+        const outcomes = await Promise.all(order === 0 ? [renew(), over()] : [over(), renew()]);
+        assert.equal(outcomes[1 - order]?.kind, "succeeded", JSON.stringify(outcomes));
+        const standing = await store.get(key, deadline());
+        assert.equal(standing?.value, "3");
+        // A write that matches neither condition must not be overwritten.
+        const late = await store.compareAndSwap(key, first, "4", deadline(), "2");
+        assert.deepEqual(late, { kind: "conflict", current: standing });
+      }
+      assert.deepEqual(await store.compareAndSwap("absent", 7, "1", deadline(), "2"), {
+        kind: "conflict",
+        current: null,
+      });
+    });
 
-    withStore("deleting what does not exist succeeds and changes nothing", async (store) => {
+    withStore("deleting a missing record succeeds and changes nothing", async (store) => {
       const first = await swap(store, "a", 0, "1");
       assert.equal(await swap(store, "b", 0, null), first);
       assert.equal((await store.list("", deadline())).revision, first);
     });
 
-    withStore("a list holds what begins with its prefix, in the order of UTF-8 bytes", async (store) => {
+    withStore("a listing has the keys with its prefix, in UTF-8 byte order", async (store) => {
       for (const key of hostileKeys) await swap(store, key, 0, JSON.stringify(key));
       const model = new StoreModel();
       for (const key of hostileKeys) model.compareAndSwap(key, 0, JSON.stringify(key));
@@ -139,7 +136,7 @@ export function storeContract(
         assert.equal((await store.get(key, deadline()))?.value, JSON.stringify(key), JSON.stringify(key));
     });
 
-    withStore("a value of 256 KiB comes back whole, by get, list and watch", async (store) => {
+    withStore("get, list and watch return a value of 256 KiB intact", async (store) => {
       const value = JSON.stringify("é".repeat(storeLimits.valueBytesMax / 2 - 1));
       assert.equal(Buffer.byteLength(value), storeLimits.valueBytesMax);
       using watch = new Reader(store, "", 0);
@@ -151,7 +148,7 @@ export function storeContract(
       assert.deepEqual(watch.model.get("large"), record);
     });
 
-    withStore("what the port does not take is refused, and certainly not written", async (store) => {
+    withStore("invalid input is rejected, and never written", async (store) => {
       const tooLong = "x".repeat(storeLimits.valueBytesMax + 1);
       for (const [key, value] of [
         ["", "1"],
@@ -170,7 +167,7 @@ export function storeContract(
       assert.deepEqual((await store.list("", deadline())).records, []);
     });
 
-    inPlace("what one client does is what the model does, and every watch tells the same", async (place) => {
+    inPlace("one client's operations match the model, and every watch reports the same", async (place) => {
       const [one, two] = [await place.open(), await place.open()];
       // From 0 a watch would begin with a snapshot.
       await swap(one, "first", 0, "1");
@@ -189,7 +186,7 @@ export function storeContract(
       }
     });
 
-    withProcesses("four processes count exactly, one of them killed", async (place) => {
+    withProcesses("four processes increment a counter exactly, although one is killed", async (place) => {
       const times = 60;
       const clients = ["a", "b", "c", "d"].map((name) =>
         startClient(place, { kind: "count", key: "n", name, times }),
@@ -270,24 +267,21 @@ export function storeContract(
         },
       );
 
-    withStore(
-      "a watch from a revision whose history is gone begins with a snapshot",
-      async (store, place) => {
-        const first = await swap(store, "a", 0, "1");
-        const second = await swap(store, "b", 0, "1");
-        await swap(store, "b", second, null);
-        await swap(store, "a", first, "2");
-        await place.compact();
-        using reader = new Reader(store, "", first);
-        const last = (await store.list("", deadline())).revision;
-        await reader.reaches(last);
-        assert.equal(reader.events[0]?.kind, "snapshot");
-        assert.deepEqual(reader.model.list(""), (await store.list("", deadline())).records);
-        const next = await swap(store, "c", 0, "1");
-        await reader.reaches(next);
-        assert.equal(reader.model.get("c")?.revision, next);
-      },
-    );
+    withStore("a watch from a compacted revision begins with a snapshot", async (store, place) => {
+      const first = await swap(store, "a", 0, "1");
+      const second = await swap(store, "b", 0, "1");
+      await swap(store, "b", second, null);
+      await swap(store, "a", first, "2");
+      await place.compact();
+      using reader = new Reader(store, "", first);
+      const last = (await store.list("", deadline())).revision;
+      await reader.reaches(last);
+      assert.equal(reader.events[0]?.kind, "snapshot");
+      assert.deepEqual(reader.model.list(""), (await store.list("", deadline())).records);
+      const next = await swap(store, "c", 0, "1");
+      await reader.reaches(next);
+      assert.equal(reader.model.get("c")?.revision, next);
+    });
 
     withStore("a watch that is not read for a long time misses nothing", async (store) => {
       const first = await swap(store, "a", 0, "0");
@@ -308,7 +302,7 @@ export function storeContract(
       stop.abort();
     });
 
-    withStore("a quiet watch gives a sign of life at least once a second", async (store) => {
+    withStore("an idle watch reports progress at least once a second", async (store) => {
       using reader = new Reader(store, "", 0);
       await reader.sees("progress", 4);
       const gaps = reader.times.slice(1).map((time, index) => time - (reader.times[index] as number));
@@ -317,7 +311,7 @@ export function storeContract(
     });
 
     withStore(
-      "while the store is lost every call ends in time and the event loop runs",
+      "during an outage, every call meets its deadline and the event loop keeps running",
       async (store, place) => {
         const lags: number[] = [];
         // A busy machine may stall this thread once, but a store that blocks on a lock stalls it every time.
@@ -350,7 +344,7 @@ export function storeContract(
       },
     );
 
-    withStore("what is given up before it was begun is never written", async (store, place) => {
+    withStore("a write that is aborted before it starts is never applied", async (store, place) => {
       const aborted = await store.compareAndSwap("a", 0, "1", AbortSignal.abort());
       assert.equal(aborted.kind, "unknown");
       await assert.rejects(store.get("a", AbortSignal.abort()), hasCode("HOLDFAST_STORE_TIMEOUT"));
@@ -368,7 +362,7 @@ export function storeContract(
       }
     });
 
-    withStore("a watch says that the store is lost, and then misses nothing", async (store, place) => {
+    withStore("a watch reports an outage, and then misses nothing", async (store, place) => {
       const first = await swap(store, "a", 0, "0");
       using reader = new Reader(store, "", first);
       await reader.sees("progress", 1);
@@ -388,20 +382,23 @@ export function storeContract(
       assert.equal(reader.events.filter(({ kind }) => kind === "lost").length, 1);
     });
 
-    withStore("a watch ends by its signal, by its reader, and by close", async (store) => {
-      const stop = new AbortController();
-      const bySignal = store.watch("", 0, stop.signal)[Symbol.asyncIterator]();
-      await bySignal.next();
-      const waiting = untilEnd(bySignal);
-      stop.abort();
-      await waiting;
-      for await (const _ of store.watch("", 0, new AbortController().signal)) break;
-      for await (const _ of store.watch("", 0, AbortSignal.abort()))
-        assert.fail("an ended watch told something");
-      const byClose = untilEnd(store.watch("", 0, new AbortController().signal)[Symbol.asyncIterator]());
-      await store.close();
-      await byClose;
-    });
+    withStore(
+      "a watch stops when its signal aborts, its reader returns or the store closes",
+      async (store) => {
+        const stop = new AbortController();
+        const bySignal = store.watch("", 0, stop.signal)[Symbol.asyncIterator]();
+        await bySignal.next();
+        const waiting = untilEnd(bySignal);
+        stop.abort();
+        await waiting;
+        for await (const _ of store.watch("", 0, new AbortController().signal)) break;
+        for await (const _ of store.watch("", 0, AbortSignal.abort()))
+          assert.fail("an ended watch told something");
+        const byClose = untilEnd(store.watch("", 0, new AbortController().signal)[Symbol.asyncIterator]());
+        await store.close();
+        await byClose;
+      },
+    );
 
     withStore("after close, which may be called twice, every call is refused", async (store) => {
       await Promise.all([store.close(), store.close()]);
@@ -411,7 +408,7 @@ export function storeContract(
       for await (const _ of store.watch("", 0, deadline())) assert.fail("a closed store told something");
     });
 
-    withProcesses("a process whose store is closed ends by itself", async (place) => {
+    withProcesses("a process exits by itself once its store is closed", async (place) => {
       await using client = startClient(place, { kind: "open-and-close" });
       assert.equal(await client.exit, 0);
       assert.deepEqual(client.lines, [{ closed: true }]);
@@ -507,7 +504,7 @@ async function settled(store: Store): Promise<void> {
       () => false,
     );
     if (answered) return;
-    assert.ok(performance.now() < endsAt, "the store answers again");
+    assert.ok(performance.now() < endsAt, "the store responds again");
   }
 }
 

@@ -166,7 +166,7 @@ test("the simulator uses only virtual time and seeded randomness", () => {
   assert.deepEqual(found(simulator, nondeterminism), []);
 });
 
-test("every file opens with a sentence that says what it is for", () => {
+test("every file opens with a sentence that states its purpose", () => {
   const mute = code.filter(({ text }) => !/^(#!.*\n\/\/ |\/\*\*(\n \*)? )\S[^\n]{15,}/.test(text));
   assert.deepEqual(
     mute.map(({ file }) => file),
@@ -181,7 +181,7 @@ test("nothing is exported by default, and no type leaves code behind when it is 
   );
 });
 
-test("no file hides what it is for behind a name such as utils", () => {
+test("no file has a vague name such as utils", () => {
   const vague = /(^|[-.])(utils?|helpers?|managers?|impl|misc|common|stuff)([-.]|$)/i;
   assert.deepEqual(
     code.map(({ file }) => file).filter((file) => vague.test(basename(file))),
@@ -277,7 +277,7 @@ test("every link between pages resolves", () => {
   );
 });
 
-test("every source file that a page or a comment names is there", () => {
+test("every source file that a page or a comment names exists", () => {
   const isThere = (name: string) => all.some(({ file }) => file === name || file.endsWith(`/${name}`));
   const gone = all
     .filter(({ file }) => /\.(md|ts)$/.test(file))
@@ -289,7 +289,7 @@ test("every source file that a page or a comment names is there", () => {
   assert.deepEqual(gone, []);
 });
 
-test("the lock file says what to install, not where from", () => {
+test("the lock file names no registry", () => {
   const lock = readFileSync(join(root, "package-lock.json"), "utf8");
   // Workspace packages are resolved by their directory.
   const { packages } = JSON.parse(lock) as {
@@ -309,12 +309,12 @@ test("the lock file says what to install, not where from", () => {
 });
 
 /** While `npm pack` runs, that script has another name (`scripts/build.mjs`), and may be committed with it. */
-test("what is installed from git prepares itself", () => {
+test("an installation from git runs the build", () => {
   const committed = execFileSync("git", ["show", "HEAD:package.json"], { cwd: root, encoding: "utf8" });
   assert.match(committed, /"prepare": /);
 });
 
-test("each of these rules finds what it is for", () => {
+test("each of these rules detects a violation", () => {
   const violation = (from: string, to: string) =>
     whyForbidden({ from, to, isOurs: /^(src|test)\/|^package\.json$/.test(to) });
   for (const [from, to] of [

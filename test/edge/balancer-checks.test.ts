@@ -20,7 +20,7 @@ test("a healthy edge passes load balancer checks on both the client and the admi
       `HEAD ${path} HTTP/1.1\r\nHost: a`,
     ]) {
       using client = openRaw(url, `${asked}\r\nConnection: close\r\n\r\n`);
-      await until(() => client.isClosed, "it is answered");
+      await until(() => client.isClosed, "it gets a response");
       assert.match(client.text, /^HTTP\/1\.[01] 200 /, `${url} ${asked}`);
       assert.equal(client.text.endsWith("\r\n\r\n"), asked.startsWith("HEAD"), "a body only for GET");
     }

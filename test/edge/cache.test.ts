@@ -202,10 +202,10 @@ test("stale-while-revalidate serves the stale response at once, with one backgro
   });
   assert.equal((await run.ask("/")).text, "answer 1");
   for (let n = 0; n < 3; n++) assert.equal((await run.ask("/")).text, "answer 1");
-  await until(() => answerSecond !== null, "it is asked for anew");
+  await until(() => answerSecond !== null, "it is requested again");
   assert.deepEqual(regions, ["west", "west"]);
   answerSecond!();
-  await until(async () => (await run.ask("/")).text === "answer 2", "the new answer is given");
+  await until(async () => (await run.ask("/")).text === "answer 2", "the new response is given");
 });
 
 test("one user's private response is never served to another", async () => {

@@ -93,7 +93,7 @@ test("a request whose region is down is held and fails, even in panic mode, and 
   const balance = { regions: "shared", pick: "latency", overprovisioning: 1.4, panicBelow: 1 } as const;
   await world.apply(2, {}, { balance, affinity: { kind: "header", name: "x-tenant" } });
   // West serves this path to other users, and the edge stores it in the stale cache.
-  await until(async () => (await ask(world.edge.http, "/kept")).region === "west", "west answers", 5000);
+  await until(async () => (await ask(world.edge.http, "/kept")).region === "west", "west responds", 5000);
   await world.central[Symbol.asyncDispose]();
   const seen = world.atWest.length;
   for (let n = 0; n < 5; n++) {

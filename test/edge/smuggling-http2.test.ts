@@ -128,7 +128,7 @@ test(`each of ${corpus.length} ambiguous HTTP/2 header blocks is refused, or arr
   {
     await using frames = await openFrames(edge);
     frames.write(frames.headers(1, { end: true, fields: plainGet }));
-    await until(() => frames.statuses.length > 0, "an answer");
+    await until(() => frames.statuses.length > 0, "a response");
     plain = heard[0]?.raw ?? "";
     assert.match(plain, /^GET \/x HTTP\/1\.1\r\nhost: a\r\n/);
   }
@@ -148,7 +148,7 @@ test(`each of ${corpus.length} ambiguous HTTP/2 header blocks is refused, or arr
         assert.equal(heard.length, 1, `the origin heard ${JSON.stringify(heard)}`);
         return;
       }
-      await until(() => frames.statuses.length > 0, "an answer");
+      await until(() => frames.statuses.length > 0, "a response");
       assert.equal(frames.statuses[0], "200");
       assert.equal(heard.length, 1);
       const { raw } = heard[0]!;
@@ -186,7 +186,7 @@ test("a request that is reset in mid-body never arrives as a complete one", asyn
     );
   }
   frames.write(frames.headers(9, { end: true }));
-  await until(() => frames.statuses.length === 1, "the request after them is answered");
+  await until(() => frames.statuses.length === 1, "the request after them gets a response");
   assert.deepEqual(
     origin.heard.map(({ raw }) => raw.slice(0, 5)),
     ["GET /"],

@@ -119,7 +119,7 @@ test("valid pipelined requests get their responses in order", async () => {
     (_, n) => `POST /${n} HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx`,
   );
   socket.write(rows.join(""));
-  await until(() => text.includes("answer to /49"), "the last is answered");
+  await until(() => text.includes("answer to /49"), "the last gets a response");
   socket.destroy();
   assert.deepEqual(
     seen,

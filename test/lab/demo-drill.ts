@@ -19,7 +19,7 @@ export async function assertDrill(fault: string, more: readonly string[] = []): 
   const { chronicle, requests, orders, writers, epoch, rejoin, failback } = report;
   assert.deepEqual([code, report.objectivesMet, requests.safeFailed], [0, true, 0], told);
   assert.ok(0 < orders.acknowledged && orders.acknowledged <= requests.total);
-  assert.ok(0 < requests.held, "writes that came while nobody led were held");
+  assert.ok(0 < requests.held, "writes that arrived without a primary were held");
   assert.ok(0 < requests.longestWaitMs && 0 <= requests.unsafeFailed && 0 < report.writeGapMs);
   assert.equal(writers.overlapUnexplainedMs, 0);
   const marks = ["t0", "t1", "t2", "t3", "t4", "t5", "t6", "t7", "t8"] as const;

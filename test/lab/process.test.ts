@@ -64,7 +64,7 @@ test("the compile cache is not used from a directory that others can write to", 
   const own = join(folder, "own");
   try {
     assert.equal(isOwnDirectory(own), true, "it is made");
-    assert.equal(isOwnDirectory(own), true, "it is there");
+    assert.equal(isOwnDirectory(own), true, "it exists");
     symlinkSync(own, join(folder, "link"));
     assert.equal(isOwnDirectory(join(folder, "link")), false);
     chmodSync(own, 0o777);

@@ -85,7 +85,7 @@ test("a fault without a change of primary is judged by what clients saw", () => 
   const still = { chronicle: {}, epoch: { before: 3, after: 3 } };
   assert.equal(metOf(still).recovery, true);
   assert.equal(metOf({ ...still, rtoMs: 1_900 }).recovery, false);
-  assert.equal(metOf({ chronicle: {} }).recovery, false, "the epoch changed: somebody moved");
+  assert.equal(metOf({ chronicle: {} }).recovery, false, "the epoch changed, so the primary moved");
 });
 
 test("a request that failed in the planned failback is reported, but does not affect the fault's verdict", () => {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { hasFailed, noOutcome, sumOf } from "./outcome.ts";
 
-test("what a file leaves behind makes its run a failure, and is counted", () => {
+test("a file's leftovers fail its run, and are counted", () => {
   const passed = noOutcome();
   passed.counts.tests = 3;
   passed.counts.passed = 3;

@@ -208,7 +208,7 @@ test("the event stream delivers events, detects disconnects, and does not block 
   one.on("data", (chunk) => {
     heard += chunk;
   });
-  await until(() => heard.includes(`event: status\ndata: {"epoch":7}\nid: 1\n\n`), "the event was heard");
+  await until(() => heard.includes(`event: status\ndata: {"epoch":7}\nid: 1\n\n`), "the event was received");
   const two = await listen(port);
   two.resume();
   two.on("error", () => {});

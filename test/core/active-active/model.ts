@@ -116,7 +116,7 @@ export class Model {
     const newest = this.#writes.reduce<Write | null>((a, b) => (a && b.version < a.version ? a : b), null);
     assert.equal(row === null, newest === null);
     if (row === null || newest === null) return;
-    assert.equal(row.isGone, newest.isRemoval, "it is there, or not, against the last write");
+    assert.equal(row.isGone, newest.isRemoval, "its existence contradicts the last write");
     for (const column of columnsOf(this.#rule))
       if (!row.isGone) assert.equal(row.values[column], this.#endOf(column), `column ${column}`);
     this.#judgeLost(row);

@@ -65,7 +65,7 @@ test("AXFR starts and finishes with the SOA, and IXFR transforms the old zone in
     ...difference.slice(middle, -1),
   ];
   assert.deepEqual(made.sort(), after.slice(0, -1).sort());
-  assert.ok(gone.size < before.length - 1, "what stays is not told");
+  assert.ok(gone.size < before.length - 1, "an unchanged state is not reported");
 });
 
 test("IXFR returns only the SOA for the current serial, and the whole zone for a forgotten one", () => {

@@ -187,7 +187,7 @@ test("commits stop waiting for the last standbys as soon as an operator excludes
   };
   const run = follow(agent, whole);
   run.carryOut([...drain("central", { led: [] }), ...drain("east", { led: [] })]);
-  assert.equal(run.waitsFor()?.acknowledgements, 1, "nobody has confirmed it");
+  assert.equal(run.waitsFor()?.acknowledgements, 1, "it is not confirmed");
   run.carryOut([...drain("central", { led: [], alone: true }), ...drain("east", { led: [], alone: true })]);
   assert.deepEqual(run.waitsFor(), { acknowledgements: 0, standbys: [] });
 });

@@ -134,7 +134,7 @@ test("an unconfirmed write's voters count until a write is confirmed, however ma
   }
   assert.equal(without, 20);
   untilAsked();
-  assert.equal(promise("central"), false, "the other three of five may have let somebody else claim");
+  assert.equal(promise("central"), false, "the other three of five may have let another member claim");
   assert.equal(promise("east"), true);
   answered(renew());
   untilAsked();

@@ -92,7 +92,7 @@ test("a scheduled drill moves each primary away and back, and records the longes
     steps.map(({ act }) => (act.kind === "failback" ? `back to ${act.toRegion}` : act.kind)),
     ["switchover", "wait", "back to central", "wait"],
   );
-  assert.equal(expandPlan({ ...facts, topology }, drillPlanName), null, "nobody wants it");
+  assert.equal(expandPlan({ ...facts, topology }, drillPlanName), null, "it is not wanted");
   const done = { state: "done", by: "west/1", tries: 1, at: now, endedAt: now + 900, because: "" } as const;
   const run: Run = {
     schema: 1,

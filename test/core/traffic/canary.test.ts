@@ -82,7 +82,7 @@ test("at 100 % the new version serves all requests, and without the order the ol
   );
   const back = compile({ topology: two, previous: table });
   assert.deepEqual(sharesOf(back), { west: 1000 });
-  assert.deepEqual(sharesOf(tableWith([trial(50, "3")])), { west: 1000 }, "nobody runs that version");
+  assert.deepEqual(sharesOf(tableWith([trial(50, "3")])), { west: 1000 }, "no agent runs that version");
 });
 
 test("an unproven version gets no requests while another region is lost or drained", () => {

@@ -97,20 +97,20 @@ test("PACE-1, PACE-2: requests are long polls if they are overtaken, or many wai
   news.inFlight = 7;
   assert.equal(news.detectLongPoll(1000, all, true), false, "seven may stand in a queue of others");
   all.record(inTurn(1600, 1601));
-  assert.equal(news.detectLongPoll(1000, all, true), true, "a page that came later was answered");
+  assert.equal(news.detectLongPoll(1000, all, true), true, "a later page request got its response");
   assert.equal(news.isLongPoll, false, "one says nothing of the next");
   news.inFlight = 8;
   assert.equal(news.detectLongPoll(1200, all, false), false, "the service may be gone, or just starting");
   assert.equal(news.detectLongPoll(1200, all, true), true);
   assert.equal(news.isLongPoll, true);
   for (let now = 2000; now < 2010; now++) news.record(inTurn(now, now + 1));
-  assert.equal(news.isLongPoll, false, "now they are answered at once");
+  assert.equal(news.isLongPoll, false, "now they get a response at once");
 });
 
 test("PACE-3: a fast service that stops responding counts as hung until its next response", () => {
   const all = new ResponseTracker();
   for (let now = 0; now < 100; now++) all.record(inTurn(now, now + 1));
-  assert.equal(all.isStuck(100, 8), false, "one was answered since");
+  assert.equal(all.isStuck(100, 8), false, "one has had a response since");
   const pages = new ResponseTracker();
   pages.inFlight = 8;
   assert.equal(all.isStuck(101, 7), false, "others may wait on purpose");

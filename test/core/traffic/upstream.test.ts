@@ -130,7 +130,7 @@ test("an upstream's cost rises at once with a slow response or requests in fligh
   const fast = afterLatency(unknownLatency, 10, 0);
   const slow = afterLatency(fast, 500, 1);
   assert.equal(slow.ms, 500);
-  assert.ok(afterLatency(slow, 10, 2).ms > 490, "one fast answer does not make up for it");
+  assert.ok(afterLatency(slow, 10, 2).ms > 490, "one fast response does not make up for it");
   assert.ok(costOf(slow, 0, 60_000) < costOf(fast, 0, 1000), "after a minute it is tried again");
   assert.ok(costOf(fast, 3, 0) > 3 * costOf(fast, 0, 0));
   assert.ok(costOf(unknownLatency, 0, 0) < costOf(unknownLatency, 1, 0));

@@ -40,7 +40,7 @@ export async function startAuthority(
     stdio: "ignore",
     env: { ...process.env, HOME: here, XDG_DATA_HOME: here, XDG_CONFIG_HOME: here },
   });
-  await until(answers, "the authority answers");
+  await until(answers, "the CA responds");
   const authorityFile = join(here, "pki/authorities/local/root.crt");
   await until(() => existsSync(authorityFile), "the authority has a root certificate");
   const end = () => ended(child);

@@ -50,7 +50,7 @@ test("the next session connects while PostgreSQL waits for a remote client", (t)
   pass(95);
   assert.deepEqual(inside, [0]);
   pass(1);
-  assert.deepEqual(inside, [0, 1], "its own answers make no turn longer");
+  assert.deepEqual(inside, [0, 1], "its own responses make no turn longer");
   entry.awaitsClient(entrants[1]!);
   pass(5);
   assert.deepEqual(inside, [0, 1, 2]);

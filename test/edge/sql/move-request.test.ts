@@ -13,7 +13,7 @@ test("requests after an accepted move request are not executed here, even if the
   await using gate = await startQueriedGate();
   using client = await gate.connect();
   assert.equal(await gate.side.drain(5000), 0);
-  await until(() => client.received().includes(isTold), "its edge is told");
+  await until(() => client.received().includes(isTold), "its edge is notified");
   // It was in flight when the move request arrived, so the edge sends it again in the next session.
   client.socket.write(query("insert"));
   await until(() => client.socket.bytesWritten > 0 && client.socket.writableLength === 0, "it went out");
@@ -69,7 +69,7 @@ test("asynchronous messages during a state query are forwarded whole, before the
   await new Promise((resolve) => setTimeout(resolve, 50));
   socket.write(second.subarray(9));
   assert.equal(await drained, 0);
-  await until(() => client.received().includes(isTold), "its edge is told");
+  await until(() => client.received().includes(isTold), "its edge is notified");
   const said = client.received();
   const order = [said.indexOf("first"), said.indexOf("second"), said.indexOf(isTold)];
   assert.deepEqual(
@@ -91,7 +91,7 @@ test("a session that receives a notification during a drain is still queried", a
   const [socket = assert.fail()] = gate.postgres.sockets;
   socket.write(Buffer.concat([message("C", "SELECT 1\0"), message("Z", "I"), news]));
   assert.equal(await drained, 0);
-  await until(() => client.received().includes(isTold), "its edge is told");
+  await until(() => client.received().includes(isTold), "its edge is notified");
 });
 
 test("a session moves after a large parameter, with the setting that followed it", async () => {
@@ -114,9 +114,9 @@ test("a session moves after a large parameter, with the setting that followed it
   socket.write(
     Buffer.concat([message("1"), message("2"), done("INSERT 0 1"), ready("I"), done("SET"), ready("I")]),
   );
-  await until(() => client.received().includes("SET"), "it is answered");
+  await until(() => client.received().includes("SET"), "it gets a response");
   assert.equal(await gate.side.drain(5000), 0);
-  await until(() => client.received().includes(isTold), "its edge is told");
+  await until(() => client.received().includes(isTold), "its edge is notified");
   assert.match(gate.asked.at(-1) ?? "", /app\.tenant/);
 });
 

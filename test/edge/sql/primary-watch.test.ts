@@ -151,5 +151,5 @@ test("a gate that has just responded is not probed again for each reported failu
   current = named(await gateThat(t, () => undefined));
   watch.tableChanged();
   watch.reportFailing(orders);
-  assert.equal(watch.isFailing(orders), true, "the next writer has not answered anybody");
+  assert.equal(watch.isFailing(orders), true, "the next primary has not responded to any client");
 });

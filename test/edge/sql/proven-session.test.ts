@@ -60,7 +60,7 @@ async function beginProof(t: TestContext) {
 
   session.cancelRequested();
   await says(postgres, done("INSERT 0 1"), ready("I"));
-  assert.match(asked, /client_min_messages/, "its answer is to be proven");
+  assert.match(asked, /client_min_messages/, "its response must be proven");
   const answer = (...messages: readonly Buffer[]) => says(postgres, ...messages, ready("I"));
   await answer(value);
   assert.match(asked, /pg_proc/, "the gate reads the catalog");

@@ -157,10 +157,10 @@ test("a client that finds no primary gets an error, also after an encryption req
   const port = edge.tcp["orders-db"]?.port ?? 0;
   using plain = startWireClient(port);
   using asking = startWireClient(port, sslRequest);
-  await until(() => plain.isClosed && asking.received() === "N", "both are answered");
+  await until(() => plain.isClosed && asking.received() === "N", "both get a response");
   assert.equal(lastError(plain)?.[1], "57P03");
   asking.socket.write(startup());
-  await until(() => asking.isClosed, "it is told as well");
+  await until(() => asking.isClosed, "it is reported too");
   assert.equal(lastError(asking)?.[1], "57P03");
 });
 

@@ -16,7 +16,7 @@ test("a statement right after SET holdfast.after waits for the standby", async (
   await until(() => postgres.queries.length === 1, "the position arrives");
   const [{ socket } = assert.fail()] = postgres.queries;
   socket.write(Buffer.concat([done("SET"), ready("I")]));
-  await until(() => client.received().includes("SET"), "its answer");
+  await until(() => client.received().includes("SET"), "its response");
   client.socket.write(query("select 1"));
   await until(() => asked.some((sql) => sql.includes("pg_last_wal_replay_lsn")), "the standby is asked");
   assert.equal(postgres.queries.length, 1, "the next statement went before the question");
@@ -34,7 +34,7 @@ test("a statement in the same chunk as SET holdfast.after waits for the standby"
     await until(() => postgres.queries.length === 2, "the position arrives");
     const [{ socket } = assert.fail()] = postgres.queries;
     socket.write(Buffer.concat([done("SELECT 1"), ready("I")]));
-    await until(() => client.received().includes("SELECT"), "the first answer");
+    await until(() => client.received().includes("SELECT"), "the first response");
     assert.equal(postgres.queries.length, 2, "the next one went before the question");
     socket.write(Buffer.concat([done("SET"), ready("I")]));
     await until(() => asked.some((sql) => sql.includes("pg_last_wal_replay_lsn")), "the standby is asked");
@@ -62,7 +62,7 @@ test("a client receives its last response before the error that closes its sessi
   client.socket.write(query("select 1"));
   await until(() => gate.postgres.queries.length === 1, "it arrives");
   gate.postgres.queries[0]?.socket.write(Buffer.concat([done("SELECT 1"), ready("I")]));
-  await until(() => client.received().includes("SELECT"), "it is answered");
+  await until(() => client.received().includes("SELECT"), "it gets a response");
   gate.order("closed");
   await until(() => client.isClosed, "it ends");
   assert.match(client.received(), /57P03/);
@@ -74,10 +74,10 @@ test("a drain waits until the client has its last response and the edge has the 
   client.socket.write(query("select 1"));
   await until(() => gate.postgres.queries.length === 1, "it arrives");
   gate.postgres.queries[0]?.socket.write(Buffer.concat([done("SELECT 1"), ready("I")]));
-  await until(() => client.received().includes("SELECT"), "it is answered");
+  await until(() => client.received().includes("SELECT"), "it gets a response");
   assert.equal(await gate.side.drain(5000), 0);
   gate.order("closed");
-  await until(() => client.received().includes('"isPlanned":true'), "its edge is told");
+  await until(() => client.received().includes('"isPlanned":true'), "its edge is notified");
 });
 
 test("SESSION-10: the first statement of a moved session waits for the catalog, and no state query runs meanwhile", async () => {

@@ -44,7 +44,11 @@ test("an agent that was never primary knows which region was lost, and when", ()
   world.lastRenewalSeenAt = world.now;
   assert.deepEqual(world.look({ member: "pg-central", epoch: 5 }), [loss], "the same loss");
   assert.equal(world.look({ member: "pg-central", epoch: 6 }).length, 1, "it has only started again");
-  assert.equal(world.look({ member: "pg-west", epoch: 7, asked: true }).length, 1, "a person wanted it");
+  assert.equal(
+    world.look({ member: "pg-west", epoch: 7, asked: true }).length,
+    1,
+    "an operator requested it",
+  );
   assert.equal(world.look({ member: "pg-east", epoch: 8 }).length, 2);
 });
 

@@ -134,7 +134,11 @@ test("no agent is presumed dead between two heartbeats, or while the control sto
   world.isStoreLost = true;
   assert.equal(await questionAfter(20_000), undefined);
   world.isStoreLost = false;
-  assert.equal(await questionAfter(300), undefined, "the store is back, and the others are heard next");
+  assert.equal(
+    await questionAfter(300),
+    undefined,
+    "the store is back, and the others' heartbeats come next",
+  );
   assert.equal(await questionAfter(30_000), "unknown");
 });
 
@@ -328,7 +332,7 @@ test("a step's outcome is published even if its agent's disk hangs", async () =>
   const central = world.agent("central");
   await central.start("a", { plan: "leave west", by: "lead", why: "" }, soon());
   await central.look();
-  await eventually("it is told", 10_000, async () => {
+  await eventually("it is reported", 10_000, async () => {
     await central.look();
     return central.all()[0]?.progress.stop?.state === "done";
   });

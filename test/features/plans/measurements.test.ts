@@ -119,7 +119,7 @@ test("a synthetic check that writes is retried until it passes, and then not aga
   world.now += 1000;
   world.measurements.whyNot(condition, 0);
   await new Promise((resolve) => setImmediate(resolve));
-  assert.equal(world.journeys, 5, "the next step wants to know it anew");
+  assert.equal(world.journeys, 5, "the next step checks it again");
 });
 
 test("customers are served only if synthetic checks pass, and edge requests are neither failing nor slow", async () => {

@@ -81,7 +81,7 @@ test("a canary needs a region that runs the version, agents that support it, and
   const order = { number: 1, percent: 100, by: "lead", why: "", at: 1, forMs: 0, ended: null, version: "2" };
   const record: DrainRecord = { schema: 1, region: first, service: name, order, before: [] };
   const drains = { [`${first}/${name}`]: { record, revision: 1 } };
-  assert.equal(refusal("2", { drains }), undefined, "it may be taken back in steps");
+  assert.equal(refusal("2", { drains }), undefined, "it may be rolled back in steps");
   assert.match(
     String(refusal("3", { drains })),
     /all requests to .* go to version 2.*first make 2 the first endpoint/,

@@ -31,7 +31,7 @@ for (const name of benches)
     const refused = bench(name, "--nonsense");
     assert.equal(refused.status, 2, refused.stderr);
     assert.match(refused.stderr, /--nonsense[\s\S]*--help/);
-    assert.doesNotMatch(refused.stderr, / at /, "a stack is nothing to whoever mistyped a flag");
+    assert.doesNotMatch(refused.stderr, / at /, "a mistyped flag prints no stack trace");
   });
 
 test("an invalid number or a missing file is reported with its flag", () => {

@@ -141,7 +141,11 @@ test("a join that is killed at any step is completed by the next one", {
     existsSync(etcdFile) && /^ETCD_INITIAL_CLUSTER=north=[^,\n]+$/m.test(readFileSync(etcdFile, "utf8"));
 
   try {
-    await until(async () => (await probeListener(address, "tcp", 1000)).ok, "it answers guests", 20_000);
+    await until(
+      async () => (await probeListener(address, "tcp", 1000)).ok,
+      "it responds to joining hosts",
+      20_000,
+    );
     for (const step of steps) {
       await joinUntil(step);
       assert.ok(isBound() || !(await hasVote()), `killed at "${step}", etcd could start without its data`);

@@ -57,7 +57,7 @@ spec: { region: far, http: "127.0.0.1:${farHttp}", admin: "127.0.0.1:${farAdmin}
     });
   try {
     start("west", "agent");
-    await until(async () => (await run("status")).stdout.includes("far"), "the agent answers", 60_000);
+    await until(async () => (await run("status")).stdout.includes("far"), "the agent responds", 60_000);
     start("far", "edge", "run");
     await until(serves, "the edge serves", 60_000);
     assert.match((await run("status")).stdout, /- far +\w+ +no agent, no vote/);

@@ -45,7 +45,7 @@ test("the applied topology stays in force until an operator changes the file", (
   assert.deepEqual(started(), ["balanced", 3, null], "a file that cannot be used replaces nothing");
   storeAppliedTopology(folder, file, { topology, text: applied, number: 3, overrides: null });
   writeFileSync(file, file1);
-  assert.deepEqual(started(), ["balanced", 3, null], "it is mended, and as it was");
+  assert.deepEqual(started(), ["balanced", 3, null], "it is repaired, and unchanged");
   writeFileSync(file, file2);
   const changed = effectiveTopology(file, folder);
   assert.ok(changed);

@@ -93,7 +93,7 @@ test("a login's session is exposed to no script, URL or log, and actions carry t
   context.on("request", (request) => addresses.push(request.url()));
   const page = await logIn(context, "sre@example.com");
   await page.getByText("sre@example.com").waitFor();
-  assert.equal(page.url(), `${url}/console/#/services`, "it goes on where it was");
+  assert.equal(page.url(), `${url}/console/#/services`, "it continues where it was");
 
   const session = (await context.cookies(url)).find(({ name }) => name.startsWith("holdfast-session"));
   assert.deepEqual([session?.httpOnly, session?.sameSite], [true, "Strict"]);

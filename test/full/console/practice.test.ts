@@ -48,7 +48,7 @@ test("with one region lost and another hung, an operator approves the failover a
   await page.goto(await says(/console +(http\S+)/, 180_000));
   await page.getByRole("heading", { name: /Customers are served|Health checks pass/ }).waitFor();
   await says(/but cannot order/, 120_000);
-  assert.doesNotMatch(said, /fire|gone for good/, "the cause is not told");
+  assert.doesNotMatch(said, /fire|gone for good/, "the cause is not reported");
   practice.stdin.write("2\n");
   await says(/(a fire)/, 10_000);
   await page

@@ -77,7 +77,7 @@ for (const processes of [1, 2])
       [false, false, false],
     );
     before.socket.write(query("select 1"));
-    await until(() => one.queries.length === 1, "the session that came by the closed port goes on");
+    await until(() => one.queries.length === 1, "the session from the closed port continues");
 
     write({ ...first, tcp: { "billing-db": orders, "orders-db": billing } });
     await until(() => isServedBy(orders, "two"), "a port goes over to another data store");
@@ -105,14 +105,14 @@ for (const processes of [1, 2])
     write({ ...first, tcp: {}, cache: "yes" } as unknown as EdgeConfig);
     await until(
       isTold(/edge\.json is not valid: cache: .*; the edge keeps its current configuration/),
-      "it is told",
+      "it is reported",
     );
     assert.equal(await isOpen(orders), true);
 
     const taken = createServer().listen(billing.port, billing.host);
     await once(taken, "listening");
     write({ ...first, tcp: { "orders-db": orders, "billing-db": billing }, webSocketsMax: 7 });
-    await until(isTold(/cannot listen on .* for data store billing-db: another process/), "it is told");
+    await until(isTold(/cannot listen on .* for data store billing-db: another process/), "it is reported");
     assert.deepEqual((await viewOf(edge)).needsRestart, ["webSocketsMax"]);
     if (processes === 2) {
       // Its replacement can start, and opens the port like the others.

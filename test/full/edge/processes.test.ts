@@ -101,7 +101,7 @@ test("several workers serve one address, and their metrics and state are aggrega
     new RegExp(`^holdfast_edge_request_seconds_count\\{.*\\} ${asked}$`, "m"),
   );
   assert.equal((await pidsOf(edge)).length, 3);
-  assert.ok(!(await pidsOf(edge)).includes(edge.child.pid as number), "the first serves nobody");
+  assert.ok(!(await pidsOf(edge)).includes(edge.child.pid as number), "the first serves no client");
   const { upstreams, table: mark } = await edge.state();
   assert.equal((upstreams as readonly unknown[]).length, 1);
   assert.equal((mark as { generation: number }).generation, 1);
@@ -421,7 +421,7 @@ test("after an upgrade of the package no process of the new version joins those 
   end(first);
   t.mock.timers.tick(100);
   newer.emit("message", { kind: "up", version: "99.0.0" });
-  assert.deepEqual([killed, ending.mock.callCount()], [[3], 0], "the other one goes on");
+  assert.deepEqual([killed, ending.mock.callCount()], [[3], 0], "the other one continues");
   end(newer);
   assert.match(
     String(told.at(-1)),
@@ -430,7 +430,7 @@ test("after an upgrade of the package no process of the new version joins those 
   end(second);
   t.mock.timers.tick(200);
   newest.emit("message", { kind: "up", version: "99.0.0" });
-  assert.deepEqual(ending.mock.calls[0]?.arguments, [process.pid, "SIGTERM"], "nobody serves any more");
+  assert.deepEqual(ending.mock.calls[0]?.arguments, [process.pid, "SIGTERM"], "no region serves any more");
   const closed = workers.close();
   end(newest);
   await closed;
@@ -512,7 +512,7 @@ test("workers exit when the main process is killed, and another edge can bind th
   await edge[Symbol.asyncDispose]();
   await until(() => !pids.some(isAlive), "all ended", 1000);
   await using next = await start(place.path, { http });
-  assert.equal((await get(next)).generation, 5, "from disk, before anybody came");
+  assert.equal((await get(next)).generation, 5, "it is read from disk, before any request");
 });
 
 test("an edge whose address is in use reports it, and leaves no process behind", async () => {

@@ -25,7 +25,7 @@ before(async () => {
   postgres = await startPostgres();
   await postgres.beginEpoch(7, "pg-west");
   service = await startService({ REGION: "west", DATABASE_URL: postgres.url });
-  await until("the tables are there", async () => (await service.get("/readyz")).status === 200);
+  await until("the tables exist", async () => (await service.get("/readyz")).status === 200);
 });
 
 after(async () => {
@@ -139,7 +139,7 @@ test("a session that opens too late for one query serves the next, without a sec
       because: "no session: none was free within 50 ms",
     });
     writer.resolve();
-    await until("it is answered", async () => (await database.ask(query)).kind === "rows");
+    await until("it gets a response", async () => (await database.ask(query)).kind === "rows");
     assert.equal(asked, 1);
   } finally {
     writer.resolve();
@@ -288,7 +288,7 @@ test("a cancelled wait for a standby is never a success, although PostgreSQL rep
       answered = true;
     });
     last = { key, answer };
-    await until("it waits or is answered", async () => {
+    await until("it waits or gets a response", async () => {
       const rows = await postgres.sql(
         "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND application_name = 'orders@patient'",
       );
@@ -384,7 +384,7 @@ test("kill -9 under load loses no acknowledged order, duplicates no retried one,
   await postgres.kill();
   const beforeRestart = acknowledged.size;
   await until("failures are seen", async () => unanswered.size > 12);
-  assert.equal((await service.get("/healthz")).status, 200, "the process is well without its database");
+  assert.equal((await service.get("/healthz")).status, 200, "the process is healthy without its database");
   assert.equal((await service.get("/readyz")).status, 503);
   await postgres.start();
   await until("orders flow again", async () => acknowledged.size > beforeRestart + 100);

@@ -101,7 +101,7 @@ before(
     start("west");
     await eventually("there are secrets", 60_000, () => existsSync(join(root, "secrets", "token")));
     for (const region of names.slice(1)) start(region);
-    await eventually("west leads, and central could take over", 240_000, async () => {
+    await eventually("west is primary, and central could take over", 240_000, async () => {
       const [store] = (await status())?.dataStores ?? [];
       return store?.primary?.region === "west" && store.takeover?.region === "central";
     });

@@ -128,7 +128,7 @@ async function carryOut(
     }
     return run?.ended != null;
   }).catch((error: Error) => assert.fail(`${error.message}: ${JSON.stringify(last, null, 1)}`));
-  assert.deepEqual([...left], [], "these steps were over before anybody saw them");
+  assert.deepEqual([...left], [], "these steps finished before they were observed");
   return last as RunView;
 }
 
@@ -338,7 +338,7 @@ test("a 10 % canary is rolled back if 5 % of its requests fail or too few arrive
   t.diagnostic(`taken back after ${versions.failed} failures of ${versions.asked} requests`);
   const before = versions.asked;
   await new Promise((resolve) => setTimeout(resolve, 500));
-  assert.equal(versions.asked, before, "nobody gets it any more");
+  assert.equal(versions.asked, before, "no client gets it any more");
 
   versions.failEvery = Number.POSITIVE_INFINITY;
   const unseen = await carryOut(["deploy-unseen", "eu-west"], [], []);
@@ -372,7 +372,7 @@ test("when a region dies during a bake, the canary gets no requests and the run 
   await eventually("the bake waits", 60_000, bakeIs("ready"));
   const { asked } = versions;
   assert.match((await command("status")).stdout, /routed to version 2 \(paused until all regions serve\)/);
-  await eventually("eu-north is back, and the trial goes on", 120_000, () => versions.asked > asked);
+  await eventually("eu-north is back, and the trial continues", 120_000, () => versions.asked > asked);
   await eventually("the bake begins again", 60_000, bakeIs("ordered"));
   await done("plan", "answer", id, "stop", "--reason", "seen enough");
   await done("undrain", "eu-west", "--service", "orders");

@@ -175,7 +175,7 @@ test("an edge in a region without an agent also reports its newer table, althoug
     const runtime = timedRuntime({}, stopping.signal);
     neighboursRound(parts, 10, (event) => told.push(event), runtime);
     const isTold = async () => told.some((event) => event.kind === "table-applied" && event.generation === 7);
-    await until(isTold, "the machine hears of table 7", 5000);
+    await until(isTold, "the machine learns of table 7", 5000);
     stopping.abort();
     await runtime.ended;
   } finally {

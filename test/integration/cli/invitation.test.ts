@@ -73,7 +73,7 @@ before(async () => {
   );
   const first = invite();
   const answers = () => callInviter(first, { guest, step: "look" }).then(Boolean, () => false);
-  await until(answers, "the host answers those whom it invited", 20_000);
+  await until(answers, "the host responds to the hosts that it invited", 20_000);
 });
 after(() => {
   end();

@@ -195,7 +195,7 @@ test("a bulkhead limits requests, connections and the queue, and overflow goes t
   await apply(edge, 2, targets, { bulkhead: { connections: 3, pending: 0, requests: 99 } }, patient);
   hang();
   await until(() => waiting === 3, "three connections are taken");
-  assert.equal(await elsewhere(), "central", "nobody waits for a fourth");
+  assert.equal(await elsewhere(), "central", "nothing waits for a fourth");
   end.abort();
 });
 
@@ -275,7 +275,7 @@ test("in a drained region connections close with their next response, or at the 
   await apply(edge, 2, targets, {}, { ...patient, ...drained });
   const last = await get(edge.http, agent.agent);
   assert.deepEqual([last.connection, last.region], ["close", "central"]);
-  assert.equal((await get(edge.http, agent.agent)).connection, "keep-alive", "who comes anew may stay");
+  assert.equal((await get(edge.http, agent.agent)).connection, "keep-alive", "a new client may stay");
   // The drain's deadline aborted its attempt, which was safe to retry.
   assert.equal((await underWay).headers.get("x-holdfast-region"), "central");
 });
@@ -300,12 +300,12 @@ for (const [what, isEnding] of [
     const targets = [target("west", west.port)];
     await apply(edge, 1, targets, {});
     using client = openRaw(edge.http, "GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-    await until(() => client.text.includes("first"), "its answer has begun");
+    await until(() => client.text.includes("first"), "its response has begun");
     const draining = { regions: { west: "draining", central: "active", east: "standby" } } as const;
     const ended = isEnding ? stack.disposeAsync() : null;
     if (!isEnding) await apply(edge, 2, targets, {}, draining);
     end!();
-    await until(() => client.text.endsWith("0\r\n\r\n"), "its answer ends");
+    await until(() => client.text.endsWith("0\r\n\r\n"), "its response finishes");
     assert.doesNotMatch(client.text, /connection: close/);
     client.socket.write("GET /next HTTP/1.1\r\nHost: a\r\n\r\n");
     await until(() => client.isClosed, "it is asked to leave");

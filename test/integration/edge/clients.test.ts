@@ -19,7 +19,7 @@ test("a client times out if it sends nothing, partial headers, a partial body or
   using halfHead = openRaw(it.edge.http, "GET / HTTP/1.1\r\nHost: a\r\n");
   using halfBody = openRaw(it.edge.http, "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 10\r\n\r\nhalf");
   using idle = openRaw(it.edge.http, "GET / HTTP/1.1\r\nHost: a\r\n\r\n");
-  await until(() => idle.text.includes("ok"), "the idle one is answered first");
+  await until(() => idle.text.includes("ok"), "the idle one gets its response first");
   const all = [silent, halfHead, halfBody, idle];
   await until(() => all.every(({ isClosed }) => isClosed), "all are ended", 3000);
 });
@@ -90,7 +90,7 @@ test("a client's disconnect is detected even after a pipelined request", async (
   using client = openRaw(it.edge.http, request);
   await until(() => seen.isAsked, "the service is asked");
   client.socket.write(request, () => client.socket.destroySoon());
-  await until(() => seen.isGone, "the service sees that nobody waits", 5000);
+  await until(() => seen.isGone, "the service sees that the client has left", 5000);
 });
 
 test("a held request leaves the queue when its client disconnects", async () => {
@@ -136,7 +136,7 @@ test("a truncated close-delimited response does not look complete to the client"
     return seen;
   };
   const whole = ask("/whole");
-  await until(() => whole.client.isClosed, "it is answered");
+  await until(() => whole.client.isClosed, "it gets a response");
   assert.match(whole.client.text, /half, and the rest$/);
   assert.equal(whole.error, "");
   const broken = ask("/broken");
@@ -158,7 +158,7 @@ test("one-byte chunks are coalesced before they are buffered or forwarded", asyn
   const long = `100000\r\n${"x".repeat(0x100000)}\r\n`;
   const head = "PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n";
   using client = openRaw(it.edge.http, `${head}${long}${"1\r\nx\r\n".repeat(10_000)}0\r\n\r\n`);
-  await until(() => client.text.endsWith("0\r\n\r\n"), "it is answered");
+  await until(() => client.text.endsWith("0\r\n\r\n"), "it gets a response");
   assert.ok(pieces < 1000, `it came in ${pieces} pieces`);
 });
 
@@ -173,7 +173,7 @@ test("a connection closes after Connection: close, even if the request was fully
   });
   const head = `PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: ${2_000_000}\r\n\r\n`;
   using client = openRaw(it.edge.http, head);
-  await until(() => client.text.includes("early"), "it is answered before it has said all");
+  await until(() => client.text.includes("early"), "it gets a response before it has sent everything");
   assert.match(client.text, /\r\nconnection: close\r\n/);
   client.socket.write("x".repeat(2_000_000));
   await until(() => end !== null, "all of it arrives");

@@ -214,7 +214,7 @@ test("a response is streamed as it is written, with backpressure from a slow rea
   // No more than the kernel's buffers hold on both connections.
   assert.ok(seen.written < 50_000_000, `${seen.written} bytes were read`);
   say!("third");
-  assert.equal(String((await once(events, "data"))[0]), "third", "the other stream goes on");
+  assert.equal(String((await once(events, "data"))[0]), "third", "the other stream continues");
 });
 
 test("a response that HTTP/2 cannot express resets its stream, and the connection stays open", async () => {
@@ -347,7 +347,7 @@ test("streams above the concurrency limit are refused individually, and the othe
   await until(() => frames.types.filter((type) => type === "RST_STREAM").length === 3, "three are refused");
   await until(() => waiting.length === 5, "five are passed on");
   for (const answer of waiting) answer();
-  await until(() => frames.types.filter((type) => type === "HEADERS").length === 5, "five are answered");
+  await until(() => frames.types.filter((type) => type === "HEADERS").length === 5, "five get a response");
   assert.equal(frames.isClosed, false);
 });
 

@@ -70,7 +70,7 @@ test("a region's row locks are released once its edge stops sending heartbeats, 
       return rows.length === 1 && rows[0].region === "east";
     };
     await until(isOnlyEast, "the lock of north is gone", 6000);
-    assert.ok(2000 < monotonicNow() - from, "it had its time to be heard");
+    assert.ok(2000 < monotonicNow() - from, "it had time to report");
     await until(async () => (await isOnlyEast()) && 4000 < monotonicNow() - from, "the lock of east stays");
     east.child.kill("SIGSTOP");
     await until(

@@ -212,7 +212,7 @@ test("writes that time out waiting for the primary do not eject their service", 
   await until(() => waiting === 4, "all are under way");
   const told = put("told");
   await until(async () => ((await edge.state()).writersFailing as string[]).length === 1, "it is noticed");
-  await until(() => waiting === 0, "none has had an answer");
+  await until(() => waiting === 0, "none has had a response");
   const { upstreams } = (await edge.state()) as { upstreams: { ejected: boolean }[] };
   assert.deepEqual(
     upstreams.map(({ ejected }) => ejected),

@@ -250,11 +250,11 @@ test("a TLS client has the same keep-alive timeout as any other", async () => {
   });
   const ask = "GET /.holdfast/livez HTTP/1.1\r\nHost: a\r\n\r\n";
   socket.write(ask);
-  await until(() => answers.endsWith("ok\n"), "it is answered");
+  await until(() => answers.endsWith("ok\n"), "it gets a response");
   await new Promise((resolve) => setTimeout(resolve, 5 * limits.takenWithinMs));
   answers = "";
   socket.write(ask);
-  await until(() => answers.endsWith("ok\n") || socket.destroyed, "it is answered again, or closed");
+  await until(() => answers.endsWith("ok\n") || socket.destroyed, "it gets another response, or is closed");
   assert.match(answers, /ok\n$/);
   socket.destroy();
 });
@@ -264,7 +264,7 @@ test("a TLS client above the connection limit is refused, without affecting othe
   const made = makeCertificate(state.path, "a", ["a.example"]);
   await using edge = await startHere(edgeConfig(state.path, { tls: tlsOf(made), connectionsMax: 1 }));
   using only = openRaw(edge.http);
-  await until(async () => (await edge.metrics()).includes("holdfast_edge_connections 1\n"), "one is there");
+  await until(async () => (await edge.metrics()).includes("holdfast_edge_connections 1\n"), "one exists");
   const refused = await handshake(edge, "a.example");
   refused.on("error", () => undefined).resume();
   await once(refused, "close");

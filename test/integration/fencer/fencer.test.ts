@@ -121,7 +121,7 @@ test("after firing, only a higher epoch arms the fencer, and it kills a member t
   await gone(member, 10_000);
   assert.equal(await client.disarm({ epoch: 2 }), true);
   await member.start();
-  assert.equal(await client.keepAlive({ epoch: 2, deadline: now() + 5000 }), false, "refused for ever");
+  assert.equal(await client.keepAlive({ epoch: 2, deadline: now() + 5000 }), false, "refused permanently");
   assert.equal(await client.keepAlive({ epoch: 3, deadline: now() + 5000 }), true);
   assert.equal(member.count(), 5);
 });

@@ -158,7 +158,7 @@ test("a frozen agent's PostgreSQL is killed before the lease expires, and anothe
       goneAfterMs < topology.profile.leaseMs,
       `gone after ${goneAfterMs} of ${topology.profile.leaseMs} ms`,
     );
-    assert.equal(lease().epoch, epoch, "nobody has claimed before it was gone");
+    assert.equal(lease().epoch, epoch, "no agent claimed before it was gone");
     const successor = await newEpoch(epoch);
     await acknowledged(gateOf(successor.holder), successor.epoch);
   } finally {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { errorInPage } from "../../../src/lab/dev/error-page.ts";
 
-test("errors of PHP, Rails, Express, JSON-RPC and GraphQL are found, ordinary answers have none", () => {
+test("errors of PHP, Rails, Express, JSON-RPC and GraphQL are found, and ordinary responses have none", () => {
   const cases: readonly (readonly [string, string, string | null])[] = [
     [
       "text/html",

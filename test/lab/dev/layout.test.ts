@@ -26,7 +26,7 @@ const find = (folder: string, own: Topology | null): Promise<DevLayout> =>
     id: "abc",
   });
 
-test("a folder gives its service a name, whatever it is called", async () => {
+test("any directory name yields a valid service name", async () => {
   for (const [folder, name] of [
     ["/home/a/My Shop (2)", "my-shop-2"],
     ["/home/a/2048", "app"],
@@ -35,7 +35,7 @@ test("a folder gives its service a name, whatever it is called", async () => {
     assert.equal((await find(folder, null)).service, name);
 });
 
-test("all regions serve, and the edge in front is in none of them", async () => {
+test("all regions serve, and the front edge belongs to none of them", async () => {
   const { layout, proxies, front } = await find("/home/a/shop", null);
   const topology = compile(layout.topologyText);
   const [store] = topology.dataStores;
@@ -81,7 +81,7 @@ test("names, lease profile, rules and health path of a holdfast.yaml are kept", 
   );
 });
 
-test("each database of the service in a holdfast.yaml is there, with its extensions and an address", async () => {
+test("each database of the service in a holdfast.yaml is created, with its extensions and an address", async () => {
   const carts = `---
 apiVersion: holdfast/v1
 kind: DataStore

@@ -157,7 +157,7 @@ inCluster("the store does not return to a stalled endpoint when another one reco
     next.stall(false);
     const before = next.bytes;
     await eventually("it is asked whether it is back", () => before < next.bytes);
-    await eventually("it has answered, and is asked no more", async () => {
+    await eventually("it has responded, and is not queried again", async () => {
       const { bytes } = next;
       await setTimeout(1200);
       return bytes === next.bytes;

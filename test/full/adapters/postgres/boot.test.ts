@@ -53,7 +53,7 @@ test("a shared memory segment is removed only for its creator, not for a process
   assert.equal(findSegment(pidFile(9358, 2_146_890, 4), table), "4");
   assert.equal(findSegment(pidFile(9357, 2_146_890, 4), table), null, "another server's, after a boot");
   assert.equal(findSegment(pidFile(9358, 2_146_891, 4), table), null);
-  assert.equal(findSegment(pidFile(9382, 2_400_000_000, 5), table), null, "somebody uses it");
+  assert.equal(findSegment(pidFile(9382, 2_400_000_000, 5), table), null, "it is in use");
   assert.equal(findSegment(["9358"], table), null);
 });
 

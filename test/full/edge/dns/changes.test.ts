@@ -56,7 +56,7 @@ async function watch(port: number, isOver: () => boolean): Promise<number> {
   for (; !isOver(); asked++) {
     const [addresses = null, soa = null] = await exchangeAll(port, questions);
     assert.ok(addresses !== null && soa !== null, "silence");
-    assert.notEqual(read(addresses).answers.length, 0, "an empty answer");
+    assert.notEqual(read(addresses).answers.length, 0, "an empty response");
     const data = read(soa).answers[0]?.data ?? "";
     const serial = Buffer.from(data.slice(-20), "latin1").readUInt32BE(0);
     assert.ok(newest <= serial, `serial ${serial} after ${newest}`);

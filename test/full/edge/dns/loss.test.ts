@@ -45,7 +45,7 @@ test("a client resolves the surviving region within the TTL plus one second", {
   await until(async () => (await addresses()) === 2, "both regions are named");
   const place = { name: "here", edges: [`http://${name}:${port}`], resolver: `127.0.0.1:${resolver.port}` };
   await using client = new DnsClient(place);
-  await until(() => 10 < client.answers, "the client gets answers");
+  await until(() => 10 < client.answers, "the client gets responses");
 
   central.child.kill("SIGKILL");
   // The time that the other regions need to detect the loss.
@@ -53,7 +53,7 @@ test("a client resolves the surviving region within the TTL plus one second", {
   await west.apply(signed(tableOf(2, "west")));
   await until(async () => (await addresses()) === 1, "only the living region is named");
   const before = client.answers;
-  await until(() => before + 10 < client.answers, "the client still gets answers");
+  await until(() => before + 10 < client.answers, "the client still gets responses");
   context.diagnostic(`the longest time without an answer was ${Math.round(client.longestMs)} ms`);
   assert.ok(client.longestMs < ttlMs + 1000, `${client.longestMs} ms without an answer`);
 });

@@ -191,6 +191,6 @@ for (const [name, program, start] of [
     isAsking = false;
     await watching;
     assert.deepEqual([...new Set(seen.slice(from))], ["192.0.2.2"]);
-    assert.ok(!seen.includes(""), "an empty answer was seen");
+    assert.ok(!seen.includes(""), "an empty response was seen");
     assert.equal(await addresses(server.port, "other.shop.example.com"), "192.0.2.99");
   });

@@ -115,7 +115,7 @@ for (const sslMode of ["disable", "require"]) {
     assert.deepEqual(rows, [{ md5: md5(text) }]);
   });
 
-  test(`sslmode=${sslMode}: a session goes on after a large COPY, also if its first row fails (1023, 1470)`, async () => {
+  test(`sslmode=${sslMode}: a session continues after a large COPY, also if its first row fails (1023, 1470)`, async () => {
     const file = join(directory, "rows.csv");
     writeFileSync(file, `id,filler\n${`1,${"x".repeat(99)}\n`.repeat(200_000)}`);
     const { stdout, stderr } = await psql(

@@ -109,7 +109,7 @@ test("statements and rows are encrypted between regions", async () => {
   client.socket.write(query("select 'a secret'"));
   await until(() => postgres.queries.length === 1, "the query arrived");
   postgres.queries[0]?.socket.write(Buffer.concat([done("A SECRET ROW"), ready("I")]));
-  await until(() => client.received().includes("A SECRET ROW"), "the answer arrived");
+  await until(() => client.received().includes("A SECRET ROW"), "the response arrived");
   const isTls = tap.heard().includes("HOLDFAST-TLS\n");
   assert.deepEqual([isTls, /secret|user/i.test(tap.heard())], [true, false]);
 });
@@ -160,7 +160,7 @@ test("a gate refuses a process that is not an edge, and sends the reason", async
     .on("data", (bytes: Buffer) => {
       said += bytes.toString();
     });
-  await until(() => said.includes("refuses"), "it is told");
+  await until(() => said.includes("refuses"), "it is reported");
   assert.match(said, /agent of west, and edge is expected here/);
   socket.destroy();
 });

@@ -153,7 +153,7 @@ for (const fault of [
       // A hung disk blocks its writers, so the duration reveals it.
       return !(await isWell(disk)) || 1000 < performance.now() - from;
     });
-    await eventually("it is well", 60_000, () => isWell(disk));
+    await eventually("it is healthy", 60_000, () => isWell(disk));
   });
 
   withDisk(
@@ -161,7 +161,7 @@ for (const fault of [
     async (disk, folder) => {
       await breakAndDie(disk, longMs);
       endDiskFaultsBelow(folder);
-      await eventually("it is well", 60_000, () => isWell(disk));
+      await eventually("it is healthy", 60_000, () => isWell(disk));
       await breakAndDie(disk, longMs);
       removeDisksBelow(folder);
       assert.equal(isDisk(disk), false);

@@ -108,7 +108,7 @@ for (const [who, isReaperKilled] of [
       lab.kill("SIGKILL");
       await exited;
       if (isReaperKilled) {
-        assert.ok(0 < processesOf(enclosure).length, "nobody has cleaned up yet");
+        assert.ok(0 < processesOf(enclosure).length, "it has not been cleaned up yet");
         const down = person.holdfast("lab", "down");
         assert.equal(down.status, 0, down.stderr);
       }

@@ -30,7 +30,7 @@ test("a flush delayed by the disk is reported with its time", { timeout: 60_000 
     await sleep(standsMs);
     const until = monotonicNow();
     await hangs.end(AbortSignal.timeout(30_000));
-    await eventually("the flush is told", 10_000, () => (watch.longest.disk?.ms ?? 0) > standsMs / 2);
+    await eventually("the flush is reported", 10_000, () => (watch.longest.disk?.ms ?? 0) > standsMs / 2);
     const { at, ms } = watch.longest.disk ?? { at: 0, ms: 0 };
     assert.ok(at < until && until < at + ms, `${at - from} to ${at + ms - from} of ${until - from}`);
   } finally {
@@ -80,7 +80,7 @@ test("a suspended process is reported as a CPU or disk stall", { timeout: 60_000
     child.kill("SIGSTOP");
     await sleep(standsMs);
     child.kill("SIGCONT");
-    await eventually("the stop is told", 10_000, () => longestMs > standsMs / 2);
+    await eventually("the stop is reported", 10_000, () => longestMs > standsMs / 2);
   } finally {
     child.kill("SIGKILL");
     await once(child, "close");

@@ -185,7 +185,7 @@ test("a hub is removed if its network could not be created", { timeout: 60_000 }
   const links = { delay: 1, jitter: 0, lossPercent: 0, rateMbit: 0 };
   try {
     await assert.rejects(makeDistantNetwork(network, links, join(folder, "hub.json")), /netns add/);
-    assert.equal(tryTool("ip", ["link", "show", network.record.link]).kind, "failed", "its device is there");
+    assert.equal(tryTool("ip", ["link", "show", network.record.link]).kind, "failed", "its device exists");
   } finally {
     rmSync(folder, { recursive: true });
   }

@@ -169,7 +169,7 @@ test("a file that is moved away accepts no writes until it is moved back", async
     await assert.rejects(store.get("a", deadline()), failsWith("HOLDFAST_STORE_UNREACHABLE", true));
     await eventually("the watch is lost", () => events.at(-1)?.kind === "lost");
     await rename(`${path}.away`, path);
-    await eventually("the watch goes on", () => events.at(-1)?.kind === "progress");
+    await eventually("the watch continues", () => events.at(-1)?.kind === "progress");
     assert.equal((await store.get("a", deadline()))?.value, "1");
     assert.equal((await store.compareAndSwap("b", 0, "1", deadline())).kind, "succeeded");
     stop();
@@ -186,7 +186,7 @@ test("a file replaced by another of the same topology produces a snapshot event"
     const { events, stop } = follow(store);
     await store.compareAndSwap("a", 0, "1", deadline());
     await rename(`${path}.new`, path);
-    await eventually("the watch tells the other file", () => {
+    await eventually("the watch reports the other file", () => {
       const snapshot = events.findLast(({ kind }) => kind === "snapshot");
       return snapshot?.kind === "snapshot" && snapshot.records.map(({ key }) => key).join() === "x,y,z";
     });

@@ -130,5 +130,5 @@ test("the daily check tells every agent of a command that the required host does
   assert.match(anywhere, /^anywhere: .*central\.yaml has no command scale \(central\)/);
   assert.match(there, /^there: .*east\.yaml has no command stop \(east\)$/);
   allow("east", "stop", "scale");
-  assert.deepEqual(await troublesAfter(5), [], "the mend is known at the next look");
+  assert.deepEqual(await troublesAfter(5), [], "the next check notices the repair");
 });

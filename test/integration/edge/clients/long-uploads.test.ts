@@ -36,7 +36,7 @@ for (const pieceBytes of [1000, 200_000])
       await sleep((3 * limits.bodyWithinMs) / pieces);
     }
     two.end();
-    await until(() => one.text.includes("bytes") && text.includes("bytes"), "both are answered");
+    await until(() => one.text.includes("bytes") && text.includes("bytes"), "both get a response");
     assert.match(one.text, new RegExp(`^HTTP/1.1 200 .*${pieces * pieceBytes} bytes$`, "s"));
     assert.equal(text, `${pieces * pieceBytes} bytes`);
     session.destroy();
@@ -63,13 +63,13 @@ for (const sentBytes of [1000, 1_200_000])
       status = fields[":status"] ?? 0;
     });
     two.on("error", () => undefined).write(piece);
-    await until(() => one.text !== "" && status !== 0, "both are answered");
+    await until(() => one.text !== "" && status !== 0, "both get a response");
     assert.match(
       one.text,
       new RegExp(`^HTTP/1.1 408 .*the request body stopped after ${sentBytes} bytes`, "s"),
     );
     assert.equal(status, 408);
-    if (sentBytes > 1024 * 1024) await until(() => gone === 2, "the service is told");
+    if (sentBytes > 1024 * 1024) await until(() => gone === 2, "the service is notified");
     session.destroy();
   });
 

@@ -66,7 +66,7 @@ test("a batch reads all queued datagrams in one turn of the event loop", {
       return message.replace("question", "answer");
     });
     assert.deepEqual(taken, questions);
-    await until(() => heard.length === 150, "every answer has arrived");
+    await until(() => heard.length === 150, "every response has arrived");
     assert.deepEqual(
       heard,
       questions.map((each) => each.replace("question", "answer")),

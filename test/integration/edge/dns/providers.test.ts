@@ -95,7 +95,7 @@ for (const kind of ["route53", "cloudflare"] as const) {
     assert.deepEqual(marksIn(server), ['_holdfast.shop.example.com TXT "epoch=1 generation=3"']);
     const left = server.records().filter((record) => others.some((each) => each.join(" ") === record));
     assert.equal(left.length, others.length);
-    assert.ok(!server.seen(www).includes(""), "an empty answer was seen");
+    assert.ok(!server.seen(www).includes(""), "an empty response was seen");
   });
 
   test(`an edge updates records at ${kind}, and reports failures`, async () => {

@@ -68,7 +68,7 @@ async function addresses(at: number, name = `www.${zone}`): Promise<string> {
 }
 
 await shift("west", "central");
-await until(async () => (await addresses(port)) !== "", "the edge answers");
+await until(async () => (await addresses(port)) !== "", "the edge responds");
 
 const knotZone = `key:
   - id: transfer
@@ -142,7 +142,7 @@ test("a zone signed with an RSA key validates too", {
   await using signing = await startHere(edgeConfig(stateDir, { dns }));
   await signing.apply(signed(tableOf(1, "west")));
   const server = signing.dns ?? { host: "", port: 0 };
-  await until(async () => (await addresses(server.port)) !== "", "it answers");
+  await until(async () => (await addresses(server.port)) !== "", "it responds");
   const [key] = await queryZoneKeys(server, zone);
   const stub = { zone, ports: [server.port], anchor: `${zone}. DS ${key?.ds}` };
   await using resolver = await startUnbound(join(dir.path, "unbound-rsa"), stub);

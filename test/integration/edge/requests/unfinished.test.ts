@@ -134,5 +134,5 @@ test("the drain deadline applies even if the target was ejected and restored mea
 });
 
 function untilAnswered(client: { readonly text: string }): Promise<void> {
-  return until(() => client.text !== "", "it is answered", 10_000);
+  return until(() => client.text !== "", "it gets a response", 10_000);
 }

@@ -73,7 +73,7 @@ test("an open gate without a certificate declines TLS, and forwards everything e
   client.socket.write(query("select 1"));
   await until(() => postgres.queries.length === 1, "the query arrived");
   postgres.queries[0]!.socket.write(Buffer.concat([done("SELECT 1"), ready("I")]));
-  await until(() => client.received().includes("SELECT 1"), "the answer arrived");
+  await until(() => client.received().includes("SELECT 1"), "the response arrived");
 });
 
 test("each kind of encryption is declined once, and a second request closes the connection", async () => {
@@ -114,7 +114,7 @@ test("a gate that was suspended past its deadline forwards no byte of an acknowl
   await until(() => client.isClosed, "the client is cut off");
   assert.equal(client.received(), before);
   using late = startWireClient(portOf(edge));
-  await until(() => late.isClosed, "nobody else is let in");
+  await until(() => late.isClosed, "no other client is admitted");
   assert.equal(late.received(), "");
 });
 
@@ -193,7 +193,7 @@ test("a drain lets a transaction finish, holds idle sessions, and counts busy on
   assert.equal(await gate.drain("pg-west", AbortSignal.timeout(50)), 1);
   idle.socket.write(query("insert"));
   busy.socket.write(query("commit"));
-  await until(() => postgres.queries.length === 2, "the busy session goes on");
+  await until(() => postgres.queries.length === 2, "the busy session continues");
   assert.equal(postgres.queries[1]?.sql, "commit");
   // The holder renews its lease meanwhile, which repeats the order.
   await gate.order(order("hold", 1));
@@ -264,7 +264,7 @@ test("held clients use no PostgreSQL connection until the gate opens", async () 
   );
   assert.equal(postgres.sockets.size, 0);
   await gate.order(order("open", 1));
-  await until(() => asking.received() === "N" && starting.received().endsWith("I"), "both go on");
+  await until(() => asking.received() === "N" && starting.received().endsWith("I"), "both continue");
 });
 
 test("before the lease is committed, clients may authenticate but do not receive the result", async () => {
@@ -292,8 +292,8 @@ test("before the lease is committed, clients may authenticate but do not receive
   assert.deepEqual([postgres.queries.length, postgres.sockets.size], [0, 2]);
 
   await gate.order(order("open", 2));
-  await until(() => clients.every((client) => client.received().endsWith("I")), "both hear that they are in");
-  await until(() => postgres.queries.length === 2 && asking.received() === "N", "all goes on");
+  await until(() => clients.every((client) => client.received().endsWith("I")), "both logins complete");
+  await until(() => postgres.queries.length === 2 && asking.received() === "N", "all continue");
   await gate.order(order("login", 3));
   await until(() => clients.every((client) => client.isClosed), "sessions of the lower epoch end");
 });

@@ -123,7 +123,7 @@ test("a request in transit is sent again after the old gate has closed without a
   one.first.socket.end();
   await until(() => gate.sessions[1]?.queries.length === 1, "it is said again");
   gate.sessions[1]?.socket.write(Buffer.concat([done("INSERT 0 1"), ready("I")]));
-  await until(() => one.client.received().includes("INSERT"), "it is answered");
+  await until(() => one.client.received().includes("INSERT"), "it gets a response");
 });
 
 test("a request that a gate has executed after its offer is not executed again", async () => {
@@ -155,16 +155,16 @@ test("a partial offer from a lost gate does not consume the responses of the nex
   await until(() => gate.sessions.length === 2, "the edge tries again");
   one.proxy.follow(ledBy(2, next));
   one.client.socket.write(query("select 1"));
-  await until(() => next.sessions[0]?.queries.length === 1, "it goes on at the next one");
+  await until(() => next.sessions[0]?.queries.length === 1, "it continues at the next one");
   next.sessions[0]?.socket.write(Buffer.concat([done("SELECT 1"), ready("I")]));
-  await until(() => one.client.received().includes("SELECT"), "it is answered");
+  await until(() => one.client.received().includes("SELECT"), "it gets a response");
 });
 
 test("the edge opens no new session for a client that has disconnected", async () => {
   using gate = await startGate();
   await using one = await startSession(gate);
   one.client.socket.end();
-  await until(() => one.first.hasEnded, "its gate hears that");
+  await until(() => one.first.hasEnded, "its gate receives that");
   one.first.socket.end(offer(true));
   await until(() => one.client.isClosed, "it is closed");
   assert.equal(gate.sessions.length, 1);
@@ -192,6 +192,6 @@ test("the crash of a read replica is not reported as a loss of the primary", asy
   one.first.socket.write(Buffer.concat([offer(false), message("N", "a notice\0")]));
   await until(() => one.client.received().includes("a notice"), "the edge knows what it holds");
   one.first.socket.write(message("N", "SWARNING\0C57P02\0\0"));
-  await until(() => primary.sessions.length === 1, "it goes on at the primary");
+  await until(() => primary.sessions.length === 1, "it continues at the primary");
   assert.equal(lost, 0);
 });

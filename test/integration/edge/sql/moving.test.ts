@@ -223,7 +223,7 @@ for (const major of isThorough ? [15, 18] : [15]) {
       const pid = await pidOf(client);
       const before = await world.countAsked();
       await client.query("select 'mine' as last");
-      await until(async () => before < (await world.countAsked()), "it has told what it holds", 20_000);
+      await until(async () => before < (await world.countAsked()), "it has reported its state", 20_000);
       const { rows } = await world.observer.query("select query from pg_stat_activity where pid = $1", [pid]);
       assert.deepEqual(rows, [{ query: "select 'mine' as last" }]);
       await client.end();
@@ -261,7 +261,7 @@ for (const major of isThorough ? [15, 18] : [15]) {
         early = (await pids()).filter((pid) => !before.includes(pid));
         return early.length === clients.length;
       }, "each has another session");
-      assert.deepEqual(await Promise.all(clients.map(pidOf)), present, "they go on where they are");
+      assert.deepEqual(await Promise.all(clients.map(pidOf)), present, "they continue where they are");
       await world.drain();
       await world.open();
       for (const client of clients) {

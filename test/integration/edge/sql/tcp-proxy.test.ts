@@ -53,14 +53,14 @@ test("sessions go to the routing table's primary, and are closed at once when it
   await using edge = await startHere(tcpConfig(state.path));
   await point(edge, 1, storeAt(1, one.port));
   using before = startWireClient(tcpPort(edge));
-  await until(() => before.received().includes("one"), "the first writer answers");
+  await until(() => before.received().includes("one"), "the first primary responds");
   await point(edge, 2, storeAt(1, one.port));
   assert.equal(before.isClosed, false);
 
   await point(edge, 3, storeAt(2, two.port));
   await until(() => before.isClosed, "the session to the old writer ended");
   using after = startWireClient(tcpPort(edge));
-  await until(() => after.received().includes("two"), "the new writer answers");
+  await until(() => after.received().includes("two"), "the new primary responds");
   assert.equal(one.sockets.size, 0);
 });
 
@@ -84,7 +84,7 @@ test("an edge for SQL only needs no service and no HTTP listener", async () => {
   const next = table(1, { epoch: 1, services: {}, stores: { "orders-db": storeAt(1, writer.port) } });
   assert.equal((await edge.apply(signed(next))).kind, "applied");
   using client = startWireClient(tcpPort(edge));
-  await until(() => client.received().includes("one"), "the writer answers");
+  await until(() => client.received().includes("one"), "the primary responds");
 });
 
 test("a session is closed when its primary gets a new epoch", async () => {
@@ -93,7 +93,7 @@ test("a session is closed when its primary gets a new epoch", async () => {
   await using edge = await startHere(tcpConfig(state.path));
   await point(edge, 1, storeAt(1, one.port));
   using client = startWireClient(tcpPort(edge));
-  await until(() => client.received().includes("one"), "the writer answers");
+  await until(() => client.received().includes("one"), "the primary responds");
   await point(edge, 2, storeAt(2, one.port));
   await until(() => client.isClosed, "the session of the old epoch ended");
 });
@@ -104,10 +104,10 @@ test("a session that began after an in-place change survives the routing table t
   await using edge = await startHere(tcpConfig(state.path));
   await point(edge, 1, { ...storeAt(1, one.port), changing: true });
   using client = startWireClient(tcpPort(edge));
-  await until(() => client.received().includes("one"), "the writer answers");
+  await until(() => client.received().includes("one"), "the primary responds");
   await point(edge, 2, storeAt(2, one.port));
   using later = startWireClient(tcpPort(edge));
-  await until(() => later.received().includes("one"), "it answers another one");
+  await until(() => later.received().includes("one"), "it responds to another one");
   assert.deepEqual([client.isClosed, one.sockets.size], [false, 2]);
 });
 
@@ -122,7 +122,7 @@ test("a client waits while there is no primary, and its startup packet reaches t
     "it waits",
   );
   await point(edge, 2, storeAt(2, one.port));
-  await until(() => client.received().includes("one"), "the new writer answers");
+  await until(() => client.received().includes("one"), "the new primary responds");
 });
 
 for (const processes of [1, 2])
@@ -176,7 +176,7 @@ for (const processes of [1, 2])
     await point(edge, 3, storeAt(4, other.port));
     await until(() => vain.isClosed, "it is sent away, since it cannot be repeated");
     const next = stack.use(startWireClient(tcpPort(edge)));
-    await until(() => next.received().includes("other"), "the writer of the table answers");
+    await until(() => next.received().includes("other"), "the table's primary responds");
   });
 
 test("a cancel request reaches the primary although its client has already closed its side", async () => {
@@ -239,7 +239,7 @@ test("a slow client receives every byte that the primary sent before it closed",
   await using edge = await startHere(tcpConfig(state.path));
   await point(edge, 1, storeAt(1, one.port));
   using client = startWireClient(tcpPort(edge));
-  await until(() => client.received().includes("one"), "the writer answers");
+  await until(() => client.received().includes("one"), "the primary responds");
   const before = client.received().length;
   client.socket.pause();
   const words = Buffer.alloc(8 * 1024 * 1024, "w");
@@ -356,7 +356,7 @@ test("the primary is probed when it closes sessions, but not when clients do", a
   await until(() => stays.received().includes("one"), "it is in, too");
   assert.equal(postgres.connections(), 2);
   for (const socket of postgres.sockets) socket.destroy();
-  await until(() => stays.isClosed, "it is told");
+  await until(() => stays.isClosed, "it is reported");
   await until(() => postgres.connections() === 3, "the writer is asked");
   assert.deepEqual((await edge.state()).writersFailing, []);
 });

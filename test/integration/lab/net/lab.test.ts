@@ -115,7 +115,7 @@ for (const [who, isReaperKilled] of [
       lab.kill("SIGKILL");
       await exited;
       if (isReaperKilled) {
-        assert.ok(0 < processesIn(state.network).length, "nobody has cleaned up yet");
+        assert.ok(0 < processesIn(state.network).length, "it has not been cleaned up yet");
         const down = await holdfast(["lab", "down", String(state.network.slot)], { timeoutMs: 120_000 });
         assert.equal(down.code, 0, down.stderr);
       }

@@ -64,20 +64,20 @@ after(async () => {
 
 test("writes from all regions arrive once, in order per row, with their merged values", async () => {
   await world.user("mid").query("insert into carts values ('a', 1, 'x'), ('b', 1, null)");
-  await world.until("both are heard", () => of("a").length + of("b").length === 2);
+  await world.until("both are received", () => of("a").length + of("b").length === 2);
   // An event shows only that its sender has the row.
   await world.sameEverywhere("select id from carts order by id", ({ length }) => length === 3);
   await Promise.all(
     regions.map((name) => world.user(name).query("update carts set quantity = quantity + 1 where id = 'a'")),
   );
-  await world.until("all steps are heard", isLast("a", { id: "a", r: "x", quantity: 4 }));
+  await world.until("all steps are received", isLast("a", { id: "a", r: "x", quantity: 4 }));
   await world.user("east").query("delete from carts where id = 'b'");
-  await world.until("the removal is heard", () => of("b").at(-1)?.type === "holdfast.row.removed");
+  await world.until("the removal is received", () => of("b").at(-1)?.type === "holdfast.row.removed");
   for (const subject of ["a", "b"]) {
     const sequences = of(subject).map(({ sequence }) => sequence);
     assert.deepEqual(sequences, [...new Set(sequences)].sort());
   }
-  assert.deepEqual(of("before"), [], "it was there before anybody wanted events");
+  assert.deepEqual(of("before"), [], "it existed before events were configured");
 });
 
 test("while the receiver rejects events, they are queued and the reason is reported", async () => {
@@ -91,7 +91,7 @@ test("while the receiver rejects events, they are queued and the reason is repor
     JSON.stringify(row).includes("7"),
   );
   answers = 204;
-  await world.until("it is heard", () => of("late").length > 0);
+  await world.until("it is received", () => of("late").length > 0);
   assert.deepEqual(
     of("late").map(({ data }) => data?.quantity),
     [7],
@@ -107,7 +107,7 @@ test("another region continues without a gap when the sender is lost, and its re
   const numbered = () => heard.filter(({ subject }) => /^n\d/.test(subject));
   await world.end("west");
   await world.user("mid").query("insert into carts select 'n' || n, n from generate_series(1, 1200) n");
-  await world.until("all are heard", () => numbered().length >= 1200, 60_000);
+  await world.until("all are received", () => numbered().length >= 1200, 60_000);
   await nothingWaits("mid");
   world.begin("west");
   await world.sameEverywhere("select count(*)::integer as count from carts", ([row]) =>
@@ -115,7 +115,7 @@ test("another region continues without a gap when the sender is lost, and its re
   );
   for (const name of regions) await nothingWaits(name);
   await world.user("east").query("update carts set quantity = -1 where id in ('n1', 'n2')");
-  await world.until("changes go on", () => numbered().length >= 1202);
+  await world.until("changes continue", () => numbered().length >= 1202);
   for (const name of regions) await nothingWaits(name);
   assert.equal(numbered().length, 1202);
   assert.equal(new Set(numbered().map(({ id }) => id)).size, 1202);

@@ -279,7 +279,7 @@ test("concurrent writes to the same rows fail no transaction and lose no counter
 test("a service can query how stale the rows of other regions may be", async () => {
   await user("west").query("set role shopper");
   const age = () => sharedDataAge(user("west"));
-  await world.until("all regions are heard", async () => (await age()) < 3000);
+  await world.until("all regions have reported", async () => (await age()) < 3000);
   await world.end("west");
   const before = await age();
   await world.until("it grows", async () => before + 100 < (await age()));

@@ -182,7 +182,7 @@ test(`after ${minutes} minutes of load, cuts and kills all regions are equal`, a
     assert.ok(steps.done <= sum && sum <= steps.done + steps.unknown, "each confirmed step counts once");
     const isFollowed = (item: object) =>
       isDeepStrictEqual(followed.get(String((item as { readonly id: number }).id))?.data, item);
-    await world.until("events have told of all rows", () => items.every(isFollowed), 120_000);
+    await world.until("events have reported all rows", () => items.every(isFollowed), 120_000);
     assert.deepEqual(Object.keys(seen), ["notes between regions"]);
     assert.ok(waits.has("on-purpose"), "waits are found");
     // A busy machine can stall a session for longer, while it holds its locks.

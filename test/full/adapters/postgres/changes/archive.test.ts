@@ -56,7 +56,7 @@ for (const { name, binDir } of await installations())
         ok(await b.promote({ epoch: 2, acknowledgements: 1, standbys: ["pg-a"] }, within(5000)));
         const tookMs = performance.now() - beganAt;
         ok(await b.setQuorum({ epoch: 2, acknowledgements: 0, standbys: [] }, within(5000)));
-        assert.deepEqual(findPostmasterByPidFile(lab.treePlace("pg-b")), running, "it went on all the time");
+        assert.deepEqual(findPostmasterByPidFile(lab.treePlace("pg-b")), running, "it continued throughout");
         const next = await lab.writer("pg-b");
         await next.write("after");
         assert.deepEqual(await next.keys(), new Set(["acknowledged", "after"]));

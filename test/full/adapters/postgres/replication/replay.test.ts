@@ -27,7 +27,7 @@ function held(database: Database, by: RegExp): Promise<MemberInspection> {
 }
 
 for (const { name, binDir } of await installations()) {
-  void test(`${name}: a reader, a delay and a pause are named, and a standby is sealed, leads and follows in spite of them`, {
+  void test(`${name}: a reader, a delay and a pause are reported, and block neither a seal, a promotion nor following`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir);
@@ -110,7 +110,7 @@ for (const { name, binDir } of await installations()) {
     );
   });
 
-  void test(`${name}: a standby has at least what its primary has of the settings that bind them, and prepared transactions outlive a failover`, {
+  void test(`${name}: a standby's coupled settings are at least its primary's, and prepared transactions survive a failover`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

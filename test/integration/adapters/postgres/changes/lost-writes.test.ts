@@ -39,7 +39,11 @@ for (const { name, binDir } of await installations())
     const rejoined = a.rejoin({ upstream, onProgress: () => undefined }, within(60_000));
     const { aside = [] } = await eventually(a, ({ floor }) => floor === 2, 60_000);
     const { divergence } = ok(await rejoined);
-    assert.equal(aside.length, 1, "with its new floor nobody names it as away: the loss is known by then");
+    assert.equal(
+      aside.length,
+      1,
+      "with its new floor it is not listed as absent, because the loss is known by then",
+    );
     const [{ from, to, folder, id, rows = [], ...rest }] = aside as [(typeof aside)[0]];
     assert.deepEqual(rest, {
       epoch: 1,
