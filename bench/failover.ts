@@ -163,8 +163,8 @@ function lineOf(figures: Figures): string {
   const { fault, round, writeGapMs, switchoverGapMs, problems, exitCode } = figures;
   const { lost, doubled, safeFailed, overlapMs } = figures;
   const notes = problems.length > 0 ? `; inconclusive: ${problems.join("; ")}` : "";
-  const said = figures.said === "" ? "" : `\n${figures.said}`;
-  return `${fault} ${round}: no write for ${ms(writeGapMs)}, switchover ${ms(switchoverGapMs)}; lost ${lost} (${ms(figures.lostAgeMs)} ms old), doubled ${doubled}, safe failed ${safeFailed}, overlap ${overlapMs} ms; exit ${exitCode}${notes}${said}`;
+  const output = figures.said === "" ? "" : `\n${figures.said}`;
+  return `${fault} ${round}: no write for ${ms(writeGapMs)}, switchover ${ms(switchoverGapMs)}; lost ${lost} (${ms(figures.lostAgeMs)} ms old), doubled ${doubled}, safe failed ${safeFailed}, overlap ${overlapMs} ms; exit ${exitCode}${notes}${output}`;
 }
 
 function tableOf(summary: readonly Row[]): string {

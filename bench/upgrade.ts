@@ -171,10 +171,10 @@ async function expectMixed(isMixed: boolean): Promise<void> {
   for (const region of layout.regions) {
     const { code, output } = await system.ask(region, "status");
     if (code !== 0) problems.push(`status in ${region.name} ends with ${code}: ${output}`);
-    const told = output.split("\n").find((line) => line.includes("not finished"));
-    if (told) reportProgress(`  ${region.name}: ${told.trim()}`);
+    const reported = output.split("\n").find((line) => line.includes("not finished"));
+    if (reported) reportProgress(`  ${region.name}: ${reported.trim()}`);
     const isNew = system.versionOf(region) === now;
-    if (isNew && (told !== undefined) !== isMixed)
+    if (isNew && (reported !== undefined) !== isMixed)
       problems.push(`status in ${region.name} ${isMixed ? "does not show" : "shows"} a half-done upgrade`);
   }
 }

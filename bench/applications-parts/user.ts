@@ -43,7 +43,7 @@ export class User {
   submit(
     page: { readonly path: string; readonly html: string },
     fields: Readonly<Record<string, string>>,
-    isRight: (told: VisitorResponse) => boolean,
+    isRight: (reported: VisitorResponse) => boolean,
     word: string | null = null,
   ): Promise<VisitorResponse> {
     const [first] = Object.keys(fields);
@@ -59,18 +59,18 @@ export class User {
   async send(
     method: Sent["method"],
     path: string,
-    isRight: (told: VisitorResponse) => boolean,
+    isRight: (reported: VisitorResponse) => boolean,
     { headers = {}, body = null, word = null }: Content = {},
   ): Promise<VisitorResponse> {
     const sentAt = monotonicNow();
-    const told = await this.#visitor.request({ method, path, headers, body }, { withinMs: 60_000 });
-    this.region = String(told.headers["x-holdfast-region"] ?? this.region);
-    const failure = told.failure === "" && isRight(told) ? null : describe(told);
-    const requestId = String(told.headers["x-request-id"] ?? "");
+    const reported = await this.#visitor.request({ method, path, headers, body }, { withinMs: 60_000 });
+    this.region = String(reported.headers["x-holdfast-region"] ?? this.region);
+    const failure = reported.failure === "" && isRight(reported) ? null : describe(reported);
+    const requestId = String(reported.headers["x-request-id"] ?? "");
     const { region } = this;
     this.sent.push({ method, path, requestId, region, sentAt, doneAt: monotonicNow(), failure, word });
     if (failure !== null) throw new RequestFailed(`${method} ${path}: ${failure}`);
-    return told;
+    return reported;
   }
 
   close(): void {

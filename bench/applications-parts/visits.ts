@@ -12,8 +12,8 @@ export interface Application {
 
 /** The scripts create it. Each user has a session of its own. */
 const account = "staff";
-const redirectsTo = (target: RegExp) => (told: VisitorResponse) =>
-  300 <= told.status && told.status < 400 && target.test(told.headers.location ?? "");
+const redirectsTo = (target: RegExp) => (reported: VisitorResponse) =>
+  300 <= reported.status && reported.status < 400 && target.test(reported.headers.location ?? "");
 /** A complete page with `text` in it. */
 const pageWith = (text: string) => new RegExp(`${text}.*</html>\\s*$`, "s");
 const open = async (user: User, path: string, expected: RegExp) => ({
@@ -52,9 +52,9 @@ const gitea: Application = {
   },
   async visit(user, word) {
     const page = await open(user, `/${account}/${user.name}/issues/new`, pageWith('name="title"'));
-    const isRight = (told: VisitorResponse) => giteaTarget(told) !== undefined;
-    const told = await user.submit(page, { title: word, content: "text" }, isRight, word);
-    await user.read(giteaTarget(told) ?? "", pageWith(word));
+    const isRight = (reported: VisitorResponse) => giteaTarget(reported) !== undefined;
+    const reported = await user.submit(page, { title: word, content: "text" }, isRight, word);
+    await user.read(giteaTarget(reported) ?? "", pageWith(word));
   },
   wordsQuery: "select name from issue",
 };

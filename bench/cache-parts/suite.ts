@@ -57,10 +57,11 @@ const reused = new Set<string>();
  */
 async function watchingFetch(...[url, init]: Parameters<Fetch>): Promise<Fetched> {
   const answer = await nodeFetch(url, init);
-  const said = (name: string) => init?.headers?.find(([key]) => key === name)?.[1];
-  const [id, number] = [said("Test-ID"), said("Req-Num")];
-  const heard = answer.headers.get("server-request-count");
-  if (id !== undefined && heard !== null && Number(heard) < Number(number)) reused.add(`${id} ${number}`);
+  const outputOf = (name: string) => init?.headers?.find(([key]) => key === name)?.[1];
+  const [id, number] = [outputOf("Test-ID"), outputOf("Req-Num")];
+  const received = answer.headers.get("server-request-count");
+  if (id !== undefined && received !== null && Number(received) < Number(number))
+    reused.add(`${id} ${number}`);
   return answer;
 }
 

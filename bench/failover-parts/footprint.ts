@@ -35,16 +35,16 @@ export async function measureFootprint(
   const args = ["demo", "--no-load", "--profile", profile, "--state", stateFile];
   const child = spawn(process.execPath, [cli, ...args], { stdio: ["ignore", "ignore", "pipe"] });
   const ended = once(child, "close");
-  let said = "";
+  let output = "";
   child.stderr.on("data", (chunk) => {
-    said = `${said}${String(chunk)}`.slice(-4000);
+    output = `${output}${String(chunk)}`.slice(-4000);
   });
   try {
     const until = performance.now() + 120_000;
-    while (!said.includes("ready:") || !existsSync(stateFile)) {
+    while (!output.includes("ready:") || !existsSync(stateFile)) {
       signal.throwIfAborted();
       if (child.exitCode !== null || until < performance.now())
-        throw new Error(`the idle demo did not get ready:\n${said}`);
+        throw new Error(`the idle demo did not get ready:\n${output}`);
       await sleep(100);
     }
     await sleep(settleMs, undefined, { signal });

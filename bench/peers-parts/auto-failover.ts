@@ -31,13 +31,13 @@ const tunedPartitionTimeout = 2;
 
 export function autoFailover(settings: AutoFailoverSettings): System {
   const { pace, replication } = settings;
-  const told = [
+  const reported = [
     ...Object.entries(tuned).map(([name, value]) => `${name} ${value}`),
     `network_partition_timeout ${tunedPartitionTimeout} s`,
   ];
   return {
     name: `pg_auto_failover-${pace}-${replication === "synchronous" ? "sync" : "async"}`,
-    settings: `${pace === "tuned" ? told.join(", ") : "as it comes"}, ${replication}`,
+    settings: `${pace === "tuned" ? reported.join(", ") : "as it comes"}, ${replication}`,
     family: "pg_auto_failover",
     replication,
     rpoMs: null,

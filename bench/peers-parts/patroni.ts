@@ -28,10 +28,10 @@ const words = { asynchronous: "async", synchronous: "sync", strict: "strict" } a
 
 export function patroni(settings: PatroniSettings): System {
   const { pace, mode } = settings;
-  const told = Object.entries(paces[pace]).map(([name, value]) => `${name} ${value}`);
+  const reported = Object.entries(paces[pace]).map(([name, value]) => `${name} ${value}`);
   return {
     name: `patroni-${pace}-${words[mode]}`,
-    settings: `${told.join(", ")}, ${mode === "strict" ? "synchronous_mode_strict" : mode}`,
+    settings: `${reported.join(", ")}, ${mode === "strict" ? "synchronous_mode_strict" : mode}`,
     family: "patroni",
     replication: mode === "asynchronous" ? "asynchronous" : "synchronous",
     rpoMs: null,

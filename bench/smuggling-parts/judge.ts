@@ -14,10 +14,10 @@ export type Treatment =
   /** A downstream parser could read it differently. */
   | { readonly kind: "doubtful"; readonly because: string };
 
-export function judge(heard: string): Treatment {
-  if (heard === "") return { kind: "refused" };
+export function judge(received: string): Treatment {
+  if (received === "") return { kind: "refused" };
   let requests = 0;
-  for (let rest = heard; rest !== ""; requests++) {
+  for (let rest = received; rest !== ""; requests++) {
     const read = readOne(rest);
     if (typeof read === "string") return { kind: "doubtful", because: read };
     rest = read.rest;
@@ -26,13 +26,13 @@ export function judge(heard: string): Treatment {
 }
 
 /** Whether the recorded bytes are complete, or more are expected. */
-export function isWhole(heard: string): boolean {
-  for (let rest = heard; rest !== ""; ) {
+export function isWhole(received: string): boolean {
+  for (let rest = received; rest !== ""; ) {
     const read = readOne(rest);
     if (typeof read === "string") return false;
     rest = read.rest;
   }
-  return heard !== "";
+  return received !== "";
 }
 
 const requestLine = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+ [\x21\x22\x24-\x7e]+ HTTP\/1\.[01]$/;

@@ -114,10 +114,10 @@ test("LOOP-3: a failed step is reported once, and the loop accepts no more event
     at.controller.dispatch(looked);
     at.pass(2000);
     at.controller.dispatch({ kind: "woken" });
-    const told = at.kinds().length;
+    const reported = at.kinds().length;
     at.controller.dispatch({ kind: "store-heard" });
     assert.equal(at.bugs.length, 1);
-    assert.equal(at.kinds().length, told);
+    assert.equal(at.kinds().length, reported);
   } finally {
     at.controller.close();
   }

@@ -63,8 +63,8 @@ function toldBy(self: string): { readonly spans: readonly Span[]; readonly lines
 }
 
 test("the agents of three regions export one failover trace without duplicate spans", () => {
-  const told = ["west", "central", "east"].map(toldBy);
-  const spans = told.flatMap((each) => each.spans);
+  const reported = ["west", "central", "east"].map(toldBy);
+  const spans = reported.flatMap((each) => each.spans);
   assert.equal(new Set(spans.map(({ traceId }) => traceId)).size, 1);
   assert.equal(new Set(spans.map(({ spanId }) => spanId)).size, spans.length);
   const [root] = spans.filter(({ parentId }) => parentId === "");
@@ -78,16 +78,16 @@ test("the agents of three regions export one failover trace without duplicate sp
     "east",
     "west",
   ]);
-  const [heard] = spans.filter(({ name }) => name === "east hears of pg-central");
-  assert.deepEqual([heard?.beganAt, heard?.endedAt], [5000, 6700]);
+  const [received] = spans.filter(({ name }) => name === "east hears of pg-central");
+  assert.deepEqual([received?.beganAt, received?.endedAt], [5000, 6700]);
 });
 
 test("the logs of all three regions carry the IDs of the failover trace", () => {
-  const told = ["west", "central", "east"].map(toldBy);
+  const reported = ["west", "central", "east"].map(toldBy);
   const spans = new Set(
-    told.flatMap((each) => each.spans.map(({ traceId, spanId }) => `${traceId} ${spanId}`)),
+    reported.flatMap((each) => each.spans.map(({ traceId, spanId }) => `${traceId} ${spanId}`)),
   );
-  for (const { lines } of told) {
+  for (const { lines } of reported) {
     assert.equal(lines[0]?.text, `pg-central is the primary of ${storeName}`);
     for (const line of lines) {
       assert.ok(spans.has(`${line.trace_id} ${line.span_id}`), JSON.stringify(line));

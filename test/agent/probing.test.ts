@@ -126,9 +126,9 @@ test("thousands of endpoints are probed at an even rate of a hundred a second", 
 test("the loss of a region with a thousand services is detected within 30 s, and its recovery within 60 s", async () => {
   const { told, broken, pass } = start(servicesAt(1000, (service, region) => `http://${region}/${service}`));
   const sees: Record<string, string> = {};
-  const count = (sight: string) => {
+  const count = (observation: string) => {
     for (const event of told.splice(0)) Object.assign(sees, event.sees);
-    return Object.values(sees).filter((seen) => seen === sight).length;
+    return Object.values(sees).filter((seen) => seen === observation).length;
   };
   await pass(20_000);
   broken.add("//east");
@@ -178,17 +178,17 @@ test("a slow request excuses a check's timeout, unless the check fails or the se
   const { told, slow, broken, pass } = start(
     servicesAt(2, (index) => (index === 0 ? "http://busy" : "http://bad")),
   );
-  const sightsOf = (service: string) =>
+  const observationsOf = (service: string) =>
     told.flatMap(({ sees }) =>
-      Object.entries(sees).flatMap(([key, sight]) => (key.startsWith(service) ? sight : [])),
+      Object.entries(sees).flatMap(([key, observation]) => (key.startsWith(service) ? observation : [])),
     );
   broken.add("bad");
   slow.add("s0").add("s1");
   await pass(5000);
-  assert.deepEqual([sightsOf("s0"), sightsOf("s1").at(-1)], [[], "down"]);
+  assert.deepEqual([observationsOf("s0"), observationsOf("s1").at(-1)], [[], "down"]);
   slow.clear();
   await pass(4000);
   slow.add("s0");
   await pass(7000);
-  assert.equal(sightsOf("s0").at(-1), "down");
+  assert.equal(observationsOf("s0").at(-1), "down");
 });

@@ -21,14 +21,14 @@ for (const [text, outlives] of [
   test(`sessions ${outlives ? "go on at the next primary" : "do not go over to a region that may lack their rows"}`, async () => {
     const topology = topologyOf(text);
     const ending = new AbortController();
-    const told: boolean[] = [];
+    const reported: boolean[] = [];
     const parts = {
       members: new Map([
         ["pg-west", { database: { roleKeys: async () => ({ storedKeys: { app: "key" } }) } }],
       ]),
       planes: {
         async sendRoleKeys(_: string, { isSynchronous }: { readonly isSynchronous: boolean }) {
-          told.push(isSynchronous);
+          reported.push(isSynchronous);
           ending.abort();
         },
       },
@@ -36,5 +36,5 @@ for (const [text, outlives] of [
     const runtime = timedRuntime({}, ending.signal);
     rolesRound(parts as unknown as AgentParts, topology, 1000, runtime);
     await runtime.ended;
-    assert.deepEqual(told, [outlives]);
+    assert.deepEqual(reported, [outlives]);
   });

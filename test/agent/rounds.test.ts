@@ -71,7 +71,7 @@ test("an edge's changed fields are reported, and a damaged or hung disk does not
   ];
   for (const [index, awaiting] of outcomes.entries()) {
     const stopping = new AbortController();
-    const told: AgentEventBody[] = [];
+    const reported: AgentEventBody[] = [];
     let checks = 0;
     const planes = {
       async check() {
@@ -83,10 +83,10 @@ test("an edge's changed fields are reported, and a damaged or hung disk does not
     };
     const parts = { planes, members: new Map(), awaiting } as unknown as AgentParts;
     const runtime = timedRuntime({}, stopping.signal);
-    neighboursRound(parts, 1, (event) => told.push(event), runtime);
+    neighboursRound(parts, 1, (event) => reported.push(event), runtime);
     await runtime.ended;
-    const said = JSON.stringify(told.at(-1));
+    const output = JSON.stringify(reported.at(-1));
     assert.equal(checks, 5);
-    assert.equal(said.includes('"awaits":["http"]'), index === 0, said);
+    assert.equal(output.includes('"awaits":["http"]'), index === 0, output);
   }
 });

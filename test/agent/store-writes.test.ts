@@ -19,11 +19,11 @@ const within = (ms: number) => AbortSignal.timeout(ms);
 
 /** Writes with each of `expected` in turn. */
 async function reply(store: Store, ...expected: number[]) {
-  const told: AgentEventBody[] = [];
+  const reported: AgentEventBody[] = [];
   let replaced = 0;
   const writes = createStoreWrites(
     { store, clock: systemClock } as AgentParts,
-    (event) => told.push(event),
+    (event) => reported.push(event),
     new AbortController().signal,
     () => replaced++,
   );
@@ -31,7 +31,7 @@ async function reply(store: Store, ...expected: number[]) {
     const command = { kind: "write", id: 1, key, expect, record, timeoutMs: 60_000 } as const;
     writes.reply(command, await writes.swap(command, key, JSON.stringify(record)));
   }
-  return { told: told.map(({ kind }) => kind), replaced };
+  return { told: reported.map(({ kind }) => kind), replaced };
 }
 
 test("an agent detects on its next write that the control store was rolled back", async (t) => {

@@ -117,8 +117,8 @@ test("an agent without the store reports an unknown state, unless the primary ha
     [true, [true, true, false]],
   );
   // The agent cannot publish its local observations, but still shows them.
-  const sight = inspectionOf("e#1", { state: "stopped" });
-  const local = { ...known.local, inspection: sight };
+  const observation = inspectionOf("e#1", { state: "stopped" });
+  const local = { ...known.local, inspection: observation };
   const cutOff = { ...state, dataStores: { [storeName]: { ...known, member: "pg-east", local } } };
   assert.equal(viewStatus(cutOff, at).dataStores[0]?.members[2]?.state, "stopped");
   // Only the store can grant a claim.
@@ -148,8 +148,8 @@ test("an agent's report is shown as stale once its next heartbeat is overdue, be
   for (const replication of ["synchronous", "asynchronous"] as const) {
     const state = stateWith({}, committedLease, { replication, rpoMs: 2000 });
     const since = (ms: number) => {
-      const heard = { ...state, lastStoreWriteAt: 1010 + ms };
-      const seen = viewStatus(heard, 1010 + ms);
+      const received = { ...state, lastStoreWriteAt: 1010 + ms };
+      const seen = viewStatus(received, 1010 + ms);
       return { ...seen, remarks: seen.dataStores[0]?.members.map(({ remarks = [] }) => remarks[0]?.text) };
     };
     const { heartbeatMs } = state.timing;
@@ -218,9 +218,9 @@ test("the status promises no zero data loss while a role commits without waiting
     now.servedBy,
     /central takes over, and loses the latest commits of role app, which wait for no standby; /,
   );
-  const told = conditionsOf(now).find(({ key }) => key === "early-commits/orders-db");
+  const reported = conditionsOf(now).find(({ key }) => key === "early-commits/orders-db");
   assert.match(
-    told?.text ?? "",
+    reported?.text ?? "",
     /role app wait for no standby .*: alter role "app" reset synchronous_commit$/,
   );
   const before = viewStatus(stateWith({}, committedLease), 1010);
@@ -632,13 +632,13 @@ for (const [act, reports, change, says] of acts)
   });
 
 test("a restarted agent does not treat agents that have not reported yet as unresponsive", () => {
-  const heard = stateWith({}, committedLease);
-  const { central } = heard.agents;
+  const received = stateWith({}, committedLease);
+  const { central } = received.agents;
   assert.ok(central);
-  const agents = { ...heard.agents, central: { ...central, aliveSince: central.seenAt } };
-  const now = 1011 + 2 * heard.timing.heartbeatMs;
+  const agents = { ...received.agents, central: { ...central, aliveSince: central.seenAt } };
+  const now = 1011 + 2 * received.timing.heartbeatMs;
   const saidAfter = (ranMs: number) =>
-    viewStatus({ ...heard, agents, lastStoreWriteAt: now, startedAt: now - ranMs }, now).servedBy;
+    viewStatus({ ...received, agents, lastStoreWriteAt: now, startedAt: now - ranMs }, now).servedBy;
   assert.match(
     saidAfter(2000),
     /it is not known yet which member takes over: .* has no report from central$/,
@@ -725,18 +725,18 @@ test("a control store that rejects writes is not reported as down", () => {
   const because = "database space exceeded; compact and defragment it";
   const after = (state: AgentState, body: AgentEventBody) =>
     transition(state, { ...body, at: 2000, wall: 2000 }, { digest: () => "" }).state;
-  const said = (state: AgentState) =>
+  const outputOf = (state: AgentState) =>
     conditionsOf(viewStatus(state, 60_000)).find(({ key }) => key === "control-store-silent/east")?.text ??
     "";
   const outcome = { kind: "unknown", because, lasting: true } as const;
   const full = after(stateWith({}, committedLease), { kind: "write-replied", id: -1, outcome });
-  assert.equal(said(full), `the control store refuses the agent of east: ${because}`);
+  assert.equal(outputOf(full), `the control store refuses the agent of east: ${because}`);
   const down = after(full, {
     kind: "write-replied",
     id: -1,
     outcome: { kind: "unknown", because: "no answer" },
   });
-  assert.equal(said(down), "the control store does not answer the agent of east");
+  assert.equal(outputOf(down), "the control store does not answer the agent of east");
 });
 
 test("an agent whose member is not running shows the operator decision that another agent requests", () => {

@@ -38,7 +38,7 @@ const lease = JSON.stringify({
 });
 const record = (key: string, value: string, revision: number): StoredRecord => ({ key, value, revision });
 
-async function told(events: readonly WatchEvent[]) {
+async function reportOf(events: readonly WatchEvent[]) {
   const bodies: AgentEventBody[] = [];
   const log: string[] = [];
   const store = {
@@ -59,7 +59,7 @@ async function told(events: readonly WatchEvent[]) {
 }
 
 test("a snapshot emits leases last, followed by store-loaded", async () => {
-  const { lines } = await told([
+  const { lines } = await reportOf([
     {
       kind: "snapshot",
       records: [record("lease/db", lease, 3), record("request/a", request("a"), 2)],
@@ -70,7 +70,7 @@ test("a snapshot emits leases last, followed by store-loaded", async () => {
 });
 
 test("a record missing from a later snapshot is emitted as deleted", async () => {
-  const { lines } = await told([
+  const { lines } = await reportOf([
     { kind: "snapshot", records: [record("request/a", request("a"), 2)], revision: 2 },
     { kind: "lost", because: "away" },
     { kind: "snapshot", records: [record("request/b", request("b"), 5)], revision: 6 },
@@ -79,7 +79,7 @@ test("a record missing from a later snapshot is emitted as deleted", async () =>
 });
 
 test("a poisoned record is only logged, and the previous value is kept", async () => {
-  const { lines, log } = await told([
+  const { lines, log } = await reportOf([
     { kind: "snapshot", records: [record("lease/db", lease, 1)], revision: 1 },
     {
       kind: "changes",
@@ -96,7 +96,7 @@ test("a poisoned record is only logged, and the previous value is kept", async (
 });
 
 test("a store outage and its recovery are each logged once", async () => {
-  const { log } = await told([
+  const { log } = await reportOf([
     { kind: "lost", because: "one" },
     { kind: "lost", because: "two" },
     { kind: "progress", revision: 1 },

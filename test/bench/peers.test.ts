@@ -88,12 +88,12 @@ function steady(term: Parameters<typeof ack>[0], from: number, until: number): A
 }
 
 /** The fault lasts from 1000 to 9000. */
-function figures(told: {
+function figures(reported: {
   readonly outside: readonly Acknowledgement[];
   readonly inside?: readonly Acknowledgement[];
   readonly stored?: Evidence["stored"];
 }): Figures {
-  const { outside, inside = [ack(old, 990)] } = told;
+  const { outside, inside = [ack(old, 990)] } = reported;
   return figuresOf({
     system: "holdfast-fast-sync",
     fault: "region-kill",
@@ -110,9 +110,9 @@ function figures(told: {
     inside: { acknowledgements: inside, failures: {}, stalledMs: 0 },
     http: { schema: 1, run: "run", startedAt: 0, stoppedAt: 9000, endedAt: 9000, problems: [], requests: [] },
     stored:
-      told.stored === undefined
+      reported.stored === undefined
         ? new Set([...outside, ...inside].map(({ client, number }) => `${client} ${number}`))
-        : told.stored,
+        : reported.stored,
   });
 }
 

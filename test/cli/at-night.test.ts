@@ -12,7 +12,7 @@ import { exampleText } from "../core/config/text.ts";
 import { shop, whole } from "../core/review/worlds.ts";
 import { runHere } from "./run-here.ts";
 
-async function said(command: string, view: StatusView): Promise<string> {
+async function outputOf(command: string, view: StatusView): Promise<string> {
   const token = "a-token-of-this-test-alone";
   const api = createApi({
     clock: systemClock,
@@ -37,9 +37,9 @@ async function said(command: string, view: StatusView): Promise<string> {
 
 test("status lists no down region as serving, and a possibly isolated region reports others only as unreachable", async () => {
   const view = { ...whole, region: "east", services: [shop] };
-  assert.match(await said("status", view), /shop +rw, from east; down in west \(reported by east\)/);
+  assert.match(await outputOf("status", view), /shop +rw, from east; down in west \(reported by east\)/);
   assert.match(
-    await said("status", { ...view, isStoreLost: true }),
+    await outputOf("status", { ...view, isStoreLost: true }),
     /shop +rw, from west, east; east does not reach it in west\n/,
   );
 });
@@ -49,9 +49,9 @@ test("a second acknowledgement names the user who acknowledged first", async () 
     ...whole,
     alarm: { id: "a", openedAt: 1, acknowledgedBy },
   });
-  assert.match(await said("acknowledge", withAlarm(null)), /all receivers of the alert are notified/);
+  assert.match(await outputOf("acknowledge", withAlarm(null)), /all receivers of the alert are notified/);
   assert.equal(
-    await said("acknowledge", withAlarm("ana")),
+    await outputOf("acknowledge", withAlarm("ana")),
     "ana has already acknowledged the alert: nothing was changed, and no notification is sent\n",
   );
 });

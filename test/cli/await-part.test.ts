@@ -11,7 +11,7 @@ after(() => rmSync(stateDir, { recursive: true, force: true }));
 const host = { configDir: join(stateDir, "etc"), stateDir };
 
 test("one timeout covers all components, and its error names the missing component and its log", async (t) => {
-  const said: string[] = [];
+  const output: string[] = [];
   const log = join(stateDir, "holdfast.log");
   writeFileSync(log, "cannot run the agent of west: its port is taken\n");
   let now = 0;
@@ -21,8 +21,8 @@ test("one timeout covers all components, and its error names the missing compone
     return found;
   };
   const beganAt = performance.now();
-  const awaitPart = awaitComponents({ withinMs: 2000, host, report: (text) => said.push(text) });
-  assert.equal(await awaitPart("the agent", () => slowly(said.length === 0 ? null : "up")), "up");
+  const awaitPart = awaitComponents({ withinMs: 2000, host, report: (text) => output.push(text) });
+  assert.equal(await awaitPart("the agent", () => slowly(output.length === 0 ? null : "up")), "up");
   await assert.rejects(
     awaitPart("the control store", () => slowly(null)),
     (error: Error) => {
@@ -35,7 +35,7 @@ test("one timeout covers all components, and its error names the missing compone
     },
   );
   assert.ok(performance.now() - beganAt < 3000);
-  assert.deepEqual(said, ["the agent does not answer yet; waiting at most 1 s more"]);
+  assert.deepEqual(output, ["the agent does not answer yet; waiting at most 1 s more"]);
 });
 
 test("prints nothing if the component is already up", async () => {

@@ -7,15 +7,15 @@ import { type ErrorCode, errorCodes, HoldfastError } from "../../src/core/model/
 
 test("a rejection starts with its reason, and a connection failure with the address", () => {
   const tried = "PUT https://10.1.0.5:7400/v1/drains/wst: ";
-  const told = (code: ErrorCode, detail: string) =>
+  const reportOf = (code: ErrorCode, detail: string) =>
     describeFailure(new HoldfastError(code, `${tried}${detail}. ${errorCodes[code].advice}`));
-  const refused = told("HOLDFAST_REQUEST_INVALID", "no region wst in topology shop");
+  const refused = reportOf("HOLDFAST_REQUEST_INVALID", "no region wst in topology shop");
   assert.match(
     refused?.text ?? "",
     /^HOLDFAST_REQUEST_INVALID: no region wst in topology shop\n {2}= help: /,
   );
   assert.equal(refused?.code, exit.invalid);
-  assert.match(told("HOLDFAST_AGENT_UNREACHABLE", "connect ECONNREFUSED")?.text ?? "", /: PUT https:/);
+  assert.match(reportOf("HOLDFAST_AGENT_UNREACHABLE", "connect ECONNREFUSED")?.text ?? "", /: PUT https:/);
 });
 
 test("identical advice from several agents is printed once", () => {

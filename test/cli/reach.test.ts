@@ -22,7 +22,7 @@ const compiled = compileTopology({ text, file: "shop.yaml", baseDir: "/" }, () =
 assert.ok(compiled.kind === "valid");
 const { topology } = compiled;
 
-function told(region: string, problems: Readonly<Record<string, string>>): Promise<readonly string[]> {
+function reportOf(region: string, problems: Readonly<Record<string, string>>): Promise<readonly string[]> {
   return closedPorts(topology, region, "10.1.0.5", true, async (address) => {
     const at = formatAddress(address);
     return problems[at] ?? problems[address.host] ?? "";
@@ -30,8 +30,8 @@ function told(region: string, problems: Readonly<Record<string, string>>): Promi
 }
 
 test("closed ports are listed together for each host that is up", async () => {
-  assert.deepEqual(await told("east", {}), []);
-  const [first = "", ...more] = await told("east", {
+  assert.deepEqual(await reportOf("east", {}), []);
+  const [first = "", ...more] = await reportOf("east", {
     "10.1.0.5:2380": "no answer",
     "10.1.0.5:7434": "no answer",
     "10.1.0.5:7433": "ECONNREFUSED",
@@ -40,16 +40,22 @@ test("closed ports are listed together for each host that is up", async () => {
   });
   assert.match(first, /^this host gets no answer from 10\.1\.0\.5 on TCP 2380, 7434: let /);
   assert.deepEqual(more, []);
-  assert.match((await told("east", { "10.1.0.5": "no answer" })).join(), /TCP 2379, 2380, 7400, 7433, 7434:/);
+  assert.match(
+    (await reportOf("east", { "10.1.0.5": "no answer" })).join(),
+    /TCP 2379, 2380, 7400, 7433, 7434:/,
+  );
 });
 
 test("a witness needs the members' replication ports, but not their gates", async () => {
-  assert.deepEqual(await told("north", { "10.2.0.5:7433": "no answer" }), []);
-  assert.match((await told("north", { "10.1.0.5:7434": "no answer" })).join(), /10\.1\.0\.5 on TCP 7434:/);
+  assert.deepEqual(await reportOf("north", { "10.2.0.5:7433": "no answer" }), []);
+  assert.match(
+    (await reportOf("north", { "10.1.0.5:7434": "no answer" })).join(),
+    /10\.1\.0\.5 on TCP 7434:/,
+  );
 });
 
 test("an unresolvable host name appears in the error", async () => {
-  const [unknown = ""] = await told("north", { "10.2.0.5": "getaddrinfo ENOTFOUND" });
+  const [unknown = ""] = await reportOf("north", { "10.2.0.5": "getaddrinfo ENOTFOUND" });
   assert.match(unknown, /cannot resolve the address of 10\.2\.0\.5: .*\/etc\/hosts/);
 });
 

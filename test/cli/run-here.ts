@@ -21,13 +21,13 @@ export async function runHere(
   register(program);
   const { stdout, stderr } = process;
   const before = { write: stdout.write, complain: stderr.write, env: process.env };
-  const said = { stdout: "", stderr: "" };
-  const hearing = (stream: keyof typeof said) =>
+  const output = { stdout: "", stderr: "" };
+  const hearing = (stream: keyof typeof output) =>
     ((text: string | Uint8Array, ...rest: []) => {
       // The runner reports tests through the same stream, as bytes.
       if (typeof text !== "string") return before.write.call(stdout, text, ...rest);
-      said[stream] += text;
-      onText(said.stdout + said.stderr);
+      output[stream] += text;
+      onText(output.stdout + output.stderr);
       return true;
     }) as typeof stdout.write;
   stdout.write = hearing("stdout");
@@ -36,7 +36,7 @@ export async function runHere(
   process.exitCode = 0;
   try {
     await orReportError(() => program.parseAsync(args, { from: "user" }));
-    return { code: Number(process.exitCode), ...said };
+    return { code: Number(process.exitCode), ...output };
   } finally {
     stdout.write = before.write;
     stderr.write = before.complain;

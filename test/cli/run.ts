@@ -40,7 +40,7 @@ export async function holdfast(
   child.stdin.on("error", () => undefined).end(options.input ?? "");
   const { interruptAt } = options;
   if (interruptAt !== undefined)
-    child.stderr.on("data", (said: Buffer) => said.includes(interruptAt) && child.kill("SIGINT"));
+    child.stderr.on("data", (output: Buffer) => output.includes(interruptAt) && child.kill("SIGINT"));
   const [stdout, stderr, code] = await Promise.all([text(child.stdout), text(child.stderr), ended]);
   return { code, stdout, stderr };
 }

@@ -25,12 +25,12 @@ test("status --watch continues while no agent responds", { timeout: 60_000 }, as
   writeFileSync(join(folder, "token"), "a-token-of-this-test-alone\n");
   const child = spawn(process.execPath, [cli, "status", "--watch", "--token-file", "token"], { cwd: folder });
   try {
-    let said = "";
+    let output = "";
     for await (const chunk of child.stderr) {
-      said += String(chunk);
-      if (said.split("no agent answers").length > 2) break;
+      output += String(chunk);
+      if (output.split("no agent answers").length > 2) break;
     }
-    assert.equal(said.split("no agent answers").length, 3, said);
+    assert.equal(output.split("no agent answers").length, 3, output);
     assert.equal(child.exitCode, null);
   } finally {
     child.kill("SIGKILL");

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { supervise } from "../../src/cli/setup/supervisor.ts";
 
 test("settings are read at each start, and a failed read is retried", async () => {
-  const said: string[] = [];
+  const output: string[] = [];
   const stopping = new AbortController();
   let starts = 0;
   const env = () => {
@@ -13,13 +13,13 @@ test("settings are read at each start, and a failed read is retried", async () =
     return { CODE: String(starts) };
   };
   const say = (text: string) => {
-    said.push(text);
-    if (said.length === 3) stopping.abort();
+    output.push(text);
+    if (output.length === 3) stopping.abort();
   };
   const processes = [{ name: "etcd", command: "sh", args: ["-c", "exit $CODE"], env }] as const;
   await supervise({ processes, dataDirs: [], runner: null, report: say }, stopping.signal);
   assert.deepEqual(
-    said.map((text) => /\((.*)\)/.exec(text)?.[1]),
+    output.map((text) => /\((.*)\)/.exec(text)?.[1]),
     ["exit code 1", "no such file", "exit code 3"],
   );
 });

@@ -17,7 +17,7 @@ const region = (name: string, agent: string | null, beside: Readonly<Record<stri
   beside,
 });
 
-for (const [regions, told] of [
+for (const [regions, reported] of [
   [[], ""],
   [[region("west", "2", { "edge a": "2" }), region("east", "2"), region("gone", null)], ""],
   [
@@ -29,8 +29,8 @@ for (const [regions, told] of [
     "an upgrade is not finished: 2 in west (agent, fencer pg), east; 1 in west (edge a)",
   ],
 ] as const)
-  test(`${told || "nothing"} is said of ${JSON.stringify(regions.map(({ agent }) => agent))}`, () => {
-    assert.equal(describePartialUpgrade(regions), told);
+  test(`${reported || "nothing"} is said of ${JSON.stringify(regions.map(({ agent }) => agent))}`, () => {
+    assert.equal(describePartialUpgrade(regions), reported);
   });
 
 test("doctor reads versions from the control store, and treats an agent without one as 0.1.0", async () => {

@@ -21,12 +21,12 @@ function boxesIn(part: unknown): readonly Record<"x" | "y" | "width" | "height",
 }
 
 test("a member that is rejoining is labelled as not ready", () => {
-  const said = (more: object) => {
+  const outputOf = (more: object) => {
     const members = [...led.members.filter((one) => one.region !== "west"), member("pg-west", "west", more)];
     return String(RegionMap({ view: { ...whole, dataStores: [{ ...led, members }] } }).props?.["aria-label"]);
   };
-  assert.match(said({ role: "standby" }), /west: standby/);
-  assert.match(said({ role: "none", state: "rejoining" }), /west: standby not ready/);
+  assert.match(outputOf({ role: "standby" }), /west: standby/);
+  assert.match(outputOf({ role: "none", state: "rejoining" }), /west: standby not ready/);
 });
 
 test("the boxes of up to 20 regions fit the map without overlapping", () => {

@@ -45,13 +45,13 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
   const [a, b, c] = place.names;
   let acknowledgedByA: ReadonlySet<string> = new Set();
   /** Each case builds on the previous ones, so results after a failure are meaningless. */
-  const fact = async (told: string, check: (t: TestContext) => Promise<void>) => {
+  const fact = async (reported: string, check: (t: TestContext) => Promise<void>) => {
     let isTrue = false;
-    await t.test(told, async (inner) => {
+    await t.test(reported, async (inner) => {
       await check(inner);
       isTrue = true;
     });
-    if (!isTrue) throw new Error(`the rest was not tried, since it is false that ${told}`);
+    if (!isTrue) throw new Error(`the rest was not tried, since it is false that ${reported}`);
   };
   const [pgA, pgB, pgC] = await Promise.all([place.open(a), place.open(b), place.open(c)]);
 

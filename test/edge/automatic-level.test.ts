@@ -15,9 +15,9 @@ const levels: Levels = { automatic: 1, flags: { heavy: true }, page: null, steps
 
 test("an edge degrades when the remaining regions lack capacity, reports the level, and stays within the allowed level", async () => {
   using state = folder();
-  const told: string[] = [];
+  const reported: string[] = [];
   await using west = await startOrigin((request, response) => {
-    told.push(`${request.headers["x-holdfast-level"]} ${request.headers["x-holdfast-flags"]}`);
+    reported.push(`${request.headers["x-holdfast-level"]} ${request.headers["x-holdfast-flags"]}`);
     response.end("west");
   });
   await using edge = await startHere(edgeConfig(state.path));
@@ -51,10 +51,10 @@ test("an edge degrades when the remaining regions lack capacity, reports the lev
     );
     assert.match(await edge.metrics(), /holdfast_edge_level_automatic\{service="shop"\} 1\n/);
     assert.match(await edge.metrics(), /holdfast_edge_level_changes_total\{service="shop",to="up"\} 1\n/);
-    assert.equal(told[0], "0 heavy=?1");
+    assert.equal(reported[0], "0 heavy=?1");
     // The request that saw the new level may have been forwarded before the change.
     await fetch(`${edge.http}/`);
-    assert.ok(told.includes("1 heavy=?0"));
+    assert.ok(reported.includes("1 heavy=?0"));
     // Once the automatic level is no longer allowed, it drops immediately. An operator's level applies independently.
     const none = { ...route, levels: { ...levels, automatic: 0 } };
     await edge.apply(signed(table(2, { services: { shop: none } })));

@@ -96,16 +96,16 @@ test("HTTP and HTTPS responses are cached separately, and a write invalidates bo
     headers: ["host", "orders.example", "x-forwarded-proto", scheme],
   });
   const location = ["cache-control", "max-age=60", "location", "https://orders.example/"];
-  const told = (scheme: string) => {
+  const reported = (scheme: string) => {
     const reused = store.reuse(by(scheme));
     return reused?.kind === "hit" ? reused.response.status : null;
   };
   store.store(by("http"), { status: 301, headers: location, body: null }, "west", 60_000);
-  assert.deepEqual(["http", "https"].map(told), [301, null]);
+  assert.deepEqual(["http", "https"].map(reported), [301, null]);
   store.store(by("https"), { status: 200, headers: location.slice(0, 2), body: null }, "west", 60_000);
-  assert.deepEqual(["http", "https"].map(told), [301, 200]);
+  assert.deepEqual(["http", "https"].map(reported), [301, 200]);
   store.invalidate(by("https"), [], 60_000);
-  assert.deepEqual(["http", "https"].map(told), [null, null]);
+  assert.deepEqual(["http", "https"].map(reported), [null, null]);
 });
 
 test("a 304, 206, 412 or 416 does not replace the cached response", async () => {
@@ -212,8 +212,8 @@ test("one user's private response is never served to another", async () => {
   let asked = 0;
   await using run = await startService(true, (request, response) => {
     asked++;
-    const said = request.url === "/private" ? "private, max-age=60" : "max-age=60";
-    response.setHeader("cache-control", said);
+    const output = request.url === "/private" ? "private, max-age=60" : "max-age=60";
+    response.setHeader("cache-control", output);
     if (request.url === "/cookie") response.setHeader("set-cookie", "session=1");
     response.setHeader("content-length", 1);
     response.end("x");

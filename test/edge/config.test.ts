@@ -54,7 +54,7 @@ test("every field and its default are listed in docs/reference/edge.md", () => {
 });
 
 test("a validation error names the invalid field", () => {
-  const check = (more: object, said: RegExp) => assert.throws(() => read({ ...least, ...more }), said);
+  const check = (more: object, output: RegExp) => assert.throws(() => read({ ...least, ...more }), output);
   check({ tls: { ...tls, certificates: [] } }, /tls\.certificates: /);
   check({ tls: { ...tls, minVersion: "TLSv1.1" } }, /tls\.minVersion: /);
   check({ tls: { listen: anyPort } }, /tls\.certificates: /);

@@ -39,9 +39,9 @@ test("with every region down, a cached response is served with Age and Cache-Sta
 
 test("the response to a no-store request is not cached, and the earlier entry stays", async () => {
   using state = folder();
-  let said = "first";
+  let output = "first";
   const west = await startOrigin((_request, response) => {
-    response.writeHead(200, { "cache-control": "max-age=60", "content-length": said.length }).end(said);
+    response.writeHead(200, { "cache-control": "max-age=60", "content-length": output.length }).end(output);
   });
   await using edge = await startHere(edgeConfig(state.path));
   const route = service([target("west", west.port)], { rules: patient });
@@ -49,7 +49,7 @@ test("the response to a no-store request is not cached, and the earlier entry st
   const ask = async (path: string, headers = {}) => (await fetch(edge.http + path, { headers })).text();
   const secret = { "cache-control": "no-store" };
   assert.equal(await ask("/known"), "first");
-  said = "second";
+  output = "second";
   assert.equal(await ask("/known", secret), "second");
   assert.equal(await ask("/secret", secret), "second");
   await west[Symbol.asyncDispose]();

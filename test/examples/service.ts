@@ -22,8 +22,8 @@ export async function startService(environment: Readonly<Record<string, string>>
   const exited = once(child, "exit");
   const listening = Promise.withResolvers<string>();
   createInterface(child.stdout).on("line", (line) => {
-    const said = JSON.parse(line) as { listening?: string };
-    if (said.listening) listening.resolve(said.listening);
+    const output = JSON.parse(line) as { listening?: string };
+    if (output.listening) listening.resolve(output.listening);
   });
   void exited.then(() => listening.reject(new Error("the orders service ended before it listened")));
   const url = await listening.promise;

@@ -28,19 +28,23 @@ export async function startFencer(
     JSON.stringify({ member: "pg-test", dataDir: place.dataDir, socket, stateFile, ...more }),
   );
   const child = spawn(process.execPath, fencerArguments(config), { stdio: ["ignore", "pipe", "pipe"] });
-  let said = "";
+  let output = "";
   child.stdout?.on("data", (chunk) => {
-    said += chunk;
+    output += chunk;
   });
   child.stderr?.on("data", (chunk) => {
-    said += chunk;
+    output += chunk;
   });
-  await until(() => said.includes('"ready":true') || child.exitCode !== null, 10_000, "the fencer is ready");
+  await until(
+    () => output.includes('"ready":true') || child.exitCode !== null,
+    10_000,
+    "the fencer is ready",
+  );
   return {
     child,
     socket,
     stateFile,
-    said: () => said,
+    said: () => output,
     async end(signal) {
       if (child.exitCode === null && child.signalCode === null) {
         const exited = once(child, "exit");

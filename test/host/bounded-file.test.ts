@@ -17,12 +17,12 @@ test("a file up to the limit is read whole, and a larger one or an endless one i
     const refused = /the file has 1 MB or more, but the limit is 1 MB/;
     // The file is sparse, and reading it would take minutes.
     truncateSync(file, 2 ** 40);
-    for (const [path, told] of [
+    for (const [path, reported] of [
       [file, /the file has 1099512 MB or more/],
       ["/dev/zero", refused],
     ] as const) {
-      assert.throws(() => readBounded(path, text.length), told);
-      await assert.rejects(loadBounded(path, text.length), told);
+      assert.throws(() => readBounded(path, text.length), reported);
+      await assert.rejects(loadBounded(path, text.length), reported);
     }
   } finally {
     rmSync(folder, { recursive: true, force: true });

@@ -154,8 +154,8 @@ test("every connection in the process uses the installed cache", async (t) => {
   writeFileSync(file, JSON.stringify({ "west.invalid": [{ address: "127.0.0.1", family: 4 }] }));
   installDnsCache(file, ["west.invalid"]);
   const socket = connect(port, "west.invalid");
-  const [heard] = await once(socket, "data");
-  assert.equal(String(heard), "here");
+  const [received] = await once(socket, "data");
+  assert.equal(String(received), "here");
 });
 
 /** Responds immediately, or when the test releases it. */

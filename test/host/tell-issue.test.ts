@@ -33,11 +33,11 @@ const rows: readonly (readonly [given: unknown, told: string])[] = [
 ];
 
 test("an invalid value is reported with its path and the expected form", () => {
-  for (const [given, told] of rows) {
+  for (const [given, reported] of rows) {
     const { error } = schema.safeParse(given, { error: describeIssue });
     assert.deepEqual(
       error?.issues.map(({ path, message }) => `${path.join(".") || "file"}: ${message}`),
-      [told],
+      [reported],
     );
   }
 });

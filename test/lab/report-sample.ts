@@ -68,16 +68,16 @@ export function sampleRequest(): ReportRequest {
     problems: [],
     requests,
   };
-  const told = requests.filter(({ receipt }) => receipt !== null);
+  const reported = requests.filter(({ receipt }) => receipt !== null);
   const stored = {
-    orders: told.map(({ number, kind, receipt }) => ({
+    orders: reported.map(({ number, kind, receipt }) => ({
       id: receipt?.id ?? "",
       key: kind === "order" ? `sample-${number}` : null,
       item: `sample-${number}`,
       epoch: receipt?.epoch ?? 0,
       member: receipt?.member ?? "",
     })),
-    keys: told
+    keys: reported
       .filter(({ kind }) => kind === "order")
       .map(({ number, receipt }) => ({ key: `sample-${number}`, orderId: receipt?.id ?? "" })),
   };

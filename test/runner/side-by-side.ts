@@ -93,18 +93,18 @@ async function runJob(job: Job, folder: string, options: Options, isLive: boolea
       ...(isOne ? {} : { [filesToRun]: job.files.join("\n") }),
     },
   }) as unknown as AsyncIterable<TestEvent>;
-  const told: TestEvent[] = [];
+  const reported: TestEvent[] = [];
   for await (const event of events) {
-    told.push(event);
+    reported.push(event);
     if (isLive) options.tell(job, [event]);
   }
-  if (!isLive) options.tell(job, told);
+  if (!isLive) options.tell(job, reported);
   const tookMs = performance.now() - startedAt;
   const workedMs = existsSync(cost) ? Number(readFileSync(cost, "utf8")) : 0;
   rmSync(cost, { force: true });
   const processes = await endLeftBehind(folder);
   const files = filesLeftBehind(folder).map((name) => join(folder, name));
-  const keptIn = told.some(({ type }) => type === "test:fail")
+  const keptIn = reported.some(({ type }) => type === "test:fail")
     ? join(options.evidence, basename(job.name))
     : null;
   if (keptIn !== null) for (const file of files) keepEvidence(file, keptIn);

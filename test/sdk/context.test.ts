@@ -33,7 +33,7 @@ const fields = {
   traceparent,
   tracestate: "vendor=a, other=b",
 };
-const told: RequestContext = {
+const reported: RequestContext = {
   requestId: "request-17",
   region: "eu-west",
   edge: "edge-eu-west",
@@ -73,7 +73,7 @@ for (const [framework, start] of Object.entries(frameworks))
       const level = String(index % 5);
       const method = index % 2 === 0 ? "POST" : "GET";
       const context = await ask({ ...fields, "x-holdfast-level": level }, method);
-      assert.deepEqual(context, { ...told, level: index % 5 });
+      assert.deepEqual(context, { ...reported, level: index % 5 });
     });
     await Promise.all(asked);
     assert.deepEqual(await ask({}, "GET"), untold);
@@ -83,11 +83,11 @@ test("there is no context outside a request, and inside one it survives awaits",
   assert.equal(requestContext(), null);
   await runInContext(fields, async () => {
     await sleep(1);
-    assert.deepEqual(requestContext(), told);
+    assert.deepEqual(requestContext(), reported);
   });
   assert.deepEqual(
     runInContext(new Headers(fields), () => requestContext()),
-    told,
+    reported,
   );
   assert.equal(requestContext(), null);
 });
@@ -108,12 +108,12 @@ test("invalid numbers, modes and traces are ignored", () => {
 });
 
 test("listeners are called for each request until they unsubscribe", () => {
-  const heard: (number | null)[] = [];
-  const stop = onRequestContext(({ level }) => heard.push(level));
+  const received: (number | null)[] = [];
+  const stop = onRequestContext(({ level }) => received.push(level));
   runInContext(fields, () => undefined);
   stop();
   runInContext(fields, () => undefined);
-  assert.deepEqual(heard, [2]);
+  assert.deepEqual(received, [2]);
 });
 
 test("only valid W3C trace headers are propagated", () => {

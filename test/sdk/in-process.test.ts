@@ -39,10 +39,10 @@ test("a key runs once, and is free again after a failure", async () => {
 
 test("a response that invites a retry is not stored", async () => {
   const idempotency = memoryIdempotency<pg.PoolClient>(() => null);
-  const heard: number[] = [];
+  const received: number[] = [];
   for (const status of [429, 408, 425, 503, 402, 201])
-    heard.push((await idempotency.perform(call, () => ({ status }))).status);
-  assert.deepEqual(heard, [429, 408, 425, 503, 402, 402]);
+    received.push((await idempotency.perform(call, () => ({ status }))).status);
+  assert.deepEqual(received, [429, 408, 425, 503, 402, 402]);
 });
 
 test("JSON with reordered keys is the same request, and a changed digit is a different one", async () => {

@@ -29,9 +29,9 @@ async function openClient() {
   return { flags, client, changes };
 }
 
-function edgeSays(told: { level: number; epoch?: number; generation?: number }): Record<string, string> {
+function edgeSays(reported: { level: number; epoch?: number; generation?: number }): Record<string, string> {
   return Object.fromEntries(
-    Object.entries(told).map(([name, value]) => [`x-holdfast-${name}`, String(value)]),
+    Object.entries(reported).map(([name, value]) => [`x-holdfast-${name}`, String(value)]),
   );
 }
 
@@ -103,8 +103,11 @@ test("FLAG-3: an edge with an older table does not restore an older level", asyn
 
 test("FLAG-4: features that the topology names are on or off as the edge says, the others as the service lists them", async () => {
   const { client, changes } = await openClient();
-  const told = { ...edgeSays({ level: 1 }), "x-holdfast-flags": "recommendations=?1, search=?0, lite=?1" };
-  await runInContext(told, async () => {
+  const reported = {
+    ...edgeSays({ level: 1 }),
+    "x-holdfast-flags": "recommendations=?1, search=?0, lite=?1",
+  };
+  await runInContext(reported, async () => {
     assert.equal(await client.getBooleanValue("recommendations", false), true);
     assert.equal(await client.getBooleanValue("lite", false), true);
     // This flag is a string, so a boolean does not apply.

@@ -95,13 +95,13 @@ for (const [name, { shape, faults, store = "embedded", unseenS, ends: end }] of 
       ablation: nothingAblated,
     });
     new FaultInjector(world).plan(faults);
-    const said = new Map<string, SituationView["you"]>();
+    const output = new Map<string, SituationView["you"]>();
     let unservedAt = 0;
     for (let at = begins; at <= ends; at += 0.5) {
       world.kernel.run(seconds(at));
       const unservedS = (world.kernel.now - world.oracle.lastAckAt) / seconds(1);
       if (0.5 < unservedS) unservedAt = at;
-      said.clear();
+      output.clear();
       for (const { agent, host } of world.siteList) {
         if (agent.state === null) continue;
         const { account, servedBy } = withAccount(
@@ -110,7 +110,7 @@ for (const [name, { shape, faults, store = "embedded", unseenS, ends: end }] of 
         );
         assert.ok(account);
         const { you, customers } = account;
-        said.set(agent.region, you);
+        output.set(agent.region, you);
         if (unservedAt + knownS < at) assert.doesNotMatch(servedBy, /NOT served/, agent.region);
         if (unseenS < unservedS)
           assert.ok(
@@ -119,7 +119,7 @@ for (const [name, { shape, faults, store = "embedded", unseenS, ends: end }] of 
           );
       }
     }
-    assert.deepEqual([...new Set(said.values())], [end]);
+    assert.deepEqual([...new Set(output.values())], [end]);
   });
 
 test("the incident counts the time in which a primary kept its lease with a full disk", () => {

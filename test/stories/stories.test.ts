@@ -13,9 +13,9 @@ for (const { name, moral, plan, says, never, gapMaxMs } of stories) {
     assert.equal(violation, null, text);
     assertTranscript(new URL(`${name}.txt`, import.meta.url), text);
     assert.ok(longestGap <= gapMaxMs * 1000, `no write for ${longestGap / 1000} ms`);
-    const told = story.map((line) => line.text).join("\n");
-    for (const pattern of says) assert.match(told, pattern);
-    for (const pattern of never) assert.doesNotMatch(told, pattern);
+    const reported = story.map((line) => line.text).join("\n");
+    for (const pattern of says) assert.match(reported, pattern);
+    for (const pattern of never) assert.doesNotMatch(reported, pattern);
   });
 }
 

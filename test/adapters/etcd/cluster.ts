@@ -101,8 +101,8 @@ export async function startCluster(options: ClusterOptions): Promise<EtcdCluster
     async leader() {
       for (let attempt = 0; attempt < 50; attempt += 1) {
         for (const member of members) {
-          const said = await status(member).catch(() => null);
-          if (said !== null && said.id !== 0n && said.id === said.leader) return member;
+          const output = await status(member).catch(() => null);
+          if (output !== null && output.id !== 0n && output.id === output.leader) return member;
         }
       }
       throw new Error("no member says that it leads");

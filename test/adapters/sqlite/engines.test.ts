@@ -31,7 +31,7 @@ test("both engines return the same error codes for an unusable file", async () =
   const place = await newSqlitePlace();
   const garbage = join(dirname(place.path), "garbage.db");
   writeFileSync(garbage, "no database ".repeat(1000));
-  const told = await Promise.all(
+  const reported = await Promise.all(
     engines.map((engine) =>
       Promise.all(
         [garbage, join(dirname(place.path), "nowhere", "control.db"), dirname(place.path)].map((path) =>
@@ -43,7 +43,7 @@ test("both engines return the same error codes for an unusable file", async () =
       ),
     ),
   );
-  const [own, other] = told;
+  const [own, other] = reported;
   assert.deepEqual(own, [
     "HOLDFAST_STORE_CORRUPT",
     "HOLDFAST_STORE_UNREACHABLE",

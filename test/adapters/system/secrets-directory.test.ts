@@ -23,10 +23,10 @@ function regions(name: string): readonly [SecretsDirectory, SecretsDirectory] {
 
 async function rotated(folder: SecretsDirectory, number: number): Promise<SecretsRecord> {
   const ask = { act: "rotate", name: "app" } as const;
-  const told = { number, did: "rotate app", by: "ann" };
+  const reported = { number, did: "rotate app", by: "ann" };
   const change = await folder.prepareChange(
     (contents, make, at) => changeSecrets(contents, ask, make, number, at),
-    told,
+    reported,
     "orders",
   );
   assert.ok(change.kind === "changed");
@@ -88,10 +88,10 @@ test("a region interrupted while applying a new signing key completes the change
   const [west, north] = regions("interrupted");
   const step = async (number: number) => {
     const ask = { act: "rotate", name: "signing-key" } as const;
-    const told = { number, did: "rotate signing-key", by: "ann" };
+    const reported = { number, did: "rotate signing-key", by: "ann" };
     const change = await west.prepareChange(
       (now, make, at) => changeSecrets(now, ask, make, number, at),
-      told,
+      reported,
       "orders",
     );
     assert.ok(change.kind === "changed");
@@ -115,10 +115,10 @@ test("the CA propagates to other regions, and the next CA is trusted before it i
   const [west, north] = regions("authority");
   const step = async (number: number) => {
     const ask = { act: "rotate", name: "authority" } as const;
-    const told = { number, did: "rotate authority", by: "ann" };
+    const reported = { number, did: "rotate authority", by: "ann" };
     const change = await west.prepareChange(
       (now, make, at) => changeSecrets(now, ask, make, number, at),
-      told,
+      reported,
       "orders",
     );
     assert.ok(change.kind === "changed");

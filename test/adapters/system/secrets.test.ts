@@ -32,11 +32,11 @@ const faults: readonly (readonly [text: string, told: RegExp])[] = [
 ];
 
 test("a JSON syntax error gives its position, and quotes none of the text", () => {
-  for (const [text, told] of faults)
+  for (const [text, reported] of faults)
     assert.throws(
       () => parseJson(text, "/secrets/x.json"),
       (error: Error) => {
-        assert.match(error.message, told);
+        assert.match(error.message, reported);
         assert.doesNotMatch(inspect(error).replaceAll(/\n {4}at .*/g, ""), /pw/);
         return true;
       },
@@ -76,10 +76,10 @@ test("secrets with a byte-order mark are read, and an invalid one is reported by
   assert.equal(readReplicatorPassword(folder), "r1");
   assert.equal(loadOrMakeSecrets(folder).token, "one-token");
 
-  const refused = (read: () => unknown, told: RegExp) =>
+  const refused = (read: () => unknown, reported: RegExp) =>
     assert.throws(read, (error: Error & { code?: string }) => {
       assert.equal(error.code, "HOLDFAST_SECRET_INVALID");
-      assert.match(error.message, told);
+      assert.match(error.message, reported);
       assert.doesNotMatch(inspect(error), /Str0ng/);
       return true;
     });

@@ -204,11 +204,14 @@ test("the event stream delivers events, detects disconnects, and does not block 
 }, async (t) => {
   const { port, handlers, api } = await scene(t);
   const one = await listen(port);
-  let heard = "";
+  let received = "";
   one.on("data", (chunk) => {
-    heard += chunk;
+    received += chunk;
   });
-  await until(() => heard.includes(`event: status\ndata: {"epoch":7}\nid: 1\n\n`), "the event was received");
+  await until(
+    () => received.includes(`event: status\ndata: {"epoch":7}\nid: 1\n\n`),
+    "the event was received",
+  );
   const two = await listen(port);
   two.resume();
   two.on("error", () => {});

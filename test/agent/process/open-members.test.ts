@@ -20,15 +20,15 @@ test("an agent runs without a member whose data was replaced, and opens it once 
     if (isForeign) throw new HoldfastError("HOLDFAST_PG_FOREIGN_DATA", "it belongs to pg-east");
     return parts;
   };
-  const said: string[] = [];
-  const log = (_: string, text: string) => void said.push(text);
+  const output: string[] = [];
+  const log = (_: string, text: string) => void output.push(text);
   await assert.rejects(openMembers([member], open, log), /it belongs to pg-east/, "the first start");
 
   mkdirSync(`${dataDir}.holdfast`);
   writeFileSync(`${dataDir}.holdfast/member.json`, "{}");
   const { members, openLate } = await openMembers([member], open, log);
   assert.equal(members.size, 0);
-  assert.match(said.join(), /the data of pg-west was replaced; .*: it belongs to pg-east/);
+  assert.match(output.join(), /the data of pg-west was replaced; .*: it belongs to pg-east/);
   isForeign = false;
   const late: string[] = [];
   await openLate((name) => late.push(name), context.signal);
@@ -42,8 +42,8 @@ test("an agent that starts after its cluster was released runs without that memb
   mkdirSync(`${member.dataDir}.holdfast`);
   writeFileSync(`${member.dataDir}.holdfast/adoption.json`, '{"schema":1,"phase":"released"}');
   const open = () => Promise.reject(new HoldfastError("HOLDFAST_PG_FOREIGN_DATA", "it has no marker"));
-  const said: string[] = [];
-  const { members } = await openMembers([member], open, (_, text) => void said.push(text));
+  const output: string[] = [];
+  const { members } = await openMembers([member], open, (_, text) => void output.push(text));
   assert.equal(members.size, 0);
-  assert.match(said.join(), /the data of pg-west was released; the agent runs without this member/);
+  assert.match(output.join(), /the data of pg-west was released; the agent runs without this member/);
 });

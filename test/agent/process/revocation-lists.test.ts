@@ -124,8 +124,8 @@ test("an expiring revocation list raises a warning with advice days ahead, and p
       metrics,
       new RegExp(`^holdfast_revocation_list_late\\{authority=".+"\\} ${words ? 1 : 0}$`, "m"),
     );
-    for (const said of [found[0]?.text ?? "", line?.measured ?? "", stdout])
-      assert.equal(said.includes(words || name), words !== "", `${days} days: ${said}`);
+    for (const output of [found[0]?.text ?? "", line?.measured ?? "", stdout])
+      assert.equal(output.includes(words || name), words !== "", `${days} days: ${output}`);
     if (words)
       assert.match(
         `${found[0]?.advice} ${stdout}`,

@@ -28,7 +28,8 @@ function judge(refuse: Refusal, act: Action, on: Subject, more: Partial<Guardrai
 }
 
 /** The end of the refusal's message, or empty if the action is allowed. */
-const told = (...given: Parameters<typeof judge>) => judge(...given)?.because.replace(/^.*\): /, "") ?? "";
+const reportOf = (...given: Parameters<typeof judge>) =>
+  judge(...given)?.because.replace(/^.*\): /, "") ?? "";
 
 const west = { region: "west", dataStore: storeName };
 const frozen: Refusal = { kind: "between", from: "2026-12-20", until: "2027-01-02T06:00Z" };
@@ -37,7 +38,7 @@ test("a change freeze rejects every planned change, and no action that resolves 
   for (const act of Object.keys(rules) as Action[]) {
     const isPlanned = guardedActions.some((one) => one === act);
     assert.equal(
-      told(frozen, act, west),
+      reportOf(frozen, act, west),
       isPlanned ? "changes are frozen from 2026-12-20 until 2027-01-02T06:00Z" : "",
       act,
     );
@@ -47,7 +48,7 @@ test("a change freeze rejects every planned change, and no action that resolves 
     ["2026-12-01", "2026-12-23"],
     ["2026-12-01", "2026-12-23T03:55Z"],
   ] as const)
-    assert.equal(told({ kind: "between", from, until }, "apply", {}), "", `${from} to ${until}`);
+    assert.equal(reportOf({ kind: "between", from, until }, "apply", {}), "", `${from} to ${until}`);
 });
 
 test("each guardrail rejects the actions that it forbids, with its name and reason", () => {
@@ -64,14 +65,14 @@ test("each guardrail rejects the actions that it forbids, with its name and reas
   ];
   for (const [refuse, forbidden, why] of table)
     for (const act of Object.keys(rules) as Action[]) {
-      const said = judge(refuse, act, west)?.because ?? "";
+      const output = judge(refuse, act, west)?.because ?? "";
       const isForbidden = forbidden.some((one) => one === act);
       assert.equal(
-        said.startsWith('guardrail "calm" (the shops are full): '),
+        output.startsWith('guardrail "calm" (the shops are full): '),
         isForbidden,
         `${refuse.kind} ${act}`,
       );
-      if (isForbidden) assert.match(said, why, act);
+      if (isForbidden) assert.match(output, why, act);
     }
 });
 
@@ -91,32 +92,36 @@ test("a scoped guardrail ignores actions outside its scope, but applies to insta
     [{ dataStores: ["other"] }, "restart", { dataStore: storeName }, false],
   ];
   for (const [more, act, on, isRefused] of table)
-    assert.equal(told(always, act, on, more) !== "", isRefused, `${JSON.stringify(more)} ${act}`);
+    assert.equal(reportOf(always, act, on, more) !== "", isRefused, `${JSON.stringify(more)} ${act}`);
 });
 
 test("a change that would leave too few takeover regions is rejected, and the remaining ones are listed", () => {
   const two: Refusal = { kind: "fewerRegions", than: 2 };
-  assert.equal(told(two, "switchover", west), "", "the old primary stays as a standby");
-  assert.equal(told(two, "drain", { region: "west" }), "", "its primary stays, and two others may take over");
+  assert.equal(reportOf(two, "switchover", west), "", "the old primary stays as a standby");
   assert.equal(
-    told(two, "drain", { region: "east" }),
+    reportOf(two, "drain", { region: "west" }),
+    "",
+    "its primary stays, and two others may take over",
+  );
+  assert.equal(
+    reportOf(two, "drain", { region: "east" }),
     `central could take ${storeName} over afterwards, but at least 2 must be able to`,
   );
-  assert.match(told(two, "reseed", { region: "east", dataStore: storeName }), /^central could take/);
-  assert.match(told(two, "apply", {}, {}, { dead: ["central", "east"] }), /^no region could take/);
-  assert.match(told(two, "switchover", west, {}, { drained: { central: 1 } }), /^east could take/);
+  assert.match(reportOf(two, "reseed", { region: "east", dataStore: storeName }), /^central could take/);
+  assert.match(reportOf(two, "apply", {}, {}, { dead: ["central", "east"] }), /^no region could take/);
+  assert.match(reportOf(two, "switchover", west, {}, { drained: { central: 1 } }), /^east could take/);
 });
 
 test("a primary stays in its jurisdiction, even if the agents would choose the target", () => {
   const only = (jurisdictions: readonly string[]): Refusal => ({ kind: "outside", jurisdictions });
   const jurisdiction = topology.regions[0]?.jurisdiction ?? "";
-  assert.equal(told(only([jurisdiction]), "switchover", west), "");
-  assert.match(told(only(["elsewhere"]), "switchover", west), /^west is in /);
+  assert.equal(reportOf(only([jurisdiction]), "switchover", west), "");
+  assert.match(reportOf(only(["elsewhere"]), "switchover", west), /^west is in /);
   assert.match(
-    told(only(["elsewhere"]), "switchover", { dataStore: storeName }),
+    reportOf(only(["elsewhere"]), "switchover", { dataStore: storeName }),
     /could get the primary: name a region with --to/,
   );
-  assert.equal(told(only(["elsewhere"]), "restart", west), "");
+  assert.equal(reportOf(only(["elsewhere"]), "restart", west), "");
 });
 
 test("an admin can override more guardrails than an approver, break-glass overrides both, and some cannot be overridden", () => {

@@ -154,11 +154,11 @@ for (const [from, to, mark, message, hint] of slips)
     const slipped = edit(text, from, to);
     const compiled = compile(slipped);
     assert.ok(compiled.kind === "invalid", "it was taken for valid");
-    const told = compiled.problems.find((problem) => message.test(problem.message));
-    assert.ok(told, compiled.problems.map((problem) => problem.message).join("\n"));
-    assert.match(told.hint, hint);
-    const line = slipped.split("\n")[told.line - 1] as string;
-    const marked = line.slice(told.column - 1, told.column - 1 + told.length);
+    const reported = compiled.problems.find((problem) => message.test(problem.message));
+    assert.ok(reported, compiled.problems.map((problem) => problem.message).join("\n"));
+    assert.match(reported.hint, hint);
+    const line = slipped.split("\n")[reported.line - 1] as string;
+    const marked = line.slice(reported.column - 1, reported.column - 1 + reported.length);
     assert.ok(marked === mark || marked === `"${mark}"`, `it marks ${marked}`);
   });
 

@@ -274,11 +274,11 @@ const rows: readonly (readonly [
 
 test("an unworkable setting is an error, a questionable one is a warning, and each is reported once", () => {
   for (const [text, severity, message, hint] of rows) {
-    const told = doubtsOf(text);
-    assert.equal(told.length, 1, `${message}: ${JSON.stringify(told)}`);
-    assert.equal(told[0]?.severity, severity, String(message));
-    assert.match(told[0]?.message ?? "", message);
-    assert.match(told[0]?.hint ?? "", hint);
+    const reported = doubtsOf(text);
+    assert.equal(reported.length, 1, `${message}: ${JSON.stringify(reported)}`);
+    assert.equal(reported[0]?.severity, severity, String(message));
+    assert.match(reported[0]?.message ?? "", message);
+    assert.match(reported[0]?.hint ?? "", hint);
   }
 });
 
@@ -298,10 +298,10 @@ test("a synthetic check that a route of its service selects raises no warning", 
 });
 
 test("a repeated problem is reported at its first occurrence, with the lines of the others", () => {
-  const [told, ...more] = doubtsOf(three.replaceAll(/\.\/(data|state)/g, "~/$1"));
+  const [reported, ...more] = doubtsOf(three.replaceAll(/\.\/(data|state)/g, "~/$1"));
   assert.deepEqual(more, []);
-  assert.equal(told?.line, 12);
-  assert.match(told?.hint ?? "", /; also in line 67, 72, 77, /);
+  assert.equal(reported?.line, 12);
+  assert.match(reported?.hint ?? "", /; also in line 67, 72, 77, /);
 });
 
 test("edges accept the first routing table of every valid topology", () => {
@@ -321,10 +321,10 @@ test("edges accept the first routing table of every valid topology", () => {
 });
 
 test("a data directory in a temporary location raises a warning, and a secret there does not", () => {
-  const [told, ...more] = doubtsOf(three.replaceAll("./data/", "/tmp/data/"));
+  const [reported, ...more] = doubtsOf(three.replaceAll("./data/", "/tmp/data/"));
   assert.deepEqual(more, []);
   assert.match(
-    `${told?.message}; ${told?.hint}`,
+    `${reported?.message}; ${reported?.hint}`,
     /removes files in \/tmp: .*; use a persistent directory, .* 72, 77$/,
   );
   const tls =
@@ -370,11 +370,14 @@ spec:
 `,
     ).join("");
   const real = "https://acme-v02.api.letsencrypt.org/directory";
-  const [told, ...more] = doubtsOf(three + edges(6, real));
+  const [reported, ...more] = doubtsOf(three + edges(6, real));
   assert.deepEqual(more, []);
-  assert.equal(told?.severity, "warning");
-  assert.match(told?.message ?? "", /would issue only 5 of these 6 certificates within seven days/);
-  assert.match(told?.hint ?? "", /an additional host name, or your own certificate files .*; also in line/);
+  assert.equal(reported?.severity, "warning");
+  assert.match(reported?.message ?? "", /would issue only 5 of these 6 certificates within seven days/);
+  assert.match(
+    reported?.hint ?? "",
+    /an additional host name, or your own certificate files .*; also in line/,
+  );
   for (const fine of [
     edges(5, real),
     edges(6, real, ", c.example"),
@@ -384,9 +387,9 @@ spec:
 });
 
 test("a numeric host name is reported, because the system reads it as an IP address", () => {
-  const [told, ...more] = doubtsOf(edit(three, "agent: 127.0.0.1:7401", "agent: 12:30"));
+  const [reported, ...more] = doubtsOf(edit(three, "agent: 127.0.0.1:7401", "agent: 12:30"));
   assert.deepEqual(more, []);
-  assert.equal(told?.message, "the system reads the host 12 as 0.0.0.12");
+  assert.equal(reported?.message, "the system reads the host 12 as 0.0.0.12");
 });
 
 test("a locale or role that PostgreSQL cannot create is rejected at compile time", () => {
@@ -404,7 +407,7 @@ test("a locale or role that PostgreSQL cannot create is rejected at compile time
 });
 
 test("an edge that trusts every network as a proxy is reported", () => {
-  const [told, ...more] = doubtsOf(
+  const [reported, ...more] = doubtsOf(
     edit(
       three,
       "  stateDir: ./state/edge-west\n",
@@ -412,5 +415,5 @@ test("an edge that trusts every network as a proxy is reported", () => {
     ),
   );
   assert.deepEqual(more, []);
-  assert.equal(told?.message, "with 0.0.0.0/0 every client may claim to have any address");
+  assert.equal(reported?.message, "with 0.0.0.0/0 every client may claim to have any address");
 });

@@ -162,19 +162,19 @@ const slips: readonly (readonly [name: string, from: string, to: string, message
 test("a typo is reported once, with its line, cause and fix", () => {
   for (const [name, from, to, message, hint] of slips) {
     const text = edit(three, from, to);
-    const told = problemsOf(text);
-    assert.equal(told.length, 1, `${name}: ${JSON.stringify(told)}`);
+    const reported = problemsOf(text);
+    assert.equal(reported.length, 1, `${name}: ${JSON.stringify(reported)}`);
     const changed = text.split("\n").findIndex((line, at) => line !== three.split("\n")[at]) + 1;
-    assert.equal(told[0]?.line, changed, name);
-    assert.match(told[0]?.message ?? "", message, name);
-    assert.match(told[0]?.hint ?? "", hint, name);
+    assert.equal(reported[0]?.line, changed, name);
+    assert.match(reported[0]?.message ?? "", message, name);
+    assert.match(reported[0]?.hint ?? "", hint, name);
   }
 });
 
 test("a typo repeated on many lines is reported once, with the other lines", () => {
-  const [told, ...more] = problemsOf(three.replaceAll(/"(http:[^"]*)"/g, "“$1”"));
+  const [reported, ...more] = problemsOf(three.replaceAll(/"(http:[^"]*)"/g, "“$1”"));
   assert.deepEqual(more, []);
-  assert.match(told?.hint ?? "", /; also in line 94, 95$/);
+  assert.match(reported?.hint ?? "", /; also in line 94, 95$/);
   for (const text of [
     three.replaceAll(/^ {2}/gm, "\t"),
     three.replaceAll(/(?<=kind: )\w/g, (letter) => String.fromCharCode(letter.charCodeAt(0) + 0xfee0)),

@@ -380,7 +380,7 @@ test("all problems of a file are reported together in line order, even in broken
   ].reduce((text, [from, to]) => edit(text, from as string, to as string), three);
   const compiled = compile(broken);
   assert.ok(compiled.kind === "invalid");
-  const told = compiled.problems.map(({ message }) => message);
+  const reported = compiled.problems.map(({ message }) => message);
   for (const expected of [
     'found "fited"',
     "found the number 7401",
@@ -388,7 +388,7 @@ test("all problems of a file are reported together in line order, even in broken
     'found "soon"',
     'unknown Region "eu-nort"',
   ]) {
-    assert.ok(told.includes(expected), `${expected} is not among\n${told.join("\n")}`);
+    assert.ok(reported.includes(expected), `${expected} is not among\n${reported.join("\n")}`);
   }
   const lines = compiled.problems.map(({ line }) => line);
   assert.deepEqual(

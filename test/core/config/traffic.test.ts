@@ -132,9 +132,9 @@ test("with HAProxy, a TLS endpoint needs a host name instead of an IP address", 
   for (const url of ["https://10.0.0.5", "https://[2001:db8::5]:8443"]) {
     assert.equal(compile(edit(withService(""), "http://127.0.0.1:8002", url)).kind, "valid");
     const compiled = compile(over(url));
-    const told = compiled.kind === "invalid" ? compiled.problems : [];
+    const reported = compiled.kind === "invalid" ? compiled.problems : [];
     assert.deepEqual(
-      told.map(({ path, message }) => [path, message]),
+      reported.map(({ path, message }) => [path, message]),
       [["Service/orders spec.endpoints[1].url", "haproxy cannot verify the certificate of an IP address"]],
     );
   }
@@ -168,10 +168,10 @@ test("invalid sovereignty limits are reported with their path", () => {
   for (const [text, expected] of rows) {
     const compiled = compile(text);
     assert.equal(compiled.kind, "invalid", String(expected));
-    const told = compiled.kind === "invalid" ? compiled.problems : [];
+    const reported = compiled.kind === "invalid" ? compiled.problems : [];
     assert.ok(
-      told.some(({ message, path }) => expected.test(message) && path.startsWith("Service/orders")),
-      `${expected} in ${told.map(({ path, message }) => `${path}: ${message}`).join("; ")}`,
+      reported.some(({ message, path }) => expected.test(message) && path.startsWith("Service/orders")),
+      `${expected} in ${reported.map(({ path, message }) => `${path}: ${message}`).join("; ")}`,
     );
   }
 });

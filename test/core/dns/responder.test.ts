@@ -23,7 +23,7 @@ ns.sub     A     192.0.2.8
 large      TXT   ${Array.from({ length: 9 }, () => `"${"x".repeat(200)}"`).join(" ")}
 `;
 
-function told(served: Served, name: string, type: number, more: Asked = {}, isTcp = false) {
+function reportOf(served: Served, name: string, type: number, more: Asked = {}, isTcp = false) {
   const answer = served.ask(ask(name, type, more), undefined, { isTcp });
   assert.ok(answer !== null, "silence");
   return read(answer);
@@ -32,7 +32,7 @@ function told(served: Served, name: string, type: number, more: Asked = {}, isTc
 /** `name`: below the domain, or with a dot at its end. */
 function answersTo(name: string, type: number, serving: Serving = allWell): readonly string[] {
   const whole = name.endsWith(".") ? name.slice(0, -1) : `${name}.shop.example.com`;
-  return told(serve(serving, { file }), whole, type).answers.map(show);
+  return reportOf(serve(serving, { file }), whole, type).answers.map(show);
 }
 
 const apex = "shop.example.com.";
@@ -61,7 +61,7 @@ test("standby regions are returned when no active one is left, and drained ones 
 test("a region with an unreachable edge is returned last, but secondaries follow the routing table alone", () => {
   const shut = (...regions: readonly string[]) => serve(allWell, {}, {}, undefined, new Set(regions));
   const addresses = (served: Served) =>
-    told(served, "www.shop.example.com", types.A).answers.map((each) => show(each));
+    reportOf(served, "www.shop.example.com", types.A).answers.map((each) => show(each));
   assert.deepEqual(addresses(shut("west")), ["www.shop.example.com. 2 A 192.0.2.2"]);
   // An undrained standby ranks before a drained active region.
   assert.deepEqual(addresses(shut("west", "central")), ["www.shop.example.com. 2 A 192.0.2.3"]);
@@ -76,7 +76,7 @@ test("a region with an unreachable edge is returned last, but secondaries follow
 test("DRAIN-5: a drained region is returned when all others are down", () => {
   const addresses = (...down: readonly string[]) => {
     const served = serve({ ...allWell, regions: { west: "drained" } }, {}, {}, undefined, new Set(down));
-    return told(served, "www.shop.example.com", types.A).answers.map((each) => show(each));
+    return reportOf(served, "www.shop.example.com", types.A).answers.map((each) => show(each));
   };
   assert.deepEqual(addresses("central"), ["www.shop.example.com. 2 A 192.0.2.3"]);
   assert.deepEqual(addresses("central", "east"), ["www.shop.example.com. 2 A 192.0.2.1"]);
@@ -116,7 +116,7 @@ test("the zone apex points to the service alongside its SOA, NS and MX records",
     "shop.example.com. 300 NS ns2.shop.example.com.",
   ]);
   assert.equal(answersTo(apex, types.SOA).length, 1);
-  const { additional } = told(serve(allWell, { file }), "shop.example.com", types.MX);
+  const { additional } = reportOf(serve(allWell, { file }), "shop.example.com", types.MX);
   assert.deepEqual(additional.map(show), ["mail.shop.example.com. 3600 A 192.0.2.77"]);
 });
 
@@ -146,7 +146,7 @@ long DNAME ${Array.from({ length: 3 }, () => "a".repeat(62)).join(".")}
 `;
   const served = serve(allWell, { file: moved });
   const answers = (name: string, type: number) => {
-    const { code, answers: found } = told(served, `${name}.shop.example.com`, type, {}, true);
+    const { code, answers: found } = reportOf(served, `${name}.shop.example.com`, type, {}, true);
     return [code, ...found.map((each) => show(each).replaceAll(".shop.example.com.", ""))];
   };
   const redirect = "old 600 DNAME 036e65770473686f70076578616d706c6503636f6d00";
@@ -168,13 +168,13 @@ long DNAME ${Array.from({ length: 3 }, () => "a".repeat(62)).join(".")}
 test("a DNAME above a service's name is dropped, because it would hide the service", () => {
   const names = { "www.old": { service: "orders", allow: ["west"], runsIn: ["west"] } };
   const served = serve(allWell, { file: "old DNAME new\nold TXT a\n", names });
-  const [first] = told(served, "www.old.shop.example.com", types.A).answers;
+  const [first] = reportOf(served, "www.old.shop.example.com", types.A).answers;
   assert.equal(first?.type, types.A);
-  assert.equal(told(served, "old.shop.example.com", types.DNAME).answers.length, 0);
+  assert.equal(reportOf(served, "old.shop.example.com", types.DNAME).answers.length, 0);
 });
 
 test("a query below a delegation gets a non-authoritative referral", () => {
-  const { flags, answers, authority, additional } = told(
+  const { flags, answers, authority, additional } = reportOf(
     serve(allWell, { file }),
     "x.sub.shop.example.com",
     types.A,
@@ -192,9 +192,9 @@ test("a query below a delegation gets a non-authoritative referral", () => {
 
 test("NXDOMAIN and NODATA responses carry the SOA with a short TTL", () => {
   const served = serve(allWell, { file });
-  const absent = told(served, "nope.shop.example.com", types.A);
-  const other = told(served, "www.shop.example.com", types.MX);
-  const between = told(served, "b.c.shop.example.com", types.A);
+  const absent = reportOf(served, "nope.shop.example.com", types.A);
+  const other = reportOf(served, "www.shop.example.com", types.MX);
+  const between = reportOf(served, "b.c.shop.example.com", types.A);
   assert.deepEqual(
     [absent, other, between].map(({ code }) => code),
     [rcodes.NXDOMAIN, rcodes.NOERROR, rcodes.NOERROR],
@@ -209,10 +209,10 @@ test("NXDOMAIN and NODATA responses carry the SOA with a short TTL", () => {
 });
 
 test("a query outside the zone gets REFUSED, and a zone without a routing table gets SERVFAIL", () => {
-  assert.equal(told(serve(), "example.org", types.A).code, rcodes.REFUSED);
-  assert.equal(told(serve(), "myshop.example.com", types.A).code, rcodes.REFUSED);
-  assert.equal(told(serve(), "com", types.NS).code, rcodes.REFUSED);
-  assert.equal(told(serve(null), "www.shop.example.com", types.A).code, rcodes.SERVFAIL);
+  assert.equal(reportOf(serve(), "example.org", types.A).code, rcodes.REFUSED);
+  assert.equal(reportOf(serve(), "myshop.example.com", types.A).code, rcodes.REFUSED);
+  assert.equal(reportOf(serve(), "com", types.NS).code, rcodes.REFUSED);
+  assert.equal(reportOf(serve(null), "www.shop.example.com", types.A).code, rcodes.SERVFAIL);
 });
 
 test("a response echoes the question with its letter case", () => {
@@ -229,9 +229,9 @@ test("UDP responses are limited to 512 bytes, or 1232 with EDNS, and ANY require
       isTcp,
     })?.length ?? 0;
   assert.ok(size(null) <= 512 && size({ bytes: 65_535 }) <= 1232 && 1800 < size({}, true));
-  assert.equal(told(served, "large.shop.example.com", types.TXT).flags & 0x0200, 0x0200);
-  assert.equal(told(served, "shop.example.com", types.ANY).flags & 0x0200, 0x0200);
-  assert.ok(5 < told(served, "shop.example.com", types.ANY, {}, true).answers.length);
+  assert.equal(reportOf(served, "large.shop.example.com", types.TXT).flags & 0x0200, 0x0200);
+  assert.equal(reportOf(served, "shop.example.com", types.ANY).flags & 0x0200, 0x0200);
+  assert.ok(5 < reportOf(served, "shop.example.com", types.ANY, {}, true).answers.length);
 });
 
 /** ISC's list of what servers get wrong: https://ednscomp.isc.org */
@@ -259,7 +259,7 @@ const probes: readonly (readonly [string, Asked, code: number, hasOpt: boolean])
 
 for (const [what, asked, code, hasOpt] of probes)
   test(`EDNS compliance probe: ${what}`, () => {
-    const answer = told(serve(), "shop.example.com", types.SOA, asked);
+    const answer = reportOf(serve(), "shop.example.com", types.SOA, asked);
     assert.equal(answer.code, code);
     assert.equal(answer.opt !== null, hasOpt);
     assert.equal(answer.answers.length, code === rcodes.NOERROR ? 1 : 0);
@@ -280,7 +280,7 @@ test("a message that is not a query is dropped, and a malformed query gets an er
 test("a valid cookie lifts the rate limit only for its own address", () => {
   const served = serve(allWell, {}, { answersPerSecond: 2 });
   const cookie = (value: string) => ({ edns: { options: u16(10) + u16(value.length) + value } });
-  const first = told(served, "www.shop.example.com", types.A, cookie("12345678"));
+  const first = reportOf(served, "www.shop.example.com", types.A, cookie("12345678"));
   const given = first.opt?.data.slice(4) ?? "";
   assert.equal(given.length, 24);
   const question = ask("www.shop.example.com", types.A, cookie(given));
@@ -308,7 +308,7 @@ test("additional records never cause truncation", () => {
   const hosts = Array.from({ length: 12 }, (_, at) => `mail${at}`);
   const file = hosts.map((host) => `@ 300 MX 10 ${host}\n${host} 300 AAAA 2001:db8::25\n`).join("");
   const served = serve(allWell, { file });
-  const short = told(served, "shop.example.com", types.MX, { edns: null });
+  const short = reportOf(served, "shop.example.com", types.MX, { edns: null });
   assert.deepEqual([short.flags & 0x0200, short.answers.length, short.additional.length], [0, 12, 0]);
-  assert.equal(told(served, "shop.example.com", types.MX).additional.length, 12);
+  assert.equal(reportOf(served, "shop.example.com", types.MX).additional.length, 12);
 });

@@ -42,20 +42,20 @@ function query(type: number, has: Zone | null = null): Query {
   return reading.query;
 }
 
-const told = (history: ZoneHistory, asked: Query) =>
+const reportOf = (history: ZoneHistory, asked: Query) =>
   [...history.answer(asked)].flatMap((message) => read(message).answers.map(show));
 
 test("AXFR starts and finishes with the SOA, and IXFR transforms the old zone into the new one", () => {
   const history = new ZoneHistory();
   const [old, young] = [zoneAt(1, "west", "central"), zoneAt(2, "central")];
   assert.deepEqual([history.add(old), history.add(old)], [true, false]);
-  const before = told(history, query(types.AXFR));
+  const before = reportOf(history, query(types.AXFR));
   history.add(young);
-  const after = told(history, query(types.AXFR));
+  const after = reportOf(history, query(types.AXFR));
   assert.equal(before[0], before.at(-1));
   assert.equal(new Set(after).size, after.length - 1);
 
-  const difference = told(history, query(types.IXFR, old));
+  const difference = reportOf(history, query(types.IXFR, old));
   const [oldSoa, newSoa] = [before[0] as string, after[0] as string];
   assert.deepEqual([difference[0], difference[1], difference.at(-1)], [newSoa, oldSoa, newSoa]);
   const middle = difference.indexOf(newSoa, 1);
@@ -74,8 +74,8 @@ test("IXFR returns only the SOA for the current serial, and the whole zone for a
   history.add(first);
   for (let generation = 2; generation <= 70; generation++) history.add(zoneAt(generation, "west"));
   const newest = history.newest as Zone;
-  assert.equal(told(history, query(types.IXFR, newest)).length, 1);
-  assert.deepEqual(told(history, query(types.IXFR, first)), told(history, query(types.AXFR)));
+  assert.equal(reportOf(history, query(types.IXFR, newest)).length, 1);
+  assert.deepEqual(reportOf(history, query(types.IXFR, first)), reportOf(history, query(types.AXFR)));
   assert.equal(serialOf(newest) - serialOf(first), 69);
 });
 
@@ -84,11 +84,11 @@ test("after a while a secondary gets the whole zone once, then differences again
   const [first, second, third] = [zoneAt(1, "west"), zoneAt(2, "central"), zoneAt(3, "west")];
   history.add(first);
   history.forget();
-  assert.equal(told(history, query(types.AXFR)).length > 2, true);
+  assert.equal(reportOf(history, query(types.AXFR)).length > 2, true);
   history.add(second);
-  assert.deepEqual(told(history, query(types.IXFR, first)), told(history, query(types.AXFR)));
+  assert.deepEqual(reportOf(history, query(types.IXFR, first)), reportOf(history, query(types.AXFR)));
   history.add(third);
-  assert.notDeepEqual(told(history, query(types.IXFR, second)), told(history, query(types.AXFR)));
+  assert.notDeepEqual(reportOf(history, query(types.IXFR, second)), reportOf(history, query(types.AXFR)));
 });
 
 const hmac: Mac = ({ hash, secret }, bytes) =>

@@ -8,17 +8,17 @@ import type { Observation } from "../../../src/core/observe/window.ts";
 const target = "orders/west";
 
 /** `"d"`: sees the target down, and something else up. */
-function vantages(sights: string, fresh = true): VantagePoint[] {
+function vantages(observations: string, fresh = true): VantagePoint[] {
   const names = { u: "up", s: "suspected", d: "down" } as const;
-  return [...sights].map((letter, index) => ({
+  return [...observations].map((letter, index) => ({
     region: `region-${index}`,
     fresh,
     sees: { [target]: names[letter as "u" | "s" | "d"], "orders/east": "up" },
   }));
 }
 
-function check(sights: string, expected: "up" | "suspected" | "down"): void {
-  assert.equal(judge(target, vantages(sights)).kind, expected, sights);
+function check(observations: string, expected: "up" | "suspected" | "down"): void {
+  assert.equal(judge(target, vantages(observations)).kind, expected, observations);
 }
 
 test("VERDICT-1: down needs a majority of credible vantage points, and at least two if two exist", () => {
@@ -52,24 +52,24 @@ test("VERDICT-3: a stale vantage point counts neither for nor against", () => {
 
 test("another down report never improves the verdict, and the order of vantage points does not matter", () => {
   const worse = { up: 0, unknown: 1, suspected: 1, down: 2 };
-  const sight = fc.constantFrom<Observation>("up", "suspected", "down");
+  const observation = fc.constantFrom<Observation>("up", "suspected", "down");
   fc.assert(
-    fc.property(fc.array(sight, { minLength: 1, maxLength: 7 }), fc.nat(6), (sights, at) => {
+    fc.property(fc.array(observation, { minLength: 1, maxLength: 7 }), fc.nat(6), (observations, at) => {
       const build = (list: readonly Observation[]): VantagePoint[] =>
         list.map((seen, index) => ({
           region: `r${index}`,
           fresh: true,
           sees: { [target]: seen, other: "up" },
         }));
-      const before = judge(target, build(sights)).kind;
-      const accused = sights.map((seen, index) => (index === at % sights.length ? "down" : seen));
+      const before = judge(target, build(observations)).kind;
+      const accused = observations.map((seen, index) => (index === at % observations.length ? "down" : seen));
       assert.ok(worse[judge(target, build(accused)).kind] >= worse[before]);
-      assert.equal(judge(target, build([...sights].reverse())).kind, before);
+      assert.equal(judge(target, build([...observations].reverse())).kind, before);
     }),
   );
 });
 
 test("every verdict has a reason that names its target", () => {
-  for (const sights of ["d", "du", "uuu", "sss"])
-    assert.match(judge(target, vantages(sights)).because, /orders\/west/);
+  for (const observations of ["d", "du", "uuu", "sss"])
+    assert.match(judge(target, vantages(observations)).because, /orders\/west/);
 });

@@ -23,17 +23,17 @@ const empty = {
 /** The lease that the first member's agent writes after the events `read`, if all members are empty. */
 function begins(read: readonly AgentEventBody[]): LeaseRecord | undefined {
   const agent = startAgent("west");
-  const said: Command[] = [];
-  const tell = (body: AgentEventBody) => said.push(...agent.tell(body));
+  const output: Command[] = [];
+  const tell = (body: AgentEventBody) => output.push(...agent.tell(body));
   for (const event of read) tell(event);
   for (const region of ["central", "east"]) {
     const record = agentRecord(region, { members: { [`pg-${region}`]: reportOn("", empty) } });
     tell({ kind: "record-changed", key: recordKeys.agent(region), revision: 30, record });
   }
   tell({ kind: "store-loaded" });
-  said.push(...agent.look("pg-west", inspectionOf("", empty)));
+  output.push(...agent.look("pg-west", inspectionOf("", empty)));
   for (let turns = 0; turns < 1000; turns++) tell({ kind: "woken" });
-  const written = said.find((command) => command.kind === "write" && command.key === lease);
+  const written = output.find((command) => command.kind === "write" && command.key === lease);
   return written?.kind === "write" ? (written.record as LeaseRecord) : undefined;
 }
 
@@ -64,8 +64,8 @@ test("an agent does not bootstrap if the routing table names an earlier primary"
 /** An agent's lease writes and member operations, when the members `adopts` have clusters to adopt. */
 function beginsWith(adopts: readonly string[], self: string, problem = "") {
   const agent = startAgent(self);
-  const said: Command[] = [];
-  const tell = (body: AgentEventBody) => said.push(...agent.tell(body));
+  const output: Command[] = [];
+  const tell = (body: AgentEventBody) => output.push(...agent.tell(body));
   const old = { ...empty, state: "stopped", adoptable: true } as const;
   for (const region of ["west", "central", "east"].filter((one) => one !== self)) {
     const report = reportOn("", adopts.includes(region) ? old : empty);
@@ -73,10 +73,10 @@ function beginsWith(adopts: readonly string[], self: string, problem = "") {
     tell({ kind: "record-changed", key: recordKeys.agent(region), revision: 30, record });
   }
   tell({ kind: "store-loaded" });
-  const sight = inspectionOf("", adopts.includes(self) ? { ...old, problem } : empty);
-  said.push(...agent.look(`pg-${self}`, { ...sight, incarnation: null }));
+  const observation = inspectionOf("", adopts.includes(self) ? { ...old, problem } : empty);
+  output.push(...agent.look(`pg-${self}`, { ...observation, incarnation: null }));
   for (let turns = 0; turns < 1000; turns++) tell({ kind: "woken" });
-  const written = said.find((command) => command.kind === "write" && command.key === lease);
+  const written = output.find((command) => command.kind === "write" && command.key === lease);
   return written?.kind === "write" ? (written.record as LeaseRecord) : undefined;
 }
 
@@ -129,8 +129,8 @@ test("a failed adoption waits for an operator, and no other member bootstraps", 
 function beginsAgain(adopts: readonly string[], self: string, silent: readonly string[] = []) {
   const released: LeaseRecord = { ...committedLease, phase: "released", because: "given back" };
   const agent = startAgent(self);
-  const said: Command[] = [];
-  const tell = (body: AgentEventBody) => said.push(...agent.tell(body));
+  const output: Command[] = [];
+  const tell = (body: AgentEventBody) => output.push(...agent.tell(body));
   tell({ kind: "record-changed", key: lease, revision: 9, record: released });
   const old = { ...empty, state: "stopped", adoptable: true } as const;
   for (const region of ["west", "central", "east"].filter((one) => one !== self && !silent.includes(one))) {
@@ -140,10 +140,10 @@ function beginsAgain(adopts: readonly string[], self: string, silent: readonly s
     tell({ kind: "record-changed", key: recordKeys.agent(region), revision: 30, record });
   }
   tell({ kind: "store-loaded" });
-  const sight = inspectionOf("", adopts.includes(self) ? old : { ...empty, state: "standby" });
-  said.push(...agent.look(`pg-${self}`, { ...sight, incarnation: null }));
+  const observation = inspectionOf("", adopts.includes(self) ? old : { ...empty, state: "standby" });
+  output.push(...agent.look(`pg-${self}`, { ...observation, incarnation: null }));
   for (let turns = 0; turns < 1000; turns++) tell({ kind: "woken" });
-  const written = said.find((command) => command.kind === "write" && command.key === lease);
+  const written = output.find((command) => command.kind === "write" && command.key === lease);
   return written?.kind === "write" ? (written.record as LeaseRecord) : undefined;
 }
 
@@ -162,15 +162,15 @@ test("ADOPT-4: a released cluster is adopted again in an epoch above every membe
 test("FOLLOWER-7: a released primary gets a minute to shut down cleanly, and any other is killed immediately", () => {
   const ends = (holder: string, forMs: number) => {
     const agent = startAgent("west");
-    const said: Command[] = [];
+    const output: Command[] = [];
     const record: LeaseRecord = { ...committedLease, holder, phase: "released", because: "given back" };
-    said.push(...agent.tell({ kind: "record-changed", key: lease, revision: 9, record }));
-    said.push(...agent.tell({ kind: "store-loaded" }));
+    output.push(...agent.tell({ kind: "record-changed", key: lease, revision: 9, record }));
+    output.push(...agent.tell({ kind: "store-loaded" }));
     for (let passedMs = 0; passedMs <= forMs; passedMs += 20) {
-      said.push(...agent.look("pg-west", inspectionOf("", { state: "primary" })));
-      said.push(...agent.tell({ kind: "woken" }));
+      output.push(...agent.look("pg-west", inspectionOf("", { state: "primary" })));
+      output.push(...agent.tell({ kind: "woken" }));
     }
-    return said.some((command) => command.kind === "member" && command.op.kind === "end");
+    return output.some((command) => command.kind === "member" && command.op.kind === "end");
   };
   assert.equal(ends("pg-west", 50_000), false);
   assert.equal(ends("pg-west", 70_000), true);
@@ -186,29 +186,29 @@ test("a cluster is adopted under the lease, and promoted when its fencer has bee
     durable: { acknowledgements: 0, standbys: [], position: 0, final: false },
   };
   const agent = startAgent("west");
-  const said: Command[] = [];
-  said.push(...agent.tell({ kind: "record-changed", key: lease, revision: 5, record: claimed }));
-  said.push(...agent.tell({ kind: "store-loaded" }));
+  const output: Command[] = [];
+  output.push(...agent.tell({ kind: "record-changed", key: lease, revision: 5, record: claimed }));
+  output.push(...agent.tell({ kind: "store-loaded" }));
   const old = inspectionOf("", { ...empty, state: "stopped", adoptable: true });
-  said.push(...agent.look("pg-west", { ...old, incarnation: null }));
+  output.push(...agent.look("pg-west", { ...old, incarnation: null }));
   for (let turns = 0; turns < 200; turns++) {
-    const renewal = said.findLast((command) => command.kind === "write" && command.key === lease);
+    const renewal = output.findLast((command) => command.kind === "write" && command.key === lease);
     if (renewal?.kind === "write" && turns === 100)
-      said.push(
+      output.push(
         ...agent.tell({ kind: "write-replied", id: renewal.id, outcome: { kind: "succeeded", revision: 6 } }),
       );
-    said.push(...agent.tell({ kind: "woken" }));
+    output.push(...agent.tell({ kind: "woken" }));
   }
   const orders = () =>
-    said.flatMap((command) =>
+    output.flatMap((command) =>
       command.kind === "member" ? [command.op.kind] : command.kind === "keepalive" ? ["keepalive"] : [],
     );
   assert.deepEqual(orders(), ["initialize"]);
-  const taking = said.find((command) => command.kind === "member");
+  const taking = output.find((command) => command.kind === "member");
   assert.ok(taking?.kind === "member");
   const outcome = { kind: "succeeded", op: "initialize", position: 7, incarnation: "w#1" } as const;
-  said.push(...agent.tell({ kind: "member-replied", member: "pg-west", id: taking.id, outcome }));
-  said.push(...agent.tell({ kind: "woken" }));
+  output.push(...agent.tell({ kind: "member-replied", member: "pg-west", id: taking.id, outcome }));
+  output.push(...agent.tell({ kind: "woken" }));
   assert.deepEqual(orders().slice(0, 3), ["initialize", "keepalive", "promote"]);
 });
 
@@ -221,16 +221,16 @@ test("after a reverted handover the standby keeps following the external primary
     durable: { acknowledgements: 0, standbys: [], position: 0, final: false },
   };
   const agent = startAgent("west");
-  const said: Command[] = [];
-  const tell = (body: AgentEventBody) => said.push(...agent.tell(body));
+  const output: Command[] = [];
+  const tell = (body: AgentEventBody) => output.push(...agent.tell(body));
   tell({ kind: "record-changed", key: lease, revision: 5, record: claimed });
   tell({ kind: "store-loaded" });
   const follows = { address: "10.9.0.1:5432", behindBytes: 0, behindMs: 0 };
   const ready = inspectionOf("", { ...empty, state: "stopped", adoptable: true, follows });
-  said.push(...agent.look("pg-west", ready));
+  output.push(...agent.look("pg-west", ready));
   const replied = new Set<number>();
   const answer = () => {
-    for (const command of said)
+    for (const command of output)
       if (command.kind === "write" && !replied.has(command.id)) {
         replied.add(command.id);
         tell({
@@ -239,7 +239,7 @@ test("after a reverted handover the standby keeps following the external primary
           outcome: { kind: "succeeded", revision: 5 + replied.size },
         });
       }
-    for (const command of said)
+    for (const command of output)
       if (command.kind === "member" && command.op.kind === "end" && !replied.has(command.id)) {
         replied.add(command.id);
         const outcome = { kind: "succeeded", op: "end" } as const;
@@ -248,28 +248,28 @@ test("after a reverted handover the standby keeps following the external primary
     tell({ kind: "woken" });
   };
   for (let turns = 0; turns < 200; turns++) answer();
-  const taking = said.find((command) => command.kind === "member");
+  const taking = output.find((command) => command.kind === "member");
   assert.ok(taking?.kind === "member" && taking.op.kind === "initialize");
   const outcome = { kind: "failed", op: "initialize", because: "it is still the primary" } as const;
   tell({ kind: "member-replied", member: "pg-west", id: taking.id, outcome });
   answer();
   const following = inspectionOf("w#1", { epoch: 0, floor: 0, follows });
   for (let turns = 0; turns < 200; turns++) {
-    said.push(...agent.look("pg-west", following));
+    output.push(...agent.look("pg-west", following));
     answer();
   }
   assert.deepEqual(
-    said.filter(({ kind }) => kind === "keepalive"),
+    output.filter(({ kind }) => kind === "keepalive"),
     [],
   );
 
-  const before = said.length;
+  const before = output.length;
   for (let turns = 0; turns < 3000; turns++) {
-    said.push(...agent.look("pg-west", ready));
+    output.push(...agent.look("pg-west", ready));
     answer();
   }
   assert.ok(
-    said.slice(before).some((command) => command.kind === "member" && command.op.kind === "initialize"),
-    `a second order is carried out: ${JSON.stringify(said.slice(-4))}`,
+    output.slice(before).some((command) => command.kind === "member" && command.op.kind === "initialize"),
+    `a second order is carried out: ${JSON.stringify(output.slice(-4))}`,
   );
 });

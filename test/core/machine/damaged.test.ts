@@ -71,7 +71,7 @@ function publishedWith(
   }
   tell({ kind: "store-loaded" });
   const replicas = ["pg-central", "pg-east"].map((member) => ({ member, streaming: true, flushed: 100 }));
-  const sight = inspectionOf("w#1", { state: "primary", streaming: false, replicas });
+  const observation = inspectionOf("w#1", { state: "primary", streaming: false, replicas });
   const quorum = () =>
     said.findLast((command) => command.kind === "member" && command.op.kind === "set-quorum");
   for (let look = 0; look < 20; look++) {
@@ -84,7 +84,7 @@ function publishedWith(
       kind: "member-inspected",
       member: "pg-west",
       startedAt: agent.at + 5,
-      seen: { ...sight, waitsFor },
+      seen: { ...observation, waitsFor },
     });
   }
   const written = said.flatMap((command) =>
@@ -255,10 +255,10 @@ test("an agent ignores another region's reseed request, and does not reseed an i
 
 test("corruption is reported to the other agents", () => {
   const { said } = asked({ damaged });
-  const told = said.findLast(
+  const reported = said.findLast(
     (command) => command.kind === "write" && command.key === recordKeys.agent("central"),
   );
-  const record = told?.kind === "write" ? (told.record as AgentRecord) : undefined;
+  const record = reported?.kind === "write" ? (reported.record as AgentRecord) : undefined;
   assert.deepEqual(record?.members["pg-central"]?.damaged, damaged);
 });
 

@@ -104,7 +104,7 @@ test("low disk space is logged once, and a full disk once more", () => {
     record: committedLease,
   });
   agent.tell({ kind: "store-loaded" });
-  const told = [null, 40, 10, 9, 8, 0, 0, 30, 9].map((freePercent) =>
+  const reported = [null, 40, 10, 9, 8, 0, 0, 30, 9].map((freePercent) =>
     agent
       .look("pg-central", inspectionOf("c#1", { freePercent, full: freePercent === 0 }))
       .flatMap((command) =>
@@ -115,5 +115,5 @@ test("low disk space is logged once, and a full disk once more", () => {
   );
   const low = ["warning: the disk of pg-central is nearly full: 9 % free"];
   const full = ["alarm: the disk of pg-central is full: writes fail as soon as they need disk space"];
-  assert.deepEqual(told, [[], [], [], low, [], full, [], [], low]);
+  assert.deepEqual(reported, [[], [], [], low, [], full, [], [], low]);
 });

@@ -31,7 +31,7 @@ const primary: MemberInspection = {
   problem: "",
 };
 
-function told(region: string, member: string, incarnation: string): AgentRecord {
+function reportOf(region: string, member: string, incarnation: string): AgentRecord {
   const standby = { state: "standby", incarnation, timeline: 3, position: 200, epoch, floor: epoch } as const;
   return agentRecord(region, { members: { [member]: { ...standby, seal: null, streaming: true } } });
 }
@@ -40,8 +40,8 @@ function restarted() {
   const agent = startAgent("west");
   const hear = (key: string, revision: number, record: AgentRecord | LeaseRecord) =>
     agent.tell({ kind: "record-changed", key, revision, record });
-  hear(recordKeys.agent("central"), 5, told("central", "pg-central", "c#1"));
-  hear(recordKeys.agent("east"), 6, told("east", "pg-east", "e#1"));
+  hear(recordKeys.agent("central"), 5, reportOf("central", "pg-central", "c#1"));
+  hear(recordKeys.agent("east"), 6, reportOf("east", "pg-east", "e#1"));
   hear(key, 9, committedLease);
   agent.tell({ kind: "store-loaded" });
   const look = (seen = primary) => agent.look("pg-west", seen);
@@ -95,10 +95,10 @@ for (const [what, waitsFor] of [
     assert.equal(setsQuorum(look(whole)), false);
 
     const loose = { ...whole, position: 300, inserted: 300, waitsFor };
-    const mended = look(loose);
-    const order = mended.find((command) => command.kind === "member");
+    const repaired = look(loose);
+    const order = repaired.find((command) => command.kind === "member");
     assert.ok(order?.kind === "member" && order.op.kind === "set-quorum", "it is set again at once");
-    assert.equal(renewal(mended), undefined);
+    assert.equal(renewal(repaired), undefined);
     const outcome = { kind: "succeeded", op: "set-quorum" } as const;
     tell({ kind: "member-replied", member: "pg-west", id: order.id, outcome });
     const published = renewal([...look({ ...whole, position: 400, inserted: 400 })]);
@@ -201,7 +201,7 @@ test("a standby without a live agent leaves the commit quorum if another standby
   for (let second = 0; second < 20; second++) {
     agent.wait(1000);
     const beat = 1000 + second;
-    run.carryOut(agent.hear(recordKeys.agent("east"), beat, { ...told("east", "pg-east", "e#1"), beat }));
+    run.carryOut(agent.hear(recordKeys.agent("east"), beat, { ...reportOf("east", "pg-east", "e#1"), beat }));
   }
   assert.deepEqual(run.waitsFor(), { acknowledgements: 1, standbys: ["pg-east"] });
 });

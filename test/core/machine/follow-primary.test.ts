@@ -39,8 +39,8 @@ test("a standby whose WAL the primary has removed is rebuilt, instead of retryin
   const agent = startAgent("central");
   agent.tell({ kind: "store-loaded" });
   agent.tell({ kind: "record-changed", key, revision: 9, record: { ...fresh, renewal: 2 } });
-  const sight = inspectionOf("c#1", { streaming: false, epoch: 0 });
-  const asked = agent.look(member, sight).find((command) => command.kind === "member");
+  const observation = inspectionOf("c#1", { streaming: false, epoch: 0 });
+  const asked = agent.look(member, observation).find((command) => command.kind === "member");
   assert.equal(asked?.op.kind, "follow");
   const because = "the upstream has removed WAL that it needs";
   const next = [
@@ -50,7 +50,7 @@ test("a standby whose WAL the primary has removed is rebuilt, instead of retryin
       id: asked.id,
       outcome: { kind: "failed", op: "follow", because, mustRejoin: true },
     }),
-    ...agent.look(member, sight),
+    ...agent.look(member, observation),
   ].flatMap((command) => (command.kind === "member" ? [command.op.kind] : []));
   assert.deepEqual(next, ["rejoin"]);
 });

@@ -28,35 +28,39 @@ type Seen = Partial<MemberInspection>;
 /** Gives the agent of `self` the state of all members, and returns the agent and its output. */
 function look(self: string, members: Readonly<Record<string, Seen>>, before?: LeaseRecord) {
   const agent = startAgent(self);
-  const said: Command[] = [];
-  if (before) said.push(...agent.tell({ kind: "record-changed", key: lease, revision: 5, record: before }));
+  const output: Command[] = [];
+  if (before) output.push(...agent.tell({ kind: "record-changed", key: lease, revision: 5, record: before }));
   for (const [region, seen] of Object.entries(members)) {
     if (region === self) continue;
     const report = { ...reportOn("", seen as object), incarnation: seen.incarnation ?? null };
     const record = agentRecord(region, { members: { [`pg-${region}`]: report } });
-    said.push(...agent.tell({ kind: "record-changed", key: recordKeys.agent(region), revision: 30, record }));
+    output.push(
+      ...agent.tell({ kind: "record-changed", key: recordKeys.agent(region), revision: 30, record }),
+    );
   }
-  said.push(...agent.tell({ kind: "store-loaded" }));
+  output.push(...agent.tell({ kind: "store-loaded" }));
   const own = members[self] as Seen;
-  said.push(...agent.look(`pg-${self}`, { ...inspectionOf("", own), incarnation: own.incarnation ?? null }));
+  output.push(
+    ...agent.look(`pg-${self}`, { ...inspectionOf("", own), incarnation: own.incarnation ?? null }),
+  );
   for (let turns = 0; turns < 1000; turns++) {
-    const renewal = said.findLast((command) => command.kind === "write" && command.key === lease);
+    const renewal = output.findLast((command) => command.kind === "write" && command.key === lease);
     if (before && renewal?.kind === "write" && turns === 100)
-      said.push(
+      output.push(
         ...agent.tell({ kind: "write-replied", id: renewal.id, outcome: { kind: "succeeded", revision: 6 } }),
       );
-    said.push(...agent.tell({ kind: "woken" }));
+    output.push(...agent.tell({ kind: "woken" }));
   }
-  return said;
+  return output;
 }
 
-function claimIn(said: readonly Command[]): LeaseRecord | undefined {
-  const written = said.find((command) => command.kind === "write" && command.key === lease);
+function claimIn(output: readonly Command[]): LeaseRecord | undefined {
+  const written = output.find((command) => command.kind === "write" && command.key === lease);
   return written?.kind === "write" ? (written.record as LeaseRecord) : undefined;
 }
 
-const opsIn = (said: readonly Command[]) =>
-  said.flatMap((command) => (command.kind === "member" ? [command.op.kind] : []));
+const opsIn = (output: readonly Command[]) =>
+  output.flatMap((command) => (command.kind === "member" ? [command.op.kind] : []));
 
 test("no member bootstraps while one follows an external primary", () => {
   for (const members of [
@@ -64,9 +68,9 @@ test("no member bootstraps while one follows an external primary", () => {
     { west: empty, central: copy, east: copy },
   ])
     for (const self of ["west", "central"]) {
-      const said = look(self, members);
-      assert.equal(claimIn(said), undefined, self);
-      assert.deepEqual(opsIn(said), [], self);
+      const output = look(self, members);
+      assert.equal(claimIn(output), undefined, self);
+      assert.deepEqual(opsIn(output), [], self);
     }
 });
 
@@ -88,6 +92,9 @@ test("a standby whose handover was cancelled is not promoted, although its agent
     primary: null,
     durable: { acknowledgements: 0, standbys: [], position: 0, final: false },
   };
-  const said = look("west", { west: copy, central: empty, east: empty }, claimed);
-  assert.ok(!opsIn(said).some((kind) => kind === "promote" || kind === "initialize"), String(opsIn(said)));
+  const output = look("west", { west: copy, central: empty, east: empty }, claimed);
+  assert.ok(
+    !opsIn(output).some((kind) => kind === "promote" || kind === "initialize"),
+    String(opsIn(output)),
+  );
 });

@@ -15,7 +15,7 @@ import { requestFor } from "../parts/request.ts";
 function saidBy(region: string, seen: MemberInspection, request?: RequestRecord): string {
   const agent = startAgent(region);
   let revision = 20;
-  const said: string[] = [];
+  const output: string[] = [];
   const settle = (commands: readonly Command[]): void => {
     for (const command of commands) {
       if (command.kind !== "write") continue;
@@ -37,14 +37,14 @@ function saidBy(region: string, seen: MemberInspection, request?: RequestRecord)
   if (request) change(recordKeys.request(request.id), request);
   for (let look = 0; look < 50; look++) {
     settle(agent.look(`pg-${region}`, seen));
-    said.push(agent.holding);
+    output.push(agent.holding);
   }
-  return said.join("\n");
+  return output.join("\n");
 }
 
 test("the status names the member that a rolling restart waits for", () => {
-  const said = saidBy("west", leadingInspection(), requestFor("restart", null));
-  assert.match(said, /the rolling restart waits: pg-central has not come back from its restart/);
+  const output = saidBy("west", leadingInspection(), requestFor("restart", null));
+  assert.match(output, /the rolling restart waits: pg-central has not come back from its restart/);
 });
 
 test("the status explains how to cancel an adoption after another member has become primary", () => {

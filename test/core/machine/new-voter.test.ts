@@ -73,8 +73,8 @@ function holder(topology = grown) {
   };
   const hear = (name: string, more: Partial<AgentRecord> = { reads }) => {
     revision++;
-    const told = agentRecord(name, more);
-    take(agent.tell({ kind: "record-changed", key: recordKeys.agent(name), revision, record: told }));
+    const reported = agentRecord(name, more);
+    take(agent.tell({ kind: "record-changed", key: recordKeys.agent(name), revision, record: reported }));
   };
   const hearTwice = (name: string) => {
     hear(name);

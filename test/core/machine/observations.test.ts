@@ -29,14 +29,14 @@ function ownRecord(commands: readonly Command[]): AgentRecord | undefined {
   return write?.kind === "write" ? (write.record as AgentRecord) : undefined;
 }
 
-function toldOf(services: number, sees: AgentRecord["sees"]): AgentRecord | undefined {
+function reportOf(services: number, sees: AgentRecord["sees"]): AgentRecord | undefined {
   const agent = startAgent("west", plainShape, topologyWith(services));
   agent.tell({ kind: "sighted", sees, unlisted: "up" });
   return ownRecord(agent.tell({ kind: "store-loaded" }));
 }
 
 test("every target is listed for agents that treat an unlisted one as unobserved", () => {
-  const record = toldOf(2, { "s1/east": "suspected" });
+  const record = reportOf(2, { "s1/east": "suspected" });
   assert.equal(record?.unlisted, undefined);
   assert.deepEqual(record?.sees, {
     "s0/west": "up",
@@ -48,12 +48,12 @@ test("every target is listed for agents that treat an unlisted one as unobserved
   });
 });
 
-for (const [told, more, isShort] of [
+for (const [reported, more, isShort] of [
   ["read so, and go by the same topology", {}, true],
   ["are of 0.1.0", { reads: undefined }, false],
   ["go by another topology", { topology: "another" }, false],
 ] as const)
-  test(`${isShort ? "only those that are not up are" : "every target is"} named where others ${told}`, () => {
+  test(`${isShort ? "only those that are not up are" : "every target is"} named where others ${reported}`, () => {
     const topology = topologyWith(2);
     const agent = startAgent("west", plainShape, topology);
     agent.tell({ kind: "sighted", sees: { "s1/east": "down" }, unlisted: "up" });
@@ -72,7 +72,7 @@ for (const [told, more, isShort] of [
   });
 
 test("with two thousand services, a heartbeat lists only those that are not up", () => {
-  const record = toldOf(2000, { "s7/east": "down" });
+  const record = reportOf(2000, { "s7/east": "down" });
   assert.deepEqual([record?.sees, record?.unlisted], [{ "s7/east": "down" }, "up"]);
 });
 

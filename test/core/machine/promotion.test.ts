@@ -29,7 +29,7 @@ const claim: LeaseRecord = {
   because: "the lease expired",
 };
 
-const told = agentRecord("central", {
+const reported = agentRecord("central", {
   expired: { [storeName]: basis },
   members: {
     [member]: reportOn("c#1", {
@@ -68,7 +68,7 @@ function afterRestart(position: Lsn): {
       if (command.kind === "write")
         tell({ kind: "write-replied", id: command.id, outcome: { kind: "succeeded", revision: ++revision } });
   };
-  tell({ kind: "record-changed", key: recordKeys.agent("central"), revision: 8, record: told });
+  tell({ kind: "record-changed", key: recordKeys.agent("central"), revision: 8, record: reported });
   tell({ kind: "record-changed", key: recordKeys.lease(storeName), revision, record: claim });
   tell({ kind: "store-loaded" });
   tell({ kind: "member-inspected", member, startedAt: agent.at, seen: standbyAt(position) });

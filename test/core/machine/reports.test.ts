@@ -97,12 +97,12 @@ test("a newer stored record, or one from a restarted agent, replaces a direct re
 
 test("an agent reports why its standby does not stream", () => {
   const agent = startAgent("east");
-  const [key, sight] = [
+  const [key, observation] = [
     recordKeys.lease(storeName),
     inspectionOf("e#1", { state: "hung", streaming: false }),
   ];
   agent.tell({ kind: "record-changed", key, revision: 9, record: committedLease });
-  agent.look("pg-east", { ...sight, problem: "frozen" });
+  agent.look("pg-east", { ...observation, problem: "frozen" });
   const written = agent.tell({ kind: "store-loaded" });
   const reports = written.flatMap((command) =>
     command.kind === "write" && command.key === recordKeys.agent("east")

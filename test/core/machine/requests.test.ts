@@ -169,9 +169,9 @@ const requestsOf = ({ ordered }: ReturnType<typeof leadingAgent>) =>
 
 test("a switchover to a lagging standby waits, reports that once, and starts when the standby is ready", () => {
   const { told, agent, look, east, ahead } = askedTooEarly();
-  const [said, ...more] = requestsOf(agent);
+  const [output, ...more] = requestsOf(agent);
   assert.deepEqual(more, []);
-  assert.match(said?.detail ?? "", /pg-east is \d+ bytes behind/);
+  assert.match(output?.detail ?? "", /pg-east is \d+ bytes behind/);
   assert.match(told.holding, /the switchover waits: pg-east is \d+ bytes behind/);
   east(ahead);
   look(2);

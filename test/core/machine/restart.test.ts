@@ -67,8 +67,8 @@ function writtenAfter(now: Partial<RequestRecord>): readonly Command[] {
   assert.ok(op?.kind === "member" && op.op.kind === "restart");
   agent.tell({ kind: "record-changed", key, revision: 7, record: { ...asked, ...now } });
   const outcome = { kind: "succeeded", op: "restart" } as const;
-  const said = agent.tell({ kind: "member-replied", member: "pg-central", id: op.id, outcome });
-  return said.filter((command) => command.kind === "write" && command.key === key);
+  const output = agent.tell({ kind: "member-replied", member: "pg-central", id: op.id, outcome });
+  return output.filter((command) => command.kind === "write" && command.key === key);
 }
 
 test("a late restart result neither reopens a finished request nor completes another member's restart", () => {
@@ -106,8 +106,8 @@ test("a failed in-place restart fails the request, which lists the members that 
     .find((command) => command.kind === "member" && command.op.kind === "prepare-stop");
   assert.ok(op?.kind === "member");
   const outcome = { kind: "failed", op: "prepare-stop", because: "no room" } as const;
-  const said = agent.tell({ kind: "member-replied", member: "pg-west", id: op.id, outcome });
-  const [answer] = said.flatMap((command) =>
+  const output = agent.tell({ kind: "member-replied", member: "pg-west", id: op.id, outcome });
+  const [answer] = output.flatMap((command) =>
     command.kind === "write" && command.key === key ? [command.record as RequestRecord] : [],
   );
   assert.equal(answer?.status, "failed");

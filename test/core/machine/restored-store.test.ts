@@ -49,7 +49,7 @@ test("a standby with a later epoch than the store follows no primary, and report
     commands.filter(({ kind }) => kind === "member"),
     [],
   );
-  const told = commands.findLast(({ kind }) => kind === "write");
-  assert.ok(told?.kind === "write" && "members" in told.record);
-  assert.match(told.record.members["pg-central"]?.because ?? "", /the control store is outdated/);
+  const reported = commands.findLast(({ kind }) => kind === "write");
+  assert.ok(reported?.kind === "write" && "members" in reported.record);
+  assert.match(reported.record.members["pg-central"]?.because ?? "", /the control store is outdated/);
 });

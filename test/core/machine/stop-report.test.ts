@@ -26,7 +26,7 @@ const claims = (commands: readonly Command[]) =>
   commands.filter((command) => command.kind === "write" && command.key === key).length;
 
 /** The standby follows pg-west, whose agent then reports that it has stopped. */
-function told() {
+function reported() {
   const agent = startAgent("central");
   const east = reportOn("e#1", { position, seal: { basis, position }, streaming: false });
   const sealedEast = agentRecord("east", { members: { "pg-east": east } });
@@ -39,7 +39,7 @@ function told() {
 
 /** The same, after the seal has completed. */
 function sealed() {
-  const { agent, said } = told();
+  const { agent, said } = reported();
   const seal = said.find((command) => command.kind === "member");
   assert.ok(seal?.kind === "member");
   const outcome = { kind: "succeeded", op: "seal", position } as const;
@@ -50,7 +50,7 @@ const write = (agent: ReturnType<typeof sealed>, record: Partial<LeaseRecord>) =
   agent.tell({ kind: "record-changed", key, revision: 12, record: { ...committedLease, ...record } });
 
 test("the standby is sealed before the vacant lease arrives, but does not claim yet", () => {
-  assert.deepEqual(ops(told().said), [{ kind: "seal", basis }]);
+  assert.deepEqual(ops(reported().said), [{ kind: "seal", basis }]);
   assert.equal(claims(sealed().after), 0);
 });
 
@@ -68,7 +68,7 @@ test("a late renewal leaves the report valid, unless it comes from a restarted a
 });
 
 test("a report about an earlier epoch is ignored", () => {
-  const { agent } = told();
+  const { agent } = reported();
   const next = { ...committedLease, epoch: committedLease.epoch + 1, stamp: "west-1/50" };
   const after = agent.tell({ kind: "record-changed", key, revision: 20, record: next });
   assert.deepEqual(

@@ -129,7 +129,7 @@ function quietFor(agent: ToldAgent, ms: number, each: () => readonly Command[]):
   return agent.at - from;
 }
 
-function heard(agent: ToldAgent): readonly Command[] {
+function received(agent: ToldAgent): readonly Command[] {
   agent.tell({ kind: "store-heard" });
   return agent.tell({ kind: "woken" });
 }
@@ -141,7 +141,7 @@ test("HOLDER-8: an agent on a cloned host never vacates the real primary's lease
   let renewal = committedLease.renewal;
   let renewedAt = agent.at;
   const each = () => {
-    if (agent.at < renewedAt + renewMs) return heard(agent);
+    if (agent.at < renewedAt + renewMs) return received(agent);
     renewedAt = agent.at;
     const record = { ...committedLease, renewal: ++renewal, stamp: `west-1/${renewal + 2}` };
     return agent.tell({ kind: "record-changed", key, revision: renewal + 2, record });
@@ -151,14 +151,14 @@ test("HOLDER-8: an agent on a cloned host never vacates the real primary's lease
 
 test("HOLDER-8: a new agent vacates its lease after a full lease without renewals", () => {
   const agent = startedBeside(stopped);
-  const quietMs = quietFor(agent, 4 * leaseMs, () => heard(agent));
+  const quietMs = quietFor(agent, 4 * leaseMs, () => received(agent));
   assert.ok(leaseMs <= quietMs + 20 && quietMs < 1.1 * leaseMs, `${quietMs}`);
 });
 
 test("HOLDER-8: the wait counts only while the control store responds", () => {
   const agent = startedBeside(stopped);
   quietFor(agent, 2 * leaseMs, () => agent.tell({ kind: "woken" }));
-  const quietMs = quietFor(agent, 4 * leaseMs, () => heard(agent));
+  const quietMs = quietFor(agent, 4 * leaseMs, () => received(agent));
   assert.ok(leaseMs <= quietMs + 20 && quietMs < 1.1 * leaseMs, `${quietMs}`);
 });
 
@@ -168,6 +168,6 @@ test("HOLDER-9: a primary that lacks a standby's WAL stops, but does not vacate 
   const standbys = [{ ...central, flushed: 180 }, ...others];
   const record = { ...committedLease, durable: { ...committedLease.durable, standbys } };
   const agent = startedBeside(leadingInspection({ position: 150, inserted: 150 }), record);
-  const quietMs = quietFor(agent, 4 * leaseMs, () => heard(agent));
+  const quietMs = quietFor(agent, 4 * leaseMs, () => received(agent));
   assert.ok(leaseMs <= quietMs + 20 && quietMs < 1.1 * leaseMs, `${quietMs}`);
 });

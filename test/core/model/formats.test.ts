@@ -8,7 +8,7 @@ import { version } from "../../../src/core/model/version.ts";
 type Reads = readonly string[] | undefined;
 const old: Reads = undefined;
 
-for (const [told, expected, why] of [
+for (const [reported, expected, why] of [
   [{ west: ["open-records"], east: ["open-records", "later"] }, true, "every agent says that it reads it"],
   [{ west: ["open-records"], east: [] }, false, "one reads it no more"],
   [{ west: ["open-records"], east: old }, false, "one of 0.1.0 says nothing of the kind"],
@@ -18,7 +18,7 @@ for (const [told, expected, why] of [
 ] as readonly (readonly [Readonly<Record<string, Reads>>, boolean, string])[])
   test(`a new format is ${expected ? "" : "not "}written: ${why}`, () => {
     const agents = Object.fromEntries(
-      Object.entries(told).map(([region, reads]) => [region, { record: { reads }, revision: 1 }]),
+      Object.entries(reported).map(([region, reads]) => [region, { record: { reads }, revision: 1 }]),
     );
     const agent = { host: "a", port: 1 };
     const regions = [{ name: "west", agent }, { name: "mute" }, { name: "east", agent }];

@@ -64,7 +64,7 @@ test("no link is reported while all links of a recovering region have similar lo
   assert.deepEqual(bad(matrix({ "west -> north": 40, "central -> north": 15 })), ["west -> north"]);
 });
 
-function heard(numbers: readonly number[], boot = "one"): Trace {
+function received(numbers: readonly number[], boot = "one"): Trace {
   let trace: Trace | null = null;
   for (const number of numbers)
     trace = recordBeacon(trace, { boot, number, at: number * 500, roundTripMs: number });
@@ -74,18 +74,18 @@ function heard(numbers: readonly number[], boot = "one"): Trace {
 test("missing beacons and silence count as loss, and a late sender does not", () => {
   const all = Array.from({ length: 40 }, (_, at) => at);
   const at = 39 * 500;
-  assert.equal(measureLink(heard(all), at).lostPercent, 0);
-  assert.equal(measureLink(heard(all.filter((number) => number % 2 === 0)), at).lostPercent, 50);
-  assert.equal(measureLink(heard(all), at + 900).lostPercent, 0);
-  assert.ok(20 <= measureLink(heard(all), at + 3000).lostPercent, "after three seconds");
-  assert.equal(measureLink(heard(all), at + 60_000).lostPercent, 100);
-  assert.equal(measureLink(heard(all), at).roundTripMs, 30);
+  assert.equal(measureLink(received(all), at).lostPercent, 0);
+  assert.equal(measureLink(received(all.filter((number) => number % 2 === 0)), at).lostPercent, 50);
+  assert.equal(measureLink(received(all), at + 900).lostPercent, 0);
+  assert.ok(20 <= measureLink(received(all), at + 3000).lostPercent, "after three seconds");
+  assert.equal(measureLink(received(all), at + 60_000).lostPercent, 100);
+  assert.equal(measureLink(received(all), at).roundTripMs, 30);
 });
 
 test("after an outage, its losses leave the window gradually", () => {
   const numbers = Array.from({ length: 60 }, (_, at) => at).filter((number) => number < 30 || 38 <= number);
   const lost = [45, 50, 52, 54, 57].map(
-    (last) => measureLink(heard(numbers.filter((number) => number <= last)), last * 500).lostPercent,
+    (last) => measureLink(received(numbers.filter((number) => number <= last)), last * 500).lostPercent,
   );
   assert.deepEqual(lost, [40, 35, 25, 15, 0]);
 });
@@ -94,15 +94,15 @@ test("two senders that stop together show equal loss, however long each was know
   const all = Array.from({ length: 20 }, (_, at) => at);
   const at = 19 * 500 + 2500;
   assert.deepEqual(
-    measureLink(heard(all), at).lostPercent,
-    measureLink(heard(all.slice(14)), at).lostPercent,
+    measureLink(received(all), at).lostPercent,
+    measureLink(received(all.slice(14)), at).lostPercent,
   );
 });
 
 test("a restarted sender resets its window, and duplicate or late beacons count once", () => {
-  const old = heard([0, 1, 2, 3, 4, 5, 6, 7]);
+  const old = received([0, 1, 2, 3, 4, 5, 6, 7]);
   const anew = recordBeacon(old, { boot: "two", number: 0, at: 9000, roundTripMs: null });
   assert.deepEqual([anew.numbers, measureLink(anew, 9000).lostPercent], [[0], 0]);
-  const mixed = heard([0, 1, 3, 2, 2, 4, 5]);
+  const mixed = received([0, 1, 3, 2, 2, 4, 5]);
   assert.deepEqual(mixed.numbers, [0, 1, 2, 3, 4, 5]);
 });

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { emptyWindow, observe, type Window } from "../../../src/core/observe/window.ts";
 
-function sightsOf(samples: string): string {
+function observationsOf(samples: string): string {
   let window: Window = emptyWindow;
   return [...samples]
     .map((sample) => {
@@ -15,11 +15,11 @@ function sightsOf(samples: string): string {
 }
 
 test("a target is down after three consecutive failures, and up again after five consecutive successes", () => {
-  assert.equal(sightsOf("---"), "ssd");
-  assert.equal(sightsOf("--+--"), "ssuss");
-  assert.equal(sightsOf("---++++"), "ssddddd");
-  assert.equal(sightsOf("---+++++"), "ssdddddu");
-  assert.equal(sightsOf("---++++-+++++"), "ssddddddddddu");
+  assert.equal(observationsOf("---"), "ssd");
+  assert.equal(observationsOf("--+--"), "ssuss");
+  assert.equal(observationsOf("---++++"), "ssddddd");
+  assert.equal(observationsOf("---+++++"), "ssdddddu");
+  assert.equal(observationsOf("---++++-+++++"), "ssddddddddddu");
 });
 
 test("a target without samples counts as up", () => {

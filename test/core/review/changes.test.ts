@@ -162,23 +162,23 @@ test("a standby's streaming problem does not resolve while there is no primary",
   const unled = { ...calm, dataStores: [{ ...store, members: copy(false), primary: null }] };
   const well = { ...calm, dataStores: [{ ...store, members: copy(true) }] };
   let watched: Watched | null = null;
-  const told = [broken, broken, unled, unled, broken, unled, well].flatMap((view, step) => {
+  const reported = [broken, broken, unled, unled, broken, unled, well].flatMap((view, step) => {
     const { next, changes } = watch(watched, view, 5000 * step);
     watched = next;
     return changes.filter(({ key }) => key === "not-streaming/pg-east").map(({ kind }) => `${step} ${kind}`);
   });
-  assert.deepEqual(told, ["1 began", "6 ended"]);
+  assert.deepEqual(reported, ["1 began", "6 ended"]);
 });
 
 test("an unprotected data store does not resolve while the agent lacks the control store", () => {
   const takeover = { region: null, needs: "repair", text: "no member can take over" } as const;
   const bare = { ...calm, dataStores: [{ ...store, takeover }] };
   const blind = { ...bare, isStoreLost: true };
-  const told = follow([bare, bare, bare, bare, blind, blind, calm]).filter(
+  const reported = follow([bare, bare, bare, bare, blind, blind, calm]).filter(
     ({ key }) => key === "unprotected/orders",
   );
   assert.deepEqual(
-    told.map(({ at, kind }) => [at, kind]),
+    reported.map(({ at, kind }) => [at, kind]),
     [
       [0, "began"],
       [6000, "ended"],
@@ -196,22 +196,22 @@ test("a hung standby is reported with the reason", () => {
 });
 
 const during = (view: StatusView, seconds: number) => Array.from({ length: seconds }, () => view);
-const toldOf = (kind: string, views: readonly StatusView[]) =>
+const reportOf = (kind: string, views: readonly StatusView[]) =>
   follow(views).flatMap((change) => (change.key.startsWith(kind) ? [change.kind] : []));
 
 test("a possibly isolated region neither opens nor resolves conditions for other regions' services", () => {
   const down = { ...calm, region: "east", regions, services: [shop] };
   const blind = { ...down, isStoreLost: true };
   const key = "service-down/shop/west";
-  assert.deepEqual(toldOf(key, during(blind, 5)), []);
-  assert.deepEqual(toldOf(key, [...during(down, 5), blind, down]), ["began"]);
-  assert.deepEqual(toldOf(key, [...during(down, 5), blind, { ...down, services: [] }]), ["began", "ended"]);
+  assert.deepEqual(reportOf(key, during(blind, 5)), []);
+  assert.deepEqual(reportOf(key, [...during(down, 5), blind, down]), ["began"]);
+  assert.deepEqual(reportOf(key, [...during(down, 5), blind, { ...down, services: [] }]), ["began", "ended"]);
 });
 
 test("a regional service outage does not resolve when the service goes down everywhere", () => {
   const down = { ...calm, regions, services: [shop] };
   const everywhere = { ...down, services: [{ ...shop, isDown: true }] };
-  assert.deepEqual(toldOf("service-down/shop/west", [...during(down, 5), everywhere]), ["began"]);
+  assert.deepEqual(reportOf("service-down/shop/west", [...during(down, 5), everywhere]), ["began"]);
 });
 
 test("brief disagreement about a recovered region is not reported as a broken link", () => {
@@ -220,8 +220,8 @@ test("brief disagreement about a recovered region is not reported as a broken li
     region("east", { sees: { "shop/west": "down" } }),
   ];
   const apart = { ...calm, regions: seeing, services: [{ ...shop, down: [] }] };
-  assert.deepEqual(toldOf("link/", [...during(apart, 7), calm]), []);
-  assert.deepEqual(toldOf("link/", during(apart, 20)), ["began"]);
+  assert.deepEqual(reportOf("link/", [...during(apart, 7), calm]), []);
+  assert.deepEqual(reportOf("link/", during(apart, 20)), ["began"]);
 });
 
 test("a full disk is dated from when it became full, not from when it was nearly full", () => {

@@ -149,15 +149,15 @@ const elsewhere: Readonly<Record<string, string>> = {
   "Existing rows are not changed": "a rejoined member reports its diverged transactions and their tables",
 };
 
-const saidOf = (view: StatusView) => {
+const textOf = (view: StatusView) => {
   const account = about(view);
   return `${account.customers.text}; ${operatorActionTexts[account.you]}; ${[...account.byItself, ...(account.writes ?? [])].join("; ")}`;
 };
 
 for (const [sentence, [holds, ...fails]] of Object.entries(worlds))
   test(`"${sentence}" appears only when it is true`, () => {
-    assert.ok(saidOf(holds).includes(sentence), saidOf(holds));
-    for (const world of fails) assert.ok(!saidOf(world).includes(sentence), saidOf(world));
+    assert.ok(textOf(holds).includes(sentence), textOf(holds));
+    for (const world of fails) assert.ok(!textOf(world).includes(sentence), textOf(world));
   });
 
 test("every reassuring statement in the source has a test case that falsifies it", () => {

@@ -51,13 +51,13 @@ const fine: OutlookView = {
 
 test("a scheduled drill starts only while the installation is healthy and can tolerate one more failure", () => {
   const why = (
-    sight: Seen = {},
+    observation: Seen = {},
     account: Partial<SituationView> = {},
     severity: "fine" | "down" = "fine",
     more: Partial<StatusView> = {},
   ) =>
     scheduledDrillRefusal(
-      { ...seen(sight), ...more },
+      { ...seen(observation), ...more },
       { ...well, ...account },
       {
         regions: [

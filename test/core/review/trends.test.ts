@@ -112,11 +112,11 @@ test("each outage of an alert uses error budget, and overlaps count once", () =>
   const at = now - 3_600_000;
   const stopped = { urgency: "page", text: "", since: at + 3000, until: at + 11_000 } as const;
   const { conditions, ...rest } = alarm(at);
-  const told = { ...rest, conditions: { ...conditions, "writes-stopped/orders": stopped } };
+  const reported = { ...rest, conditions: { ...conditions, "writes-stopped/orders": stopped } };
   const { months } = trendsOf({
     ...nothing,
     incidents: [failover(at, 10_000), failover(at + 60_000, 5000)],
-    evidence: [{ schema: 1, region: "east", alarm: told, changes: [], requests: null }],
+    evidence: [{ schema: 1, region: "east", alarm: reported, changes: [], requests: null }],
   });
   assert.equal(months.at(-1)?.incidents.hurtMs, 16_000);
 });

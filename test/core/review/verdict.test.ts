@@ -94,11 +94,11 @@ test("stalled commits or an outdated routing table prevent the verdict that cust
 });
 
 test("a WAL copy's low disk space is reported while it streams", () => {
-  const told = (more: Partial<MemberView>) => {
+  const reportOf = (more: Partial<MemberView>) => {
     const walCopy = member("orders-wal", "north", { role: "none", ...more });
     return conditionsOf({ ...calm, dataStores: [{ ...store, walCopy }] }).map(({ key }) => key);
   };
-  assert.deepEqual(told({ freePercent: 10 }), []);
-  assert.deepEqual(told({ freePercent: 9 }), ["disk/orders-wal"]);
-  assert.deepEqual(told({ freePercent: 9, streaming: false }), ["not-streaming/orders-wal"]);
+  assert.deepEqual(reportOf({ freePercent: 10 }), []);
+  assert.deepEqual(reportOf({ freePercent: 9 }), ["disk/orders-wal"]);
+  assert.deepEqual(reportOf({ freePercent: 9, streaming: false }), ["not-streaming/orders-wal"]);
 });

@@ -14,7 +14,7 @@ import {
 
 const open: GateState = { epoch: 3, mode: "open", draining: false, holdAt: 100, cutAt: 200 };
 
-function told(state: GateState, command: Parameters<typeof applyCommand>[1]): GateState {
+function reportOf(state: GateState, command: Parameters<typeof applyCommand>[1]): GateState {
   const outcome = applyCommand(state, command);
   assert.equal(outcome.kind, "obeyed");
   return outcome.kind === "obeyed" ? outcome.state : state;
@@ -65,10 +65,10 @@ test("a lower epoch is refused, and a higher one closes the sessions of the lowe
 
 test("a drain survives the holder's renewals, and ends with open, closed or a new epoch (GATE-4)", () => {
   const draining = startDrain(open);
-  const renewed = told(draining, { epoch: 3, mode: "hold", holdAt: 300, cutAt: 400 });
+  const renewed = reportOf(draining, { epoch: 3, mode: "hold", holdAt: 300, cutAt: 400 });
   assert.equal(forwardingModeAt(renewed, 150), "finish");
-  assert.equal(told(renewed, { epoch: 3, mode: "open", holdAt: 300, cutAt: 400 }).draining, false);
-  assert.equal(told(renewed, { epoch: 4, mode: "hold", holdAt: 300, cutAt: 400 }).draining, false);
+  assert.equal(reportOf(renewed, { epoch: 3, mode: "open", holdAt: 300, cutAt: 400 }).draining, false);
+  assert.equal(reportOf(renewed, { epoch: 4, mode: "hold", holdAt: 300, cutAt: 400 }).draining, false);
   assert.equal(forwardingModeAt(startDrain(closedGate), 0), "cut");
 });
 

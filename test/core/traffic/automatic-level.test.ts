@@ -103,9 +103,13 @@ test("DEGRADE-1: the level stays within its limit, and falls one step at a time"
     rejected: fc.nat(200),
   });
   fc.assert(
-    fc.property(fc.array(sightArb, { maxLength: 400 }), fc.nat(3), (sights, automatic) => {
+    fc.property(fc.array(sightArb, { maxLength: 400 }), fc.nat(3), (observations, automatic) => {
       let before = 0;
-      for (const level of run(sights.length, (second) => sights[second] as LoadSample, automatic)) {
+      for (const level of run(
+        observations.length,
+        (second) => observations[second] as LoadSample,
+        automatic,
+      )) {
         assert.ok(0 <= level && level <= automatic);
         assert.ok(before - 1 <= level);
         before = level;

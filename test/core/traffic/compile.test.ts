@@ -131,9 +131,9 @@ test("a table of a thousand services is the same whatever the previous table was
     fc.property(days, (story) => {
       let before = null;
       for (const day of story) {
-        const told = { topology: large, facts: { ...facts, ...day } };
-        before = compile({ ...told, previous: before });
-        assert.equal(JSON.stringify(before.services), JSON.stringify(compile(told).services));
+        const reported = { topology: large, facts: { ...facts, ...day } };
+        before = compile({ ...reported, previous: before });
+        assert.equal(JSON.stringify(before.services), JSON.stringify(compile(reported).services));
       }
     }),
     { numRuns: 8 },

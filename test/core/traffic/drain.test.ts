@@ -191,8 +191,8 @@ test("the drains in a table of a thousand services are the same whatever the pre
   ];
   let before: RoutingTable | null = null;
   for (const drains of stories) {
-    const told = { topology: large, facts: { ...facts, drains } };
-    before = compile({ ...told, previous: before });
-    assert.equal(JSON.stringify(before.services), JSON.stringify(compile(told).services));
+    const reported = { topology: large, facts: { ...facts, drains } };
+    before = compile({ ...reported, previous: before });
+    assert.equal(JSON.stringify(before.services), JSON.stringify(compile(reported).services));
   }
 });

@@ -151,23 +151,23 @@ test("a request that may have been sent is retried only when that is safe", () =
   const keyed = { idempotent: true, replayable: true };
   const unkeyed = { idempotent: false, replayable: true };
   const streamed = { idempotent: true, replayable: false };
-  const said = (status: number, hint: RetryHint): TryOutcome => ({ kind: "answered", status, hint });
+  const outputOf = (status: number, hint: RetryHint): TryOutcome => ({ kind: "answered", status, hint });
   const rows = [
     [unkeyed, { kind: "not-sent" }, "repeat"],
     [streamed, { kind: "not-sent" }, "repeat"],
     [keyed, { kind: "no-answer" }, "repeat"],
     [unkeyed, { kind: "no-answer" }, "fail"],
     [streamed, { kind: "no-answer" }, "fail"],
-    [keyed, said(200, "writer-changing"), "answer"],
-    [keyed, said(503, "writer-changing"), "hold"],
-    [unkeyed, said(503, "writer-changing"), "answer"],
-    [unkeyed, said(503, "nothing-done"), "hold"],
-    [streamed, said(503, "nothing-done"), "answer"],
-    [keyed, said(503, "retry-after"), "repeat"],
-    [unkeyed, said(503, "retry-after"), "answer"],
-    [keyed, said(502, "none"), "repeat"],
-    [keyed, said(503, "none"), "answer"],
-    [keyed, said(500, "retry-after"), "answer"],
+    [keyed, outputOf(200, "writer-changing"), "answer"],
+    [keyed, outputOf(503, "writer-changing"), "hold"],
+    [unkeyed, outputOf(503, "writer-changing"), "answer"],
+    [unkeyed, outputOf(503, "nothing-done"), "hold"],
+    [streamed, outputOf(503, "nothing-done"), "answer"],
+    [keyed, outputOf(503, "retry-after"), "repeat"],
+    [unkeyed, outputOf(503, "retry-after"), "answer"],
+    [keyed, outputOf(502, "none"), "repeat"],
+    [keyed, outputOf(503, "none"), "answer"],
+    [keyed, outputOf(500, "retry-after"), "answer"],
   ] as const satisfies readonly (readonly [typeof keyed, TryOutcome, string])[];
   for (const [request, end, expected] of rows)
     assert.equal(decideRetry(request, end).kind, expected, JSON.stringify([request, end]));

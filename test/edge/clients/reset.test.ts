@@ -27,11 +27,11 @@ async function connected(): Promise<{ near: Socket; far: Socket }> {
 
 /** The event that `far` gets: `ECONNRESET` or `end`. */
 async function heardBy(far: Socket): Promise<string> {
-  const heard = new Promise<string>((resolve) => {
+  const received = new Promise<string>((resolve) => {
     far.once("end", () => resolve("end")).once("error", ({ message }) => resolve(message));
   });
   far.resume();
-  return heard;
+  return received;
 }
 
 for (const [what, before] of [
@@ -48,9 +48,9 @@ for (const [what, before] of [
     reset(near);
     await closed;
     await nextTurn();
-    const heard = await heardBy(far);
+    const received = await heardBy(far);
     // If the socket was already half-closed, `end` may arrive first.
-    if (!what.includes("ended in")) assert.match(heard, /ECONNRESET/);
+    if (!what.includes("ended in")) assert.match(received, /ECONNRESET/);
     far.destroy();
   });
 

@@ -74,7 +74,7 @@ test("an invalid upgrade is forwarded as a plain request", async () => {
     assert.match(client.text, /^HTTP\/1\.1 200 /);
   }
   assert.equal(echo.open.size, 0);
-  for (const heard of echo.plain) assert.doesNotMatch(heard, /"upgrade"/i);
+  for (const received of echo.plain) assert.doesNotMatch(received, /"upgrade"/i);
 });
 
 test("a 101 with the wrong Sec-WebSocket-Accept is rejected", async () => {

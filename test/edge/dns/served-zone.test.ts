@@ -90,9 +90,9 @@ test("a zone file that becomes empty is ignored and reported, and an initially e
 
 test("a zone file error found during a reload is logged", { timeout: 20_000 }, async (t) => {
   writeFileSync(file, "mail A 192.0.2.1\n");
-  const said = deferred<string>();
+  const output = deferred<string>();
   const hear = (text: string, done: () => void) => {
-    said.resolve(text);
+    output.resolve(text);
     done();
   };
   writeLogTo(hear, hear);
@@ -102,5 +102,5 @@ test("a zone file error found during a reload is logged", { timeout: 20_000 }, a
   names.applyTable(tableOf(1, "west"));
   writeFileSync(file, "mail A 192.0.2.300\n");
   names.reload();
-  assert.match(await said.promise, /^shop\.example\.com is served as it was: .*shop\.zone, line 1: /);
+  assert.match(await output.promise, /^shop\.example\.com is served as it was: .*shop\.zone, line 1: /);
 });

@@ -32,7 +32,7 @@ export async function fuzz(order: FuzzOrder): Promise<Fuzzed> {
   const until = performance.now() + order.forMs;
   let requests = 0;
   let connections = 0;
-  let told = 0;
+  let reported = 0;
   // On a starved machine no response arrives within `waitMs`, and only requests that were given up would be tested.
   let probing: Promise<unknown> | null = null;
   const hasCaughtUp = () =>
@@ -46,8 +46,8 @@ export async function fuzz(order: FuzzOrder): Promise<Fuzzed> {
       connections++;
       const answer = await commit(order.port, malice, hasCaughtUp);
       answers[answer] = (answers[answer] ?? 0) + 1;
-      if (told + order.everyRequests <= requests) {
-        told = requests;
+      if (reported + order.everyRequests <= requests) {
+        reported = requests;
         await order.onProgress(requests);
       }
     }

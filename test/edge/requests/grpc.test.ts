@@ -88,9 +88,9 @@ test("all four kinds of calls give the same messages, status and trailers as a d
 test("a write is held while the primary changes, with its deadline running, and a read is not", async () => {
   await using echo = await startEcho();
   await using world = await edgeFor([echo]);
-  let told = { deadline: 0, tags: [] as unknown[] };
+  let reported = { deadline: 0, tags: [] as unknown[] };
   echo.onUnary = async (_text, call) => {
-    told = { deadline: Number(call.getDeadline()), tags: call.metadata.get("tag-bin") };
+    reported = { deadline: Number(call.getDeadline()), tags: call.metadata.get("tag-bin") };
   };
   await world.setChanging(true);
   const deadline = Date.now() + 600_000;
@@ -105,8 +105,8 @@ test("a write is held while the primary changes, with its deadline running, and 
   await world.setChanging(false);
   assert.deepEqual([(await write).code, (await upload).messages[0]?.length], [status.OK, 2_000_002]);
   assert.deepEqual(echo.seen, ["read", "write"]);
-  assert.deepEqual(told.tags.map(String), ["a", "b"]);
-  assert.ok(told.deadline < deadline + 1000, "the time in the queue is deducted");
+  assert.deepEqual(reported.tags.map(String), ["a", "b"]);
+  assert.ok(reported.deadline < deadline + 1000, "the time in the queue is deducted");
 });
 
 test("a deadline reaches the service as a cancellation, also in the middle of a stream", async () => {

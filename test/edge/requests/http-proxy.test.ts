@@ -101,9 +101,9 @@ test("UTF-8 in a target reaches the service as a browser would have sent it", as
 
 test("forwarding headers are accepted only from trusted networks", async () => {
   await using west = await startOrigin(({ headers }, response) => {
-    const said = ["for", "proto", "host", "port"].map((name) => headers[`x-forwarded-${name}`]);
+    const output = ["for", "proto", "host", "port"].map((name) => headers[`x-forwarded-${name}`]);
     response.end(
-      JSON.stringify([...said, headers["x-real-ip"], headers.x_forwarded_prefix, headers.forwarded]),
+      JSON.stringify([...output, headers["x-real-ip"], headers.x_forwarded_prefix, headers.forwarded]),
     );
   });
   const headers = {
@@ -115,7 +115,7 @@ test("forwarding headers are accepted only from trusted networks", async () => {
     x_forwarded_prefix: "/shop",
     forwarded: "for=192.0.2.1;proto=https",
   };
-  const heard = async (trustedProxies: string[]): Promise<unknown> => {
+  const received = async (trustedProxies: string[]): Promise<unknown> => {
     using own = folder();
     await using edge = await startHere(edgeConfig(own.path, { trustedProxies }));
     await edge.apply(signed(table(1, { services: { orders: service([target("west", west.port)]) } })));
@@ -125,9 +125,9 @@ test("forwarding headers are accepted only from trusted networks", async () => {
   };
   const ours = 'for=127.0.0.1;host="edge";proto=http';
   for (const trusted of [[], ["10.0.0.0/8", "::1"]])
-    assert.deepEqual(await heard(trusted), ["127.0.0.1", "http", "edge", null, "192.0.2.1", null, ours]);
+    assert.deepEqual(await received(trusted), ["127.0.0.1", "http", "edge", null, "192.0.2.1", null, ours]);
   for (const trusted of [["127.0.0.1"], ["fd00::/8", "127.0.0.0/8"]])
-    assert.deepEqual(await heard(trusted), [
+    assert.deepEqual(await received(trusted), [
       "192.0.2.1, 127.0.0.1",
       "https",
       "shop.example",
@@ -140,16 +140,16 @@ test("forwarding headers are accepted only from trusted networks", async () => {
 
 test("traceparent is forwarded unchanged, and a trace is started only if configured", async () => {
   await using west = await startOrigin(({ headers }, response) => response.end(String(headers.traceparent)));
-  const heard = async (traceparent: "pass" | "begin", headers: Record<string, string> = {}) => {
+  const received = async (traceparent: "pass" | "begin", headers: Record<string, string> = {}) => {
     using own = folder();
     await using edge = await startHere(edgeConfig(own.path, { traceparent }));
     await edge.apply(signed(table(1, { services: { orders: service([target("west", west.port)]) } })));
     return (await fetch(edge.http, { headers })).text();
   };
   const trace = { traceparent: "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00" };
-  for (const mode of ["pass", "begin"] as const) assert.equal(await heard(mode, trace), trace.traceparent);
-  assert.equal(await heard("pass"), "undefined");
-  const begun = [await heard("begin"), await heard("begin")];
+  for (const mode of ["pass", "begin"] as const) assert.equal(await received(mode, trace), trace.traceparent);
+  assert.equal(await received("pass"), "undefined");
+  const begun = [await received("begin"), await received("begin")];
   for (const each of begun) assert.match(each, /^00-[0-9a-f]{32}-[0-9a-f]{16}-01$/);
   assert.notEqual(begun[0], begun[1]);
 });

@@ -36,13 +36,13 @@ test("a sampled request gets one span, a child of the client's and the parent of
     (
       await fetch(`${edge.http}/1`, { headers: { traceparent: `00-${traceId}-b7ad6b7169203331-${flags}` } })
     ).text();
-  const told = await ask("01");
+  const reported = await ask("01");
   assert.equal(await ask("00"), `00-${traceId}-b7ad6b7169203331-00`);
   await until(() => spans.length > 0, "the collector has a span");
   assert.equal(spans.length, 1);
   const [span] = spans;
   assert.deepEqual([span?.traceId, span?.parentSpanId], [traceId, "b7ad6b7169203331"]);
-  assert.equal(told, `00-${traceId}-${span?.spanId}-01`);
+  assert.equal(reported, `00-${traceId}-${span?.spanId}-01`);
   const attributes = Object.fromEntries(
     (span?.attributes ?? []).map(({ key, value }) => [key, Object.values(value)[0]]),
   );

@@ -70,13 +70,13 @@ test("asynchronous messages during a state query are forwarded whole, before the
   socket.write(second.subarray(9));
   assert.equal(await drained, 0);
   await until(() => client.received().includes(isTold), "its edge is notified");
-  const said = client.received();
-  const order = [said.indexOf("first"), said.indexOf("second"), said.indexOf(isTold)];
+  const output = client.received();
+  const order = [output.indexOf("first"), output.indexOf("second"), output.indexOf(isTold)];
   assert.deepEqual(
     order,
     order.toSorted((a, b) => a - b),
   );
-  assert.ok(!order.includes(-1), said);
+  assert.ok(!order.includes(-1), output);
 });
 
 test("a session that receives a notification during a drain is still queried", async () => {
@@ -102,13 +102,13 @@ test("a session moves after a large parameter, with the setting that followed it
   const before = socket.bytesRead;
   const insert = Buffer.from("\0insert into files values ($1)\0\0\0");
   // As drivers send a statement with parameters: its text and a 1 MB value in one write.
-  const said = [
+  const output = [
     message("P", insert),
     message("B", Buffer.alloc(1_000_000, "set ")),
     message("E"),
     message("S"),
   ];
-  const all = Buffer.concat([...said, query("set app.tenant = 7")]);
+  const all = Buffer.concat([...output, query("set app.tenant = 7")]);
   client.socket.write(all);
   await until(() => before + all.length <= socket.bytesRead, "all of it arrives");
   socket.write(

@@ -34,14 +34,14 @@ for (const [kind, alarm] of Object.entries(alarming))
     fc.assert(
       fc.property(cuts, (lengths) => {
         const scanner = new ServerMessageScanner();
-        let heard: string | null = null;
+        let received: string | null = null;
         for (let at = 0, cut = 0; at < end; cut++) {
           const next = at + (lengths[cut % lengths.length] as number);
-          heard ??= kindOf(scanner.scan(all.subarray(at, next)));
-          if (next <= others.length) assert.equal(heard, null);
+          received ??= kindOf(scanner.scan(all.subarray(at, next)));
+          if (next <= others.length) assert.equal(received, null);
           at = next;
         }
-        assert.equal(heard, kind);
+        assert.equal(received, kind);
       }),
     );
     const whole = new ServerMessageScanner().scan(all);

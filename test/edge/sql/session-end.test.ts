@@ -32,8 +32,8 @@ function gateConfig(stateDir: string, port: number) {
 }
 
 async function order(edge: TestEdge, mode: string, holdAt: number | null = null): Promise<void> {
-  const told = { member: "pg-west", epoch: 1, mode, holdAt, cutAt: null };
-  assert.equal((await edge.post("/v1/gate", told)).status, 200);
+  const reported = { member: "pg-west", epoch: 1, mode, holdAt, cutAt: null };
+  assert.equal((await edge.post("/v1/gate", reported)).status, 200);
 }
 
 async function logIn(edge: TestEdge): Promise<WireClient> {

@@ -31,7 +31,7 @@ test("counters, histograms and gauges are summed, except for gauges that take th
     metrics.gauge("holdfast_edge_certificate_not_after_seconds", {}, () => by);
     return metrics;
   };
-  const told = lines(new MetricsSum(), make(1), make(2));
+  const reported = lines(new MetricsSum(), make(1), make(2));
   for (const line of [
     `${requests}{service="orders",generation="3",status="2xx"} 3`,
     "holdfast_edge_connections 3",
@@ -43,7 +43,7 @@ test("counters, histograms and gauges are summed, except for gauges that take th
     "holdfast_edge_request_seconds_sum 7.002",
     "holdfast_edge_request_seconds_count 2",
   ])
-    assert.ok(told.includes(line), `${line} in\n${told.join("\n")}`);
+    assert.ok(reported.includes(line), `${line} in\n${reported.join("\n")}`);
 });
 
 test("the counters of an exited process are retained, and its gauges are dropped", () => {

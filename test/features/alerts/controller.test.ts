@@ -153,8 +153,14 @@ class Agents {
     }));
     const isCutOff = this.cutOff.has(region);
     // The region was lost a moment ago, so half of its packets of the last ten seconds have arrived.
-    const heard = plan.filter((from) => from !== region && !this.silent.has(from));
-    const links = heard.map((from) => ({ from, to: region, lostPercent: 0, roundTripMs: 1, isBad: false }));
+    const received = plan.filter((from) => from !== region && !this.silent.has(from));
+    const links = received.map((from) => ({
+      from,
+      to: region,
+      lostPercent: 0,
+      roundTripMs: 1,
+      isBad: false,
+    }));
     return { ...statusView, region, regions, links, isStoreLost: this.isStoreLost || isCutOff };
   }
 

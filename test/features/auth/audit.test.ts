@@ -147,14 +147,14 @@ test("a gap that no region can fill is logged once", async (t) => {
   await copyOf(west, "west", 30);
   const central = await start("central");
   central.others.length = 0;
-  const told = () =>
+  const reported = () =>
     central.log.filter((line) => line.includes("missing from every reachable region")).length;
   const end = Date.now() + 20_000;
-  for (let after = 0; after < 5 && Date.now() < end; after += told()) {
+  for (let after = 0; after < 5 && Date.now() < end; after += reported()) {
     await central.audit.reconcile();
     await new Promise((done) => setTimeout(done, 10));
   }
-  assert.equal(told(), 1);
+  assert.equal(reported(), 1);
 });
 
 test("verification detects a truncated log, and a rewritten one with valid hashes", () => {
@@ -301,8 +301,8 @@ for (const lag of ["late", "missed", "all-missed", "fetched", "restarted", "unre
     let central = await startCentral(lag !== "unreachable");
     await central.note(act("shared", { id: "shared" }));
     await central.note(act("own"));
-    const heard = lag === "late" ? lines : lag === "all-missed" ? [] : lines.slice(0, 1);
-    for (const [at, value] of heard.entries())
+    const received = lag === "late" ? lines : lag === "all-missed" ? [] : lines.slice(0, 1);
+    for (const [at, value] of received.entries())
       central.receive({ key: recordKeys.audit(at + 1), value, revision: at + 1 });
     if (lag === "fetched" || lag === "restarted") {
       for (const record of await stored()) central.receive(record);

@@ -124,18 +124,18 @@ test("a guarded change needs an admin, a plan is checked by its steps, and break
   }
 });
 
-const said = { by: "x", why: "a test" };
+const output = { by: "x", why: "a test" };
 const submitted = (kind: string) =>
-  ["POST", "/v1/requests", { ...said, kind, dataStore: storeName, toRegion: "central" }] as const;
+  ["POST", "/v1/requests", { ...output, kind, dataStore: storeName, toRegion: "central" }] as const;
 /** The request for each guarded action. */
 const asked: Readonly<Record<GuardedAction, readonly [method: string, path: string, body: object]>> = {
   switchover: submitted("switchover"),
   failback: submitted("failback"),
   restart: submitted("restart"),
   reseed: submitted("reseed"),
-  drain: ["PUT", "/v1/drains/west", { ...said, percent: 100 }],
-  degrade: ["PUT", "/v1/levels/orders", { ...said, level: 1 }],
-  apply: ["POST", "/v1/topology", { ...said, act: "apply", text: "x", after: "" }],
+  drain: ["PUT", "/v1/drains/west", { ...output, percent: 100 }],
+  degrade: ["PUT", "/v1/levels/orders", { ...output, level: 1 }],
+  apply: ["POST", "/v1/topology", { ...output, act: "apply", text: "x", after: "" }],
   "rotate-passwords": ["POST", "/v1/secrets", { by: "x", act: "rotate", name: "app", after: 0 }],
   "upgrade-postgres": [
     "POST",
@@ -146,7 +146,7 @@ const asked: Readonly<Record<GuardedAction, readonly [method: string, path: stri
     "POST",
     "/v1/faults",
     {
-      ...said,
+      ...output,
       id: "one",
       region: "west",
       forMs: 1000,
@@ -158,9 +158,9 @@ const asked: Readonly<Record<GuardedAction, readonly [method: string, path: stri
 const free = [
   submitted("approve"),
   ["POST", "/v1/faults/stop", { by: "x" }],
-  ["PUT", "/v1/drains/west", { ...said, percent: 0 }],
-  ["PUT", "/v1/levels/orders", { ...said, level: 0 }],
-  ["POST", "/v1/topology", { ...said, act: "take-back", number: 1 }],
+  ["PUT", "/v1/drains/west", { ...output, percent: 0 }],
+  ["PUT", "/v1/levels/orders", { ...output, level: 0 }],
+  ["POST", "/v1/topology", { ...output, act: "take-back", number: 1 }],
 ] as const;
 const forbidding: Readonly<Record<string, readonly [Refusal, readonly GuardedAction[]]>> = {
   "second-person": [{ kind: "always" }, guardedActions],

@@ -30,7 +30,7 @@ test("an unresponsive identity provider is reported before the CLI times out", a
 });
 
 /** `userinfo`: that endpoint's response, signed if it is a function. With null, it returns status 403. */
-async function claimsFrom(told: JWTPayload, userinfo: JWTPayload | null, isSigned = false) {
+async function claimsFrom(reported: JWTPayload, userinfo: JWTPayload | null, isSigned = false) {
   const { publicKey, privateKey } = await generateKeyPair("ES256");
   const keys = [{ ...(await exportJWK(publicKey)), alg: "ES256", use: "sig" }];
   const server = createHttpServer();
@@ -53,7 +53,7 @@ async function claimsFrom(told: JWTPayload, userinfo: JWTPayload | null, isSigne
   });
   try {
     const provider = { issuer, clientId: "holdfast", claim: "email", groups: {} };
-    return await claimsOf(systemClock, provider, { idToken: await sign(told), accessToken: "x" });
+    return await claimsOf(systemClock, provider, { idToken: await sign(reported), accessToken: "x" });
   } finally {
     server.close();
     server.closeAllConnections();
@@ -70,8 +70,8 @@ test("userinfo is optional if the ID token names the user", async () => {
 });
 
 test("userinfo may be signed, and may encode a boolean or a single group as a string", async () => {
-  const told = await claimsFrom({}, { ...email, email_verified: "true", groups: "sre" }, true);
-  assert.deepEqual(told, { name: "a@example.com", groups: ["sre"], groupsWarning: "" });
+  const reported = await claimsFrom({}, { ...email, email_verified: "true", groups: "sre" }, true);
+  assert.deepEqual(reported, { name: "a@example.com", groups: ["sre"], groupsWarning: "" });
 });
 
 test("groups omitted because there are too many raise a warning", async () => {

@@ -29,9 +29,9 @@ test("undraining a region that is not drained sends no order", async () => {
     ordered.push(region);
     return { kind: "ordered" };
   };
-  const outcomeOf = (sights: Seen) =>
+  const outcomeOf = (observations: Seen) =>
     perform(
-      { clock: systemClock, view: () => seen(sights), ordering: { drain } } as unknown as EffectParts,
+      { clock: systemClock, view: () => seen(observations), ordering: { drain } } as unknown as EffectParts,
       run,
       undrain,
       "k",

@@ -135,12 +135,13 @@ test("customers are served only if synthetic checks pass, and edge requests are 
       failed: world.counts.west.failed + failed,
     };
   };
-  let heard: string | null = "";
-  for (let looks = 0; looks < 8 && !/requests failed/.test(String(heard)); looks++)
-    heard = await world.after(1, served, count(5));
-  assert.match(String(heard), /of \d+ requests failed at the edges of west/);
-  for (let looks = 0; looks < 12 && heard !== ""; looks++) heard = await world.after(1, served, count(0));
-  assert.equal(heard, "");
+  let received: string | null = "";
+  for (let looks = 0; looks < 8 && !/requests failed/.test(String(received)); looks++)
+    received = await world.after(1, served, count(5));
+  assert.match(String(received), /of \d+ requests failed at the edges of west/);
+  for (let looks = 0; looks < 12 && received !== ""; looks++)
+    received = await world.after(1, served, count(0));
+  assert.equal(received, "");
   assert.equal(world.measurements.whyNot(served, 0), "", "it was looked at in this very moment");
   world.now += 500;
   assert.equal(
@@ -254,9 +255,9 @@ test("a new version is compared with the old one in its region, by errors and by
 test("row conditions are measured at the primary, and served conditions in the regions that receive traffic", () => {
   const [{ name: dataStore } = assert.fail()] = topology.dataStores;
   const rows: Condition = { kind: "rows", dataStore, database: null, query: "select 1", expect: "1" };
-  const measuring = (condition: Condition, sights: Seen) =>
+  const measuring = (condition: Condition, observations: Seen) =>
     topology.regions.flatMap(({ name }) =>
-      isMeasuredIn(name, condition, topology, seen(sights)) ? [name] : [],
+      isMeasuredIn(name, condition, topology, seen(observations)) ? [name] : [],
     );
   assert.deepEqual(measuring(rows, { leader: "central" }), ["central"]);
   assert.deepEqual(measuring({ kind: "served" }, {}), ["west", "central"], "north only votes");

@@ -54,7 +54,7 @@ interface Leads {
  */
 function agentOf(
   number: number,
-  heard: readonly string[] = [],
+  received: readonly string[] = [],
   overrides: number | null = null,
   leads?: Leads,
 ) {
@@ -103,7 +103,7 @@ function agentOf(
       dataStores: Object.fromEntries(dataStores),
       storeLoaded: true,
       lastStoreWriteAt: agent.lastStoreWriteAt,
-      agents: Object.fromEntries(heard.map(seen)),
+      agents: Object.fromEntries(received.map(seen)),
     }),
     inForce: () => ({ topology, text: oldText, number, overrides }),
     seal,
@@ -261,9 +261,9 @@ test("a topology with a setting that PostgreSQL rejects reaches no region, and o
 });
 
 test("an added region whose host never joined does not block the next topology", async () => {
-  const apply = async (number: number, heard: readonly string[]) => {
+  const apply = async (number: number, received: readonly string[]) => {
     const body = { act: "apply", text: newText, after: topology.digest, confirmWithinMs: 0 } as const;
-    const { rollout } = agentOf(number, heard);
+    const { rollout } = agentOf(number, received);
     const outcome = await rollout.change({ ...body, by: "ann", why: "" }, AbortSignal.timeout(5000));
     return outcome.kind === "refused" ? outcome.problem.detail : outcome.view.rollout?.regions;
   };

@@ -31,18 +31,18 @@ test("an agent with a dead disk starts without its member, and opens it once the
     const places = ["--state-dir", join(root, "state"), "--secrets-dir", join(root, "secrets")];
     const args = ["agent", "--topology", layout.topologyFile, "--region", region.name, ...places];
     const child = spawn(process.execPath, [cli, ...args], { stdio: ["ignore", "pipe", "pipe"] });
-    let said = "";
+    let output = "";
     for (const stream of [child.stdout, child.stderr])
       stream.on("data", (chunk) => {
-        said += String(chunk);
+        output += String(chunk);
       });
     const ended = once(child, "close");
     return {
-      says: (text: string) => eventually(`${text}: ${said}`, 30_000, () => said.includes(text)),
+      says: (text: string) => eventually(`${text}: ${output}`, 30_000, () => output.includes(text)),
       end: async () => {
         child.kill("SIGTERM");
-        assert.deepEqual(await ended, [0, null], said);
-        return said;
+        assert.deepEqual(await ended, [0, null], output);
+        return output;
       },
     };
   };

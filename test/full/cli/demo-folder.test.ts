@@ -24,10 +24,10 @@ test("a directory or state file that the demo did not create is rejected and lef
     [["--folder", mine], /state\.json is not a directory/],
     [["--state", mine], /state\.json already exists and was not written by a demo/],
   ] as const;
-  for (const [args, told] of cases) {
+  for (const [args, reported] of cases) {
     const run = await holdfast(["demo", "--once", ...args], { cwd: folder });
     assert.equal(run.code, 3);
-    assert.match(run.stderr, told);
+    assert.match(run.stderr, reported);
   }
   assert.deepEqual(readdirSync(documents), ["state.json"]);
   assert.equal(readFileSync(mine, "utf8"), '{"mine":true}');

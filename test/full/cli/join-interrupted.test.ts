@@ -66,9 +66,9 @@ test("a join that is killed at any step is completed by the next one", {
     const body = await text(request);
     if (reached(`before ${what}`)) return void response.destroy();
     const answer = await fetch(`${etcd.endpoints[0]}${request.url}`, { method: "POST", body });
-    const said = await answer.text();
+    const output = await answer.text();
     if (answer.ok) reached(`after ${what}`);
-    response.writeHead(answer.status).end(said);
+    response.writeHead(answer.status).end(output);
   };
   const relay = createServer((request, response) => {
     // The client may have disconnected.
@@ -111,7 +111,7 @@ test("a join that is killed at any step is completed by the next one", {
     topology,
     topologyText,
     region: "west",
-    log: (_, said) => void reached(/has joined/.test(said) ? "taken" : said),
+    log: (_, output) => void reached(/has joined/.test(output) ? "taken" : output),
   });
 
   /** Resolves when it has been killed at this step. */

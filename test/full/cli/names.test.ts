@@ -82,15 +82,22 @@ test("probe tries every entry point, and its exit code shows whether all of them
     entrances: readonly { what: string; sight: string }[];
     isCutOff: boolean;
   };
-  const sights = new Map(entrances.map(({ what, sight }) => [what, sight]));
-  assert.deepEqual([...sights.keys()], ["edge-west http", "edge-west orders-db", "edge-west orders.example"]);
+  const observations = new Map(entrances.map(({ what, sight }) => [what, sight]));
   assert.deepEqual(
-    [sights.get("edge-west http"), sights.get("edge-west orders.example")],
+    [...observations.keys()],
+    ["edge-west http", "edge-west orders-db", "edge-west orders.example"],
+  );
+  assert.deepEqual(
+    [observations.get("edge-west http"), observations.get("edge-west orders.example")],
     ["up", "up"],
     stdout,
   );
   // PostgreSQL is not running, so only the edge decides whether its clients wait.
-  assert.deepEqual([code, isCutOff], [sights.get("edge-west orders-db") === "up" ? 0 : 1, false], stdout);
+  assert.deepEqual(
+    [code, isCutOff],
+    [observations.get("edge-west orders-db") === "up" ? 0 : 1, false],
+    stdout,
+  );
 });
 
 test("probe measures the round trip to each region, and prints the rule for a network", async () => {

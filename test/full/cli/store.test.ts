@@ -134,13 +134,13 @@ test("a migration killed at any moment can be resumed without loss", {
     const child = spawn(process.execPath, [cli, "store", "migrate", from, to, "--secrets-dir", root], {
       stdio: ["ignore", "ignore", "pipe"],
     });
-    let said = "";
+    let output = "";
     child.stderr.on("data", (data) => {
-      said += data;
-      if (moment.test(said)) child.kill("SIGKILL");
+      output += data;
+      if (moment.test(output)) child.kill("SIGKILL");
     });
     const [code, signal] = (await once(child, "exit")) as [number | null, string | null];
-    assert.ok(signal === "SIGKILL" || code === 0, said);
+    assert.ok(signal === "SIGKILL" || code === 0, output);
     const ended = await move(from, to);
     assert.equal(ended.code, 0, ended.stderr);
     assert.deepEqual(await (to === files.etcd ? read.etcd : read.sqlite)(), records, String(moment));

@@ -68,12 +68,12 @@ test("a full disk for the output causes a one-line error", { skip: hasFullDevice
     stdio: ["ignore", full, "pipe"],
   });
   closeSync(full);
-  const [said, [code]] = await Promise.all([
+  const [output, [code]] = await Promise.all([
     text(child.stderr as NonNullable<typeof child.stderr>),
     once(child, "close"),
   ]);
-  assert.match(said, /^error: cannot write the output: ENOSPC.*\n$/m);
-  assert.doesNotMatch(said, / at /);
+  assert.match(output, /^error: cannot write the output: ENOSPC.*\n$/m);
+  assert.doesNotMatch(output, / at /);
   assert.equal(code, 1);
 });
 
@@ -135,6 +135,6 @@ async function statusAsNobody(cwd: string, tokenFile: string): Promise<string> {
     gid: 54_321,
     stdio: ["ignore", "ignore", "pipe"],
   });
-  const [said] = await Promise.all([text(child.stderr), once(child, "close")]);
-  return said;
+  const [output] = await Promise.all([text(child.stderr), once(child, "close")]);
+  return output;
 }

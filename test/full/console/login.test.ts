@@ -22,7 +22,7 @@ const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 const home = mkdtempSync(join(tmpdir(), "hf-"));
 const slowMs = 30_000;
 let agent: ChildProcess;
-let said = "";
+let output = "";
 let url = "";
 let provider: RunningProvider;
 let browser: Browser;
@@ -45,7 +45,7 @@ before(
       cwd: home,
       stdio: ["ignore", "pipe", "pipe"],
     });
-    for (const stream of [agent.stdout, agent.stderr]) stream?.on("data", (part) => (said += String(part)));
+    for (const stream of [agent.stdout, agent.stderr]) stream?.on("data", (part) => (output += String(part)));
     const isReady = () =>
       fetch(`${url}/readyz`).then(
         ({ ok }) => ok,
@@ -102,7 +102,7 @@ test("a login's session is exposed to no script, URL or log, and actions carry t
   const readable = await page.evaluate(
     "document.cookie + JSON.stringify({ ...sessionStorage, ...localStorage })",
   );
-  for (const text of [String(readable), said, ...addresses]) assert.ok(!text.includes(value), text);
+  for (const text of [String(readable), output, ...addresses]) assert.ok(!text.includes(value), text);
 
   await page.getByLabel("Level of orders").selectOption("1");
   const dialog = page.getByRole("dialog");

@@ -22,16 +22,16 @@ test("with one region lost and another hung, an operator approves the failover a
     env: { ...process.env, TMPDIR: folder },
   });
   const ended = once(practice, "close");
-  let said = "";
+  let output = "";
   for (const stream of [practice.stdout, practice.stderr])
     stream.on("data", (text) => {
-      said += String(text);
+      output += String(text);
     });
   const says = async (pattern: RegExp, withinMs: number) => {
-    await eventually(`it says ${pattern}`, withinMs, () => pattern.test(said)).catch((error: Error) =>
-      assert.fail(`${error.message}:\n${said}`),
+    await eventually(`it says ${pattern}`, withinMs, () => pattern.test(output)).catch((error: Error) =>
+      assert.fail(`${error.message}:\n${output}`),
     );
-    return pattern.exec(said)?.[1] ?? "";
+    return pattern.exec(output)?.[1] ?? "";
   };
   const browser = await chromium.launch({
     executablePath: "/usr/bin/chromium",
@@ -48,7 +48,7 @@ test("with one region lost and another hung, an operator approves the failover a
   await page.goto(await says(/console +(http\S+)/, 180_000));
   await page.getByRole("heading", { name: /Customers are served|Health checks pass/ }).waitFor();
   await says(/but cannot order/, 120_000);
-  assert.doesNotMatch(said, /fire|gone for good/, "the cause is not reported");
+  assert.doesNotMatch(output, /fire|gone for good/, "the cause is not reported");
   practice.stdin.write("2\n");
   await says(/(a fire)/, 10_000);
   await page
@@ -60,8 +60,8 @@ test("with one region lost and another hung, an operator approves the failover a
   await dialog.getByLabel("Your name").fill("ada");
   await dialog.getByRole("button", { name: "Approve" }).click();
   await says(/Customers could order again after: +(\d.*)/, 180_000);
-  assert.match(said, /you called the data centres/);
-  assert.match(said, /you requested: approve orders-db/);
+  assert.match(output, /you called the data centres/);
+  assert.match(output, /you requested: approve orders-db/);
   await ended;
   const drills = drillsIn(readFileSync(join(folder, "practice.json"), "utf8"));
   assert.equal(typeof drills !== "string" && drills[0]?.outcome, "met");

@@ -96,9 +96,9 @@ for (const processes of [1, 2])
     const [orders, billing] = [await here(), await here()];
     const first = edgeConfig(state.path, { processes, tcp: { "orders-db": orders } });
     await using edge = await startProcess(first);
-    let said = "";
+    let output = "";
     edge.child.stdout?.on("data", (chunk: Buffer) => {
-      said += String(chunk);
+      output += String(chunk);
     });
     const isTold = (problem: RegExp) => async () => problem.test((await viewOf(edge)).problem);
 
@@ -127,7 +127,7 @@ for (const processes of [1, 2])
     taken.close();
     await until(isTold(/^$/), "the port is opened as soon as it is free");
     assert.deepEqual([await isOpen(orders), await isOpen(billing)], [true, true]);
-    const events = said.split("\n").flatMap((line) => (line === "" ? [] : [JSON.parse(line).event]));
+    const events = output.split("\n").flatMap((line) => (line === "" ? [] : [JSON.parse(line).event]));
     assert.deepEqual(events, [
       "configuration-refused",
       "configuration-changed",

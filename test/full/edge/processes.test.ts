@@ -123,8 +123,8 @@ test("a killed worker is replaced without losing new clients or counters", async
   await using origin = await startOrigin((_request, response) => response.end("west"));
   using place = folder();
   await using edge = await start(place.path, {}, "pipe");
-  let said = "";
-  edge.child.stderr?.on("data", (chunk) => (said += chunk));
+  let output = "";
+  edge.child.stderr?.on("data", (chunk) => (output += chunk));
   await edge.apply(signed(table(4, { services: orders(origin.port) })));
   const before = await askThrough(edge, 2);
   // Workers report every two seconds, so a killed worker loses its latest counts.
@@ -139,7 +139,7 @@ test("a killed worker is replaced without losing new clients or counters", async
   await until(async () => (await pidsOf(edge)).length === 2, "another takes its place");
   assert.ok(!(await pidsOf(edge)).includes(killed));
   assert.match(
-    said,
+    output,
     new RegExp(
       `^HOLDFAST_EDGE_WORKER: process \\d of 2 \\(pid ${killed}\\) ended by SIGKILL; a new process`,
       "m",
@@ -204,15 +204,15 @@ test("a frozen worker is replaced even if no table arrives", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   using place = folder();
   await using edge = await start(place.path, {}, "pipe");
-  let said = "";
-  edge.child.stderr?.on("data", (chunk) => (said += chunk));
+  let output = "";
+  edge.child.stderr?.on("data", (chunk) => (output += chunk));
   await edge.apply(signed(table(1, { services: orders(origin.port) })));
   const [still = 0] = await pidsOf(edge);
   process.kill(still, "SIGSTOP");
   await until(() => !isAlive(still), "it was ended", 20_000);
-  await until(() => said.includes("HOLDFAST_EDGE_WORKER"), "the log has it");
+  await until(() => output.includes("HOLDFAST_EDGE_WORKER"), "the log has it");
   assert.match(
-    said,
+    output,
     new RegExp(`^HOLDFAST_EDGE_WORKER: process \\d of 2 \\(pid ${still}\\) did not respond for 10 s`, "m"),
   );
   await until(async () => !(await pidsOf(edge)).includes(still), "its end is known");
@@ -367,7 +367,7 @@ test("starting workers listen together, and only after they have the current sta
 });
 
 test("a failed fork is retried, however the system reports the error", async (t) => {
-  const { complaints: told } = hearLog();
+  const { complaints: reported } = hearLog();
   const [first, unborn, last] = [fakeWorker(1), fakeWorker(), fakeWorker(2)];
   // EAGAIN is emitted later, and ENOMEM is thrown.
   const outcomes = [first, unborn, null, last];
@@ -390,15 +390,15 @@ test("a failed fork is retried, however the system reports the error", async (t)
   t.mock.timers.tick(200);
   t.mock.timers.tick(400);
   assert.equal(fork.mock.callCount(), 4);
-  assert.match(String(told[1]), /EAGAIN; a new process starts in 200 ms$/);
-  assert.match(String(told[2]), /ENOMEM; a new process starts in 400 ms$/);
+  assert.match(String(reported[1]), /EAGAIN; a new process starts in 200 ms$/);
+  assert.match(String(reported[2]), /ENOMEM; a new process starts in 400 ms$/);
   const closed = workers.close();
   end(last);
   await closed;
 });
 
 test("after an upgrade of the package no process of the new version joins those of the old one", async (t) => {
-  const { complaints: told } = hearLog();
+  const { complaints: reported } = hearLog();
   const killed: number[] = [];
   const worker = (pid: number) => fakeWorker(pid, killed);
   const [first, second, newer, newest] = [worker(1), worker(2), worker(3), worker(4)];
@@ -424,7 +424,7 @@ test("after an upgrade of the package no process of the new version joins those 
   assert.deepEqual([killed, ending.mock.callCount()], [[3], 0], "the other one continues");
   end(newer);
   assert.match(
-    String(told.at(-1)),
+    String(reported.at(-1)),
     /the worker's program has a different version from this edge, .*: restart the edge/,
   );
   end(second);
@@ -448,11 +448,11 @@ test("a write through one worker invalidates the caches of the others", async ()
   await edge.apply(signed(table(1, { services: { orders: route } })));
   await askThrough(edge, 2);
   await get(edge, "/", "PUT");
-  const told = new Map<string, string>();
+  const reported = new Map<string, string>();
   await until(async () => {
     const answer = await get(edge);
-    told.set(answer.through, answer.text);
-    return told.size === 2 && [...told.values()].every((each) => each === "new");
+    reported.set(answer.through, answer.text);
+    return reported.size === 2 && [...reported.values()].every((each) => each === "new");
   }, "both tell the new");
 });
 
@@ -524,13 +524,13 @@ test("an edge whose address is in use reports it, and leaves no process behind",
   const config = edgeConfig(place.path, { processes: 2, http: { host: "127.0.0.1", port } });
   writeFileSync(file, JSON.stringify(config));
   const child = spawn(process.execPath, [main, "--config", file], { stdio: ["ignore", "ignore", "pipe"] });
-  let said = "";
-  child.stderr.on("data", (chunk) => (said += chunk));
+  let output = "";
+  child.stderr.on("data", (chunk) => (output += chunk));
   const [code] = (await once(child, "close")) as [number];
   taken.close();
   assert.equal(code, 1);
   assert.match(
-    said,
+    output,
     new RegExp(`^HOLDFAST_LISTEN: cannot listen on 127.0.0.1:${port} for http: another process`, "m"),
   );
 });

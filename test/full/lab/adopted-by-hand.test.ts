@@ -69,7 +69,7 @@ test("--old-is-gone is refused while the old primary responds, and otherwise pro
   assert.match(early.stderr, /is still running: a server responds at that address/);
   assert.equal(await rowsAt(old.port, from.user), 101);
   await killTree(treePathsOf(old.dataDir), AbortSignal.timeout(5000));
-  const said = done(await regions.adopt("--finish", "--old-is-gone"));
-  assert.match(said, /if 127\.0\.0\.1:\d+ comes back, it accepts writes/);
+  const output = done(await regions.adopt("--finish", "--old-is-gone"));
+  assert.match(output, /if 127\.0\.0\.1:\d+ comes back, it accepts writes/);
   assert.equal(await rowsAt(regions.port, from.user), 102);
 });

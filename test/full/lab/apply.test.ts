@@ -85,13 +85,13 @@ test("all regions converge on one topology after the command and an agent are ki
 }, async () => {
   writeFileSync(file, first.replace(endpoint, `${endpoint}      weight: 2\n`));
   const command = spawn(process.execPath, [cli, "apply", file, "--state", demo.stateFile]);
-  let said = "";
+  let output = "";
   command.stdout.on("data", (chunk: Buffer) => {
-    said += String(chunk);
+    output += String(chunk);
   });
-  await eventually("the second region takes it", 30_000, () => said.includes("(2 of 3)"));
+  await eventually("the second region takes it", 30_000, () => output.includes("(2 of 3)"));
   command.kill("SIGKILL");
-  const taking = /(eu-\w+) is applying it \(2 of 3\)/.exec(said)?.[1];
+  const taking = /(eu-\w+) is applying it \(2 of 3\)/.exec(output)?.[1];
   const agent = demo.state.processes.find(({ role, region }) => role === "agent" && region === taking);
   assert.ok(agent);
   process.kill(agent.pid, "SIGKILL");

@@ -243,8 +243,8 @@ test("every port refuses a process without a valid certificate, and gives the re
       )),
     ];
     for (const [kind, shows, reason] of tries) {
-      const told = await ask(shows).catch((error: Error) => error.message);
-      if (!reason.test(told)) wrongs.push(`${name}, ${kind}: ${told}`);
+      const reported = await ask(shows).catch((error: Error) => error.message);
+      if (!reason.test(reported)) wrongs.push(`${name}, ${kind}: ${reported}`);
     }
     assert.equal(await ask((await contextOf(believed, authority, good)).context), "answered", name);
   }
@@ -291,8 +291,8 @@ test("tampering with one region's audit log is detected from another", { timeout
     [of(lines.slice(0, -2)), /eu-north: ends at entry \d+, and .* ha(s|ve) \d+/],
   ] as const) {
     writeFileSync(file, changed);
-    const [code, told] = await verify();
-    assert.match(told, says);
+    const [code, reported] = await verify();
+    assert.match(reported, says);
     assert.equal(code, 8);
   }
   writeFileSync(file, text);

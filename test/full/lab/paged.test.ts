@@ -30,8 +30,8 @@ async function acknowledgeElsewhere(regions: PagedRegions, { event }: Received):
   const answer = await fetch(link.href, { method: "POST", body: new URLSearchParams({ name: "operator" }) });
   assert.equal(answer.status, 200, await answer.text());
   for (let tries = 0; tries < 150; tries++) {
-    const told = pager.received.find((one) => one.event.event_action === "acknowledge");
-    if (told) return void assert.equal(told.event.payload.source, last?.name);
+    const reported = pager.received.find((one) => one.event.event_action === "acknowledge");
+    if (reported) return void assert.equal(reported.event.payload.source, last?.name);
     await pause(100);
   }
   assert.fail("the pager does not hear who acknowledged it");

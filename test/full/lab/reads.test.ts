@@ -131,11 +131,11 @@ test("libpq finds both addresses by target_session_attrs", {
     ["primary", "pg-west"],
   ]) {
     const conninfo = `host=127.0.0.1,127.0.0.1 port=${edgeTcp},${edgeReads} user=app dbname=orders target_session_attrs=${asked}`;
-    const said = execFileSync(psql, ["-XAt", "-c", "select current_setting('cluster_name')", conninfo], {
+    const output = execFileSync(psql, ["-XAt", "-c", "select current_setting('cluster_name')", conninfo], {
       env: { PGPASSWORD: decodeURIComponent(password) },
       encoding: "utf8",
     });
-    assert.equal(said.trim(), expected, asked);
+    assert.equal(output.trim(), expected, asked);
   }
 });
 

@@ -63,8 +63,8 @@ async function linesOf<Line>(node: string, program: string): Promise<readonly Li
 test("an ORM's own transactions run once per key, and roll back with the handler", async () => {
   const lines = await linesOf<{ orm: string }>(process.execPath, "orms.mjs");
   assert.equal(lines.length, 6);
-  for (const { orm, ...told } of lines)
-    assert.deepEqual(told, { statuses: [201, 201, 201], thrown: "out of luck", rows: [2, 0] }, orm);
+  for (const { orm, ...reported } of lines)
+    assert.deepEqual(reported, { statuses: [201, 201, 201], thrown: "out of luck", rows: [2, 0] }, orm);
 });
 
 test("a session that closes mid-transaction breaks neither an ORM's pool nor the service", async () => {

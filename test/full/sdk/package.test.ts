@@ -68,7 +68,7 @@ test("the package gives the SDK as JavaScript, with types, and needs no type str
   writeFileSync(join(project, "package.json"), JSON.stringify({ name: "shop", type: "module" }));
 
   const names = "import * as sdk from 'holdfast/sdk'; console.log(JSON.stringify(Object.keys(sdk)))";
-  const said = await run(
+  const output = await run(
     process.execPath,
     ["--no-experimental-strip-types", "--input-type=module", "-e", names],
     {
@@ -80,7 +80,7 @@ test("the package gives the SDK as JavaScript, with types, and needs no type str
     .flatMap(([, list]) => (list as string).split(","))
     .map((name) => name.trim())
     .filter((name) => name !== "" && !name.startsWith("type "));
-  assert.deepEqual((JSON.parse(said.stdout) as string[]).sort(), values.sort());
+  assert.deepEqual((JSON.parse(output.stdout) as string[]).sort(), values.sort());
 
   // Loads it with `require`.
   const required =

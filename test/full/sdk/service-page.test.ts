@@ -98,11 +98,11 @@ for (const [language, { skip, build }] of Object.entries(languages))
       const key = randomUUID();
 
       const answers = await Promise.all(Array.from({ length: 5 }, () => order(language, key)));
-      const told = await Promise.all(
+      const reported = await Promise.all(
         answers.map(async (answer) => `${answer.status} ${await answer.text()}`),
       );
-      assert.match(told[0] ?? "", /^201 \{"id": ?"?\d+"?\}$/);
-      assert.equal(new Set(told).size, 1, told.join("\n"));
+      assert.match(reported[0] ?? "", /^201 \{"id": ?"?\d+"?\}$/);
+      assert.equal(new Set(reported).size, 1, reported.join("\n"));
       assert.equal((await order("another", key)).status, 422);
       const [row] = await postgres.sql("SELECT count(*)::int AS orders FROM orders WHERE item = $1", [
         language,

@@ -99,17 +99,17 @@ test("both data planes apply each table, and one that is down is reported and re
     const socket = new RuntimeSocket(socketPathOf(layout));
     await socket.order("set server service-orders/west-1 state maint", soon());
     await becomes("current,drifted");
-    let mended: PlaneView | undefined;
+    let repaired: PlaneView | undefined;
     await until(
       async () => {
         await planes.check(soon());
-        mended = (await planes.view(soon())).planes[1];
-        return mended?.state === "current" && mended.mended > 0;
+        repaired = (await planes.view(soon())).planes[1];
+        return repaired?.state === "current" && repaired.mended > 0;
       },
       "it is put right",
       30_000,
     );
-    assert.equal(mended?.mendedLast, "service-orders/west-1 is not ready");
+    assert.equal(repaired?.mendedLast, "service-orders/west-1 is not ready");
 
     // One data plane is down. The other applies the table, and the failure is reported once.
     await haproxy[Symbol.asyncDispose]();
@@ -164,7 +164,7 @@ test("an edge in a region without an agent also reports its newer table, althoug
   const { planes } = watch({ ...edgePlane(`http://127.0.0.1:${admin.port}`), isAway: true });
   const services = { orders: service([target("west", 1)]) };
   const by = (generation: number) => signed({ ...table(generation, { services }), issuedBy: "west" });
-  const told: AgentEventBody[] = [];
+  const reported: AgentEventBody[] = [];
   const stopping = new AbortController();
   const parts = { planes, members: new Map() } as unknown as AgentParts;
   const hasTaken = async () => (await planes.view(soon())).planes[0]?.table?.generation === 7;
@@ -173,8 +173,9 @@ test("an edge in a region without an agent also reports its newer table, althoug
     await until(hasTaken, "it has table 7", 30_000);
     await planes.apply(by(5), soon());
     const runtime = timedRuntime({}, stopping.signal);
-    neighboursRound(parts, 10, (event) => told.push(event), runtime);
-    const isTold = async () => told.some((event) => event.kind === "table-applied" && event.generation === 7);
+    neighboursRound(parts, 10, (event) => reported.push(event), runtime);
+    const isTold = async () =>
+      reported.some((event) => event.kind === "table-applied" && event.generation === 7);
     await until(isTold, "the machine learns of table 7", 5000);
     stopping.abort();
     await runtime.ended;

@@ -49,7 +49,7 @@ test("a directory without a cluster cannot be adopted, and a cluster that was ne
 });
 
 test("an external primary must be replicated before its writes are handed over", async () => {
-  for (const [args, code, said] of [
+  for (const [args, code, output] of [
     [["--from", "10.1.0.7"], exit.usage, /such as postgres:\/\/postgres@10\.1\.0\.7:5432/],
     [["--stop-command", "true"], exit.usage, /need --finish/],
     [
@@ -61,6 +61,6 @@ test("an external primary must be replicated before its writes are handed over",
   ] as const) {
     const run = await holdfast(["adopt", "shop-db", ...args], { cwd });
     assert.equal(run.code, code, run.stderr);
-    assert.match(run.stderr, said);
+    assert.match(run.stderr, output);
   }
 });

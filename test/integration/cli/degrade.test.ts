@@ -17,11 +17,11 @@ import { startOrigin } from "../../edge/parts/origins.ts";
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 
 test("an ordered level reaches services, clients and the status, until it expires or is cancelled", async () => {
-  const told: string[] = [];
+  const reported: string[] = [];
   await using origin = await startOrigin((request, response) => {
     // The agent's probes bypass the edge.
     if (request.url === "/")
-      told.push(`${request.headers["x-holdfast-level"]} ${request.headers["x-holdfast-flags"]}`);
+      reported.push(`${request.headers["x-holdfast-level"]} ${request.headers["x-holdfast-flags"]}`);
     response.end("served");
   });
   using home = folder();
@@ -70,7 +70,7 @@ test("an ordered level reaches services, clients and the status, until it expire
     await until(async () => (await levelTold()) === "1", "the edge goes by it", 10_000);
     // The request that saw the new level may have been forwarded before the change.
     await ask();
-    assert.equal(told.at(-1), "1 recommendations=?0");
+    assert.equal(reported.at(-1), "1 recommendations=?0");
     assert.match(await (await ask({ headers: { "x-crawler": "1" } })).text(), /HOLDFAST_DEGRADED/);
 
     const shown = await run("status");
@@ -94,7 +94,7 @@ test("an ordered level reaches services, clients and the status, until it expire
     const status = JSON.parse((await run("status", "--json")).stdout) as StatusView;
     assert.deepEqual([status.services[0]?.level, status.services[0]?.order], [0, null]);
 
-    for (const [args, code, said] of [
+    for (const [args, code, output] of [
       [
         ["degrade", "orders", "--level", "3"],
         3,
@@ -112,7 +112,7 @@ test("an ordered level reaches services, clients and the status, until it expire
       [["degrade", "orders", "--off", "--for", "1m"], 2, /level 0 has no end/],
     ] as const) {
       const refused = await run(...args);
-      assert.match(refused.stderr, said);
+      assert.match(refused.stderr, output);
       assert.equal(refused.code, code, `${args.join(" ")}: ${refused.stderr}`);
     }
   } finally {

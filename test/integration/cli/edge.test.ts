@@ -61,10 +61,10 @@ test("an edge of a topology serves clients as its clients file specifies", async
 test("an unreadable or invalid clients file is refused by name", async () => {
   using home = folder();
   await writeTopology(home.path);
-  const refused = async (content: string | null, said: RegExp) => {
+  const refused = async (content: string | null, output: RegExp) => {
     if (content !== null) writeFileSync(join(home.path, "clients.json"), content);
     const run = await holdfast(args, { cwd: home.path });
-    assert.match(run.stderr, said);
+    assert.match(run.stderr, output);
     assert.notEqual(run.code, 0);
   };
   await refused(null, /cannot run the edge: cannot read .*clients\.json: no such file/);

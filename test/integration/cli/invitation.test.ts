@@ -128,13 +128,13 @@ test("only one of two hosts that use an invitation concurrently is admitted", as
 
 test("an eavesdropper can read nothing, and an impostor at the address learns nothing", async () => {
   const token = invite();
-  const heard: Buffer[] = [];
+  const received: Buffer[] = [];
   const sockets = new Set<Socket>();
   const between = createServer((client) => {
     const server = connect(address);
     for (const socket of [client, server]) sockets.add(socket.on("error", () => undefined));
-    client.on("data", (bytes) => heard.push(bytes)).pipe(server);
-    server.on("data", (bytes) => heard.push(bytes)).pipe(client);
+    client.on("data", (bytes) => received.push(bytes)).pipe(server);
+    server.on("data", (bytes) => received.push(bytes)).pipe(client);
   });
   const port = await new Promise<number>((resolve) => {
     between.listen(0, "127.0.0.1", () => resolve((between.address() as { port: number }).port));
@@ -142,7 +142,7 @@ test("an eavesdropper can read nothing, and an impostor at the address learns no
   try {
     const there = { ...token, address: { host: "127.0.0.1", port } };
     assert.equal((await callInviter(there, { guest, step: "take" })).kind, "welcome");
-    const all = Buffer.concat(heard).toString("latin1");
+    const all = Buffer.concat(received).toString("latin1");
     assert.ok(1000 < all.length);
     for (const secret of [token.secret, "text of token"]) assert.ok(!all.includes(secret));
     const wrong = callInviter({ ...there, pin: "00".repeat(16) }, { guest, step: "take" });

@@ -79,7 +79,7 @@ test("init on one host and join on two others protect a database", { skip }, asy
     join(configDir("west"), name),
   );
   const before = files.map((file) => readFileSync(file, "utf8"));
-  const [again, mended, alive, unknown] = await Promise.all([
+  const [again, repaired, alive, unknown] = await Promise.all([
     on("west", "init"),
     on("west", "init", "--region", `east=${addresses.north}`),
     on("west", "invite", "east"),
@@ -91,9 +91,9 @@ test("init on one host and join on two others protect a database", { skip }, asy
     files.map((file) => readFileSync(file, "utf8")),
     before,
   );
-  assert.equal(mended.code, 5);
+  assert.equal(repaired.code, 5);
   assert.match(
-    mended.stderr,
+    repaired.stderr,
     /has 127\.0\.21\.2 for east, not 127\.0\.21\.3\. To change a running topology, .*holdfast config apply/,
   );
   assert.equal(alive.code, 5);

@@ -122,8 +122,8 @@ test("an identity provider login grants the role of an account or group, or expl
     const { code, stdout, stderr } = await runHere(
       ["login", "--by", way, "--topology", join(home, "holdfast.yaml")],
       envOf(who),
-      (said) => {
-        const url = way === "code" ? /or open (\S+)\n/.exec(said)?.[1] : /^Open (\S+)\n/m.exec(said)?.[1];
+      (output) => {
+        const url = way === "code" ? /or open (\S+)\n/.exec(output)?.[1] : /^Open (\S+)\n/m.exec(output)?.[1];
         if (url === undefined || isOpen) return;
         isOpen = true;
         page = browse(url, who);

@@ -176,12 +176,12 @@ test("a switchover or restart first lists the unlogged tables that it empties", 
   const remarks = [{ key: "unlogged", urgency: "note", text: unlogged, isLostByChange: true } as const];
   const members = [{ name: "pg-west", region: "west", remarks } as unknown as MemberView];
   const store = { name: "orders-db", primary, members } as unknown as DataStoreView;
-  const told: Partial<ApiHandlers> = {
+  const reported: Partial<ApiHandlers> = {
     status: () => ({ ...fakeHandlers().status(), dataStores: [store] }),
     submit: async () => ({ kind: "refused", problem: unknown }),
   };
   for (const command of [["switchover"], ["failback"], ["restart", "--rolling"]]) {
-    const { stderr } = await ask(t, [told], ...command, "--no-wait");
+    const { stderr } = await ask(t, [reported], ...command, "--no-wait");
     assert.match(stderr, /^note: unlogged table orders.public.carts: /, command[0]);
   }
 });

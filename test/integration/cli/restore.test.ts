@@ -17,14 +17,14 @@ test("a restore plan changes nothing, conflicting modes are refused, and a missi
   const options = { root, profile: "fast", witness: false, store: "embedded", rtoMs: 5000 } as const;
   const { topologyFile, topologyText } = await layOut({ ...options, archive: archiveIn(root) });
   writeFileSync(topologyFile, topologyText);
-  for (const [args, said] of [
+  for (const [args, output] of [
     ["--back --plan --reason test", /--plan needs --to, and cannot be combined with --back/],
     ["--to 14:03 --beside --in-place", /--beside and --in-place cannot be combined/],
     ["--to 2999-01-01T10:00Z", /is in the future/],
     ["--verify --from fra", /there is no archive destination fra; the archive has near/],
   ] as const) {
     const { code, stderr } = await holdfast(["restore", ...args.split(" "), "--topology", topologyFile]);
-    assert.match(stderr, said);
+    assert.match(stderr, output);
     assert.equal(code, 2);
   }
   // The archive is a directory on another host.

@@ -201,11 +201,11 @@ test("a bulkhead limits requests, connections and the queue, and overflow goes t
 
 test("a deadline covers all attempts and holds, and services receive the remaining time", async () => {
   using state = folder();
-  const told: number[] = [];
+  const reported: number[] = [];
   const hanging = () =>
     startOrigin((incoming, response) => {
       if (incoming.headers["x-warm-up"]) response.end();
-      else if (incoming.url !== "/healthz") told.push(Number(incoming.headers["x-holdfast-deadline-ms"]));
+      else if (incoming.url !== "/healthz") reported.push(Number(incoming.headers["x-holdfast-deadline-ms"]));
     });
   await using west = await hanging();
   await using central = await hanging();
@@ -217,8 +217,8 @@ test("a deadline covers all attempts and holds, and services receive the remaini
   const answer = await fetch(edge.http, { headers: { "x-holdfast-deadline-ms": "99999" } });
   assert.equal(answer.status, 504);
   assert.match(await answer.text(), /HOLDFAST_DEADLINE/);
-  assert.equal(told.length, 2);
-  assert.ok((told[0] as number) <= 2500 && (told[1] as number) <= 1000, `told ${told}`);
+  assert.equal(reported.length, 2);
+  assert.ok((reported[0] as number) <= 2500 && (reported[1] as number) <= 1000, `told ${reported}`);
   // A request that may have been executed reports an unknown outcome, even at the deadline.
   const unsafe = await fetch(edge.http, { method: "POST", body: "x" });
   assert.match(await unsafe.text(), /HOLDFAST_OUTCOME_UNKNOWN/);

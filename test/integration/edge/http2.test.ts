@@ -67,7 +67,7 @@ test("curl can use cleartext HTTP/2 only where it is enabled", async () => {
 test("a request reaches the service as HTTP/1.1, and the response headers show its route", async () => {
   using state = folder();
   await using it = await startWith(state.path, async (request, response) => {
-    const heard = {
+    const received = {
       ...request.headers,
       method: request.method,
       url: request.url,
@@ -75,7 +75,7 @@ test("a request reaches the service as HTTP/1.1, and the response headers show i
     };
     response.setHeader("Set-Cookie", ["a=1", "b=2"]);
     response.setHeader("X-Twice", ["one", "two"]);
-    response.end(JSON.stringify(heard));
+    response.end(JSON.stringify(received));
   });
   using client = open(it.edge);
   const asked = {
@@ -91,15 +91,15 @@ test("a request reaches the service as HTTP/1.1, and the response headers show i
   assert.equal(answer.headers["x-holdfast-tries"], "1");
   assert.deepEqual(answer.headers["set-cookie"], ["a=1", "b=2"]);
   assert.equal(answer.headers["x-twice"], "one, two");
-  const heard = JSON.parse(answer.text);
-  assert.equal(heard.method, "POST");
-  assert.equal(heard.url, "/a?b=c");
-  assert.equal(heard.body, "hello");
-  assert.equal(heard.host, new URL(it.edge.http).host);
-  assert.equal(heard.cookie, "d=1; e=2");
-  assert.equal(heard["content-length"], "5");
-  assert.equal(heard["x-own"], "1");
-  assert.equal(heard.te, undefined);
+  const received = JSON.parse(answer.text);
+  assert.equal(received.method, "POST");
+  assert.equal(received.url, "/a?b=c");
+  assert.equal(received.body, "hello");
+  assert.equal(received.host, new URL(it.edge.http).host);
+  assert.equal(received.cookie, "d=1; e=2");
+  assert.equal(received["content-length"], "5");
+  assert.equal(received["x-own"], "1");
+  assert.equal(received.te, undefined);
 });
 
 test("bodies of every size arrive whole both ways, many at once on one connection", async () => {

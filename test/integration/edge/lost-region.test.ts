@@ -118,11 +118,11 @@ test("a client behind edge and gate is identifiable in pg_stat_activity, and kee
     assert.equal(own.name, `${own.address} west`);
     assert.deepEqual([theirs.name, batch.name], ["reports", "batch"]);
     const headers = { authorization: `Bearer ${adminToken}` };
-    const told = (await (await fetch(`${edge.admin}/v1/sessions`, { headers })).json()) as Record<
+    const reported = (await (await fetch(`${edge.admin}/v1/sessions`, { headers })).json()) as Record<
       string,
       object[]
     >;
-    const places = (told["pg-west"] ?? []).map((one) => {
+    const places = (reported["pg-west"] ?? []).map((one) => {
       const { backendPid, address, region } = one as SessionInfo;
       return { backendPid, address, region };
     });

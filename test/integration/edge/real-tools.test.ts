@@ -85,9 +85,9 @@ for (const [what, [program, args, conninfo]] of Object.entries(cases))
 test("Ctrl-C in psql cancels its statement through the edge", { skip }, async () => {
   const uri = `host=127.0.0.1 port=${edgePort()} user=test dbname=postgres`;
   const psql = spawn(join(programs, "psql"), ["-X", "-c", "select pg_sleep(60)", "-d", uri]);
-  let said = "";
+  let output = "";
   psql.stderr.on("data", (chunk: Buffer) => {
-    said += chunk.toString();
+    output += chunk.toString();
   });
   const observer = clientOf(postgres.port);
   await observer.connect();
@@ -97,7 +97,7 @@ test("Ctrl-C in psql cancels its statement through the edge", { skip }, async ()
         .length > 0;
     await until(isRunning, "it sleeps", 15_000);
     psql.kill("SIGINT");
-    await until(() => said.includes("canceling statement due to user request"), "it is cancelled", 10_000);
+    await until(() => output.includes("canceling statement due to user request"), "it is cancelled", 10_000);
   } finally {
     psql.kill("SIGKILL");
     await observer.end();

@@ -210,7 +210,7 @@ test("writes that time out waiting for the primary do not eject their service", 
   // One failure more than an ejection needs.
   const answers = Array.from({ length: 4 }, () => put("waits"));
   await until(() => waiting === 4, "all are under way");
-  const told = put("told");
+  const reported = put("told");
   await until(async () => ((await edge.state()).writersFailing as string[]).length === 1, "it is noticed");
   await until(() => waiting === 0, "none has had a response");
   const { upstreams } = (await edge.state()) as { upstreams: { ejected: boolean }[] };
@@ -222,7 +222,7 @@ test("writes that time out waiting for the primary do not eject their service", 
   await edge.apply(signed(table(2, { epoch: 2, services: { orders }, stores: storesAt(2, 1) })));
   assert.deepEqual(new Set(await Promise.all(answers)), new Set(["west"]));
   // After that response, the edge tries another target.
-  assert.equal(await told, "central");
+  assert.equal(await reported, "central");
 });
 
 test("after a write without a response, an edge probes the primary's gate and holds writes while it is closed", async () => {

@@ -86,9 +86,9 @@ test("curl is served over TLS with HTTP/2 and HTTP/1.1, and services see the sch
     ]);
     return stdout;
   };
-  const said = `https for=127.0.0.1;host="orders.example:${port}";proto=https\n`;
-  assert.equal(await curl("--http2"), `${said}2 200`);
-  assert.equal(await curl("--http1.1"), `${said}1.1 200`);
+  const output = `https for=127.0.0.1;host="orders.example:${port}";proto=https\n`;
+  assert.equal(await curl("--http2"), `${output}2 200`);
+  assert.equal(await curl("--http1.1"), `${output}1.1 200`);
 });
 
 test("SNI selects the certificate, including wildcards, and an unknown name gets the first", async () => {
@@ -214,11 +214,11 @@ test("certificate files are reloaded periodically, and at once on SIGHUP", async
   await until(async () => (await shownFor(atSignal, "x")) === "DNS:second.example", "it looks at SIGHUP");
   writeFileSync(made.keyFile, "no key");
   atSignal.child.kill("SIGHUP");
-  let said = "";
-  atSignal.child.stderr?.on("data", (chunk) => (said += chunk));
+  let output = "";
+  atSignal.child.stderr?.on("data", (chunk) => (output += chunk));
   const refused =
     /^HOLDFAST_EDGE_CERTIFICATE: cannot use .*a\.crt with .*a\.key, so the edge keeps serving the old/m;
-  await until(async () => refused.test(said), "it names the files");
+  await until(async () => refused.test(output), "it names the files");
   assert.equal(await shownFor(atSignal, "x"), "DNS:second.example");
 });
 

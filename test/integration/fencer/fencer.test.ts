@@ -75,19 +75,19 @@ test("a suspended agent loses its member before deadline + 50 ms, and cannot ren
     }`,
   );
   const agent = spawn(process.execPath, [script, fencer.socket], { stdio: ["ignore", "pipe", "inherit"] });
-  let said = "";
+  let output = "";
   agent.stdout.on("data", (chunk) => {
-    said += chunk;
+    output += chunk;
   });
   try {
-    await until(() => 3 <= said.split("kept alive").length, 5000, "the agent sends keepalives");
+    await until(() => 3 <= output.split("kept alive").length, 5000, "the agent sends keepalives");
     agent.kill("SIGSTOP");
     const { deadline } = await client.state(1000);
     const at = await gone(member, 3000);
     assertInTime(at, deadline);
     agent.kill("SIGCONT");
     await until(
-      () => said.includes("refused: the fencer has fired in epoch 3"),
+      () => output.includes("refused: the fencer has fired in epoch 3"),
       2000,
       "the agent is refused",
     );

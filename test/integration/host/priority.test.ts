@@ -18,7 +18,7 @@ test("an agent raises its priority where permitted, and the PostgreSQL that it s
   // An agent that restarts raises its priority before it loads the adapter.
   const { runTool } = await import("../../../src/adapters/postgres/server/process/postmaster.ts");
   const binaries = { binDir: "/usr/bin" } as Parameters<typeof runTool>[0]["binaries"];
-  const said = await runTool({
+  const output = await runTool({
     binaries,
     account,
     program: "/bin/sh",
@@ -27,7 +27,7 @@ test("an agent raises its priority where permitted, and the PostgreSQL that it s
     cwd: "/",
     signal: AbortSignal.timeout(10_000),
   });
-  assert.equal(said.trim(), String(before));
+  assert.equal(output.trim(), String(before));
 });
 
 const skip = existsSync("/proc/self/autogroup")
@@ -47,8 +47,8 @@ test("only a session leader raises its session's priority", { skip }, async () =
         stdio: ["ignore", "pipe", "inherit"],
       },
     );
-    const [said] = (await once(child.stdout, "data")) as [Buffer];
-    return Number(said.toString());
+    const [output] = (await once(child.stdout, "data")) as [Buffer];
+    return Number(output.toString());
   };
   const before = await niceOf(false);
   assert.equal(await niceOf(true), process.getuid?.() === 0 ? -10 : 0);

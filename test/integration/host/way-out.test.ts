@@ -153,8 +153,8 @@ test("notifications, DNS updates, logins and spans use the proxy, and trust the 
   assert.deepEqual(await send(`${service.at.replace("//", "//me:p%40ss@")}/hook`), { kind: "sent" });
   const credentialsFile = join(dir.path, "token");
   writeFileSync(credentialsFile, "a-token");
-  const told = await runExchange({ kind: "cloudflare", credentialsFile, url: service.at }, oneQuestion());
-  assert.equal(told.status, 200);
+  const reported = await runExchange({ kind: "cloudflare", credentialsFile, url: service.at }, oneQuestion());
+  assert.equal(reported.status, 200);
   await discoverProvider({ issuer: service.at, clientId: "holdfast" });
   const provider = { issuer: service.at, clientId: "holdfast", claim: "email", groups: {} };
   await assert.rejects(claimsOf(systemClock, provider, { idToken: "no token" }), /is not accepted/);

@@ -188,7 +188,7 @@ thoroughTest(
     await using s3 = await startS3();
     const signal = AbortSignal.timeout(580_000);
     const started = demoIn(null, signal, s3);
-    const sight = async () => {
+    const observation = async () => {
       const { topology, world } = await started;
       const status = await statusOf(topology, join(world.layout.secretsDir, "token"));
       return status?.archives?.find(({ place }) => place === "far");
@@ -196,7 +196,7 @@ thoroughTest(
     const left = new Set(steps);
     s3.disturb(async (method, path): Promise<"pass"> => {
       const step = [...left].find(([, pattern]) => pattern.test(`${method} ${path}`));
-      const by = step && (await sight())?.by;
+      const by = step && (await observation())?.by;
       if (!step || !by || !left.delete(step)) return "pass";
       t.diagnostic(`the agent of ${by} is killed at ${step[0]}`);
       await inject((await started).world, "agent-kill", by, 0);
@@ -211,14 +211,14 @@ thoroughTest(
       const { ports, host } = demo.world.region("eu-north");
       const url = demo.world.databaseUrl(ports.edgeTcp, host);
       const written = write(url, rows, writing.signal);
-      while (!(await sight())?.from) await sleep(500, undefined, { signal });
+      while (!(await observation())?.from) await sleep(500, undefined, { signal });
       // Creates a second timeline. A kill may change the primary during the drill, which then stops early.
       while (left.has(steps[1]) && !signal.aborted)
         await demo
           .rehearse({ fault: "switchover", region: null, durationMs: null })
           .catch((error) => t.diagnostic(String(error)));
-      while (left.size > 0 || !(await sight())?.proof) await sleep(500, undefined, { signal });
-      assert.equal((await sight())?.proof?.problem, "");
+      while (left.size > 0 || !(await observation())?.proof) await sleep(500, undefined, { signal });
+      assert.equal((await observation())?.proof?.problem, "");
       const place = openDestination({ name: "far", to: s3.place }, "orders-db");
       const to = Date.now();
       await untilArchived(place, to, signal);
@@ -418,20 +418,20 @@ thoroughTest(
           stdio: ["ignore", "pipe", "pipe"],
         },
       );
-      let said = "";
+      let output = "";
       const ended = once(command, "close");
-      command.stdout.on("data", (text) => (said += text));
-      command.stderr.on("data", (text) => (said += text));
+      command.stdout.on("data", (text) => (output += text));
+      command.stderr.on("data", (text) => (output += text));
       const isRestoring = () =>
         [...demo.observer.seen.requests.values()].some(({ detail }) => detail.startsWith("restoring from"));
       while (!isRestoring()) {
-        assert.equal(command.exitCode, null, said);
+        assert.equal(command.exitCode, null, output);
         await sleep(10, undefined, { signal });
       }
       const lost = await inject(world, "region-kill", "eu-west", 10_000);
       const [code] = await ended;
-      assert.equal(code, 0, said);
-      assert.ok(!said.includes(readyIn("pg-west").detail), "it was lost before it was ready");
+      assert.equal(code, 0, output);
+      assert.ok(!output.includes(readyIn("pg-west").detail), "it was lost before it was ready");
       assert.equal((await ask("select n from kept")).rowCount, 1);
       await lost.end(signal);
     } finally {

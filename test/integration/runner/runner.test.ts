@@ -157,12 +157,12 @@ test("parallel files can use the same port, a hung file is killed, and leftovers
     env: { ...process.env, NODE_TEST_CONTEXT: undefined },
     timeout: 90_000,
   });
-  const told = JSON.parse(stdout || "{}");
+  const reported = JSON.parse(stdout || "{}");
   assert.deepEqual(
-    [told.one, told.other],
+    [reported.one, reported.other],
     Array(2).fill({ failed: 0, leftBehind: [], hasWorked: true }),
     stderr,
   );
-  assert.equal(told.hangs.failed, 1);
-  assert.match(told.hangs.leftBehind.join(), /^and ended now: process \d+: sleep 600$/);
+  assert.equal(reported.hangs.failed, 1);
+  assert.match(reported.hangs.leftBehind.join(), /^and ended now: process \d+: sleep 600$/);
 });

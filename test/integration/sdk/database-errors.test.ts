@@ -127,8 +127,8 @@ for (const [framework, start] of Object.entries(frameworks))
     t.after(() => server.close());
     for (const [path, [isHeld]] of Object.entries(routes)) {
       const answer = await fetch(`http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`);
-      const told = [answer.status, answer.headers.get("x-holdfast-retry")];
-      assert.deepEqual(told, isHeld ? [503, "writer-changing"] : [500, null], path);
+      const reported = [answer.status, answer.headers.get("x-holdfast-retry")];
+      assert.deepEqual(reported, isHeld ? [503, "writer-changing"] : [500, null], path);
       if (isHeld) assert.equal(answer.headers.get("content-type"), "application/problem+json");
       await answer.body?.cancel();
     }

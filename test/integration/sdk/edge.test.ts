@@ -55,7 +55,7 @@ test("a service gets its context from the edge, and not from a client that imita
   const context = (await answer.json()) as RequestContext;
   assert.equal(context.requestId, "request-0017");
   assert.deepEqual(context.trace, { traceparent, tracestate: null });
-  for (const told of [context.generation, context.epoch, context.level]) assert.notEqual(told, 77);
+  for (const reported of [context.generation, context.epoch, context.level]) assert.notEqual(reported, 77);
   assert.notEqual(context.region, "77");
   assert.equal(context.mode, "rw");
   assert.deepEqual([context.epoch, context.generation], [1, 3]);

@@ -154,10 +154,10 @@ test("if a service is killed between commit and response, a retry elsewhere gets
       assert.equal(answer.status, 201);
       assert.equal(answer.headers.get("idempotency-replayed"), "true");
     }
-    const [told, again] = await Promise.all(answers.map((answer) => answer.text()));
-    assert.equal(told, again);
+    const [reported, again] = await Promise.all(answers.map((answer) => answer.text()));
+    assert.equal(reported, again);
     const [row] = await postgres.sql("SELECT id FROM things WHERE name = $1", [name]);
-    assert.equal(JSON.parse(told as string).id, row?.id);
+    assert.equal(JSON.parse(reported as string).id, row?.id);
     assert.equal(await rowsOf(name), 1);
   } finally {
     await second.end();
@@ -181,8 +181,8 @@ test("retries at several processes have one effect and one response", async () =
   const replies = await Promise.all(
     Array.from({ length: 25 }, () => processes.map((one) => one.ask(key, name))).flat(),
   );
-  const told = new Set(replies.map(({ status, body }) => `${status} ${body}`));
-  assert.equal(told.size, 1, [...told].join("\n"));
+  const reported = new Set(replies.map(({ status, body }) => `${status} ${body}`));
+  assert.equal(reported.size, 1, [...reported].join("\n"));
   assert.equal(replies[0]?.status, 201);
   assert.equal(replies.filter((reply) => fieldOf(reply, "idempotency-replayed") === null).length, 1);
   assert.equal(await rowsOf(name), 1);
@@ -220,8 +220,8 @@ test("a retry gets 409 with Retry-After while the first request runs, at any pro
   // KEY-3: two requests waited, and only the running one has a session.
   assert.equal(pool.totalCount - pool.idleCount, 1);
   go.resolve();
-  const told = await first;
-  for (const one of [here, elsewhere]) assert.deepEqual((await one.ask(key, name)).body, told.body);
+  const reported = await first;
+  for (const one of [here, elsewhere]) assert.deepEqual((await one.ask(key, name)).body, reported.body);
   assert.equal(await rowsOf(name), 1);
 });
 
@@ -323,14 +323,14 @@ test("a session that dies mid-handler gives 503 with nothing-done", async () => 
 
 test("a request while PostgreSQL is down does nothing, and its key is usable afterwards", async () => {
   const [key, name, known] = [randomUUID(), randomUUID(), randomUUID()];
-  const told = await aProcess().ask(known, known);
+  const reported = await aProcess().ask(known, known);
   await postgres.kill();
   const reply = await aProcess().ask(key, name);
   assert.deepEqual([reply.status, fieldOf(reply, "x-holdfast-retry")], [503, "nothing-done"]);
   assert.equal(fieldOf(reply, "retry-after"), "1");
   await postgres.start();
   await until("it serves again", async () => (await aProcess().ask(key, name)).status === 201);
-  assert.deepEqual((await aProcess().ask(known, known)).body, told.body);
+  assert.deepEqual((await aProcess().ask(known, known)).body, reported.body);
   assert.deepEqual([await rowsOf(name), await rowsOf(known)], [1, 1]);
 });
 
@@ -448,7 +448,7 @@ test("a deadlock victim gets 503 with Retry-After", async () => {
 });
 
 test("a missing role or database throws an error, and is not treated as an outage", async () => {
-  for (const [url, said] of [
+  for (const [url, output] of [
     [postgres.url.replace("holdfast@", "nobody@"), /role "nobody" does not exist/],
     [`${postgres.url}2`, /database "postgres2" does not exist/],
   ] as const) {
@@ -457,7 +457,7 @@ test("a missing role or database throws an error, and is not treated as an outag
       await client.connect();
       return client as unknown as pg.PoolClient;
     };
-    await assert.rejects(aProcess({ connect }).ask(randomUUID(), "x"), said);
+    await assert.rejects(aProcess({ connect }).ask(randomUUID(), "x"), output);
   }
 });
 

@@ -85,10 +85,10 @@ for (const [framework, start] of Object.entries(frameworks)) {
     const second = await post(service, { name }, key);
     assert.equal(first.status, 201);
     assert.equal(second.status, 201);
-    const told = (await first.json()) as { id: string };
-    assert.deepEqual(await second.json(), told);
+    const reported = (await first.json()) as { id: string };
+    assert.deepEqual(await second.json(), reported);
     for (const answer of [first, second]) {
-      assert.equal(answer.headers.get("location"), `/things/${told.id}`);
+      assert.equal(answer.headers.get("location"), `/things/${reported.id}`);
       assert.deepEqual(answer.headers.getSetCookie(), ["a=1", "b=2"]);
       assert.match(answer.headers.get("content-type") ?? "", /^application\/json/);
     }

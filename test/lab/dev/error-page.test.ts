@@ -25,5 +25,5 @@ test("errors of PHP, Rails, Express, JSON-RPC and GraphQL are found, and ordinar
     ["application/json", '[{"error":"of a list"}]', null],
     ["image/png", "An error occurred", null],
   ];
-  for (const [type, text, told] of cases) assert.equal(errorInPage(text, type), told, text);
+  for (const [type, text, reported] of cases) assert.equal(errorInPage(text, type), reported, text);
 });

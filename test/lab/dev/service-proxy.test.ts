@@ -166,11 +166,11 @@ test("addresses of /proc are read in both families", () => {
 test("each PostgreSQL response counts once, however it is chunked", () => {
   const ready = Buffer.from([0x5a, 0, 0, 0, 5, 0x49]);
   const row = Buffer.from([0x44, 0, 0, 0, 6, 0x5a, 0x5a]);
-  const said = Buffer.concat([Buffer.from("N"), row, ready, row, ready]);
-  for (const size of [1, 2, 3, 7, said.length]) {
+  const output = Buffer.concat([Buffer.from("N"), row, ready, row, ready]);
+  for (const size of [1, 2, 3, 7, output.length]) {
     const waits = new SqlWaits();
     waits.onClientData(Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f]));
-    for (let at = 0; at < said.length; at += size) waits.onServerData(said.subarray(at, at + size));
+    for (let at = 0; at < output.length; at += size) waits.onServerData(output.subarray(at, at + size));
     assert.equal(waits.count, 2, `in pieces of ${size}`);
   }
 });

@@ -103,13 +103,13 @@ test("each kind of failure is reported separately, with its route", () => {
     [{ status: 0, failure: "ECONNRESET" }, /^GET \/todos: 1 of 2 requests got no answer \(ECONNRESET\)/],
     [{ status: 503, code: "HOLDFAST_HOLD_ENDED" }, /^GET \/todos: 1 of 2 requests timed out at the edge/],
   ];
-  for (const [more, told] of cases) {
+  for (const [more, reported] of cases) {
     const found = hurts(story([visit("GET /todos", 1050), visit("GET /todos", 1100, more)]));
     assert.deepEqual(
       found.map(([name]) => name),
       ["GET /todos"],
     );
-    assert.match(found[0]?.[1] ?? "", told);
+    assert.match(found[0]?.[1] ?? "", reported);
   }
 });
 

@@ -26,7 +26,7 @@ export function historyOf(story: string, bank: BankRules = bankOf100): History {
 }
 
 function operationOf(line: string, number: number): Operation {
-  const [, client = "", sent, done, asked = "", said = "", by = "west@1"] =
+  const [, client = "", sent, done, asked = "", output = "", by = "west@1"] =
     /^(\w) (\d+)-(\d+) ([\w ]+) : (\S+)(?: (\S+))?$/.exec(line) ?? assert.fail(`no operation: ${line}`);
   const ask = askOf(asked.split(" "));
   return {
@@ -35,7 +35,7 @@ function operationOf(line: string, number: number): Operation {
     sentAt: Number(sent),
     doneAt: Number(done),
     ask,
-    outcome: outcomeOf(ask, said, by),
+    outcome: outcomeOf(ask, output, by),
   };
 }
 
@@ -58,28 +58,28 @@ function askOf([kind = "", key = "", ...rest]: readonly string[]): Invocation {
   }
 }
 
-function outcomeOf(ask: Invocation, said: string, by: string): Outcome {
-  if (said === "?") return { kind: "unknown", because: "timeout" };
-  if (said === "x") return { kind: "failed", because: "refused" };
+function outcomeOf(ask: Invocation, output: string, by: string): Outcome {
+  if (output === "?") return { kind: "unknown", because: "timeout" };
+  if (output === "x") return { kind: "failed", because: "refused" };
   const [member = "", epoch = "0"] = by.split("@");
-  return { kind: "ok", told: toldOf(ask, said), by: { member, epoch: Number(epoch) } };
+  return { kind: "ok", told: reportOf(ask, output), by: { member, epoch: Number(epoch) } };
 }
 
-function toldOf(ask: Invocation, said: string): OperationResult {
-  const numbers = said === "[]" ? [] : said.split(",").map(Number);
+function reportOf(ask: Invocation, output: string): OperationResult {
+  const numbers = output === "[]" ? [] : output.split(",").map(Number);
   switch (ask.kind) {
     case "read":
-      return { value: said === "null" ? null : Number(said) };
+      return { value: output === "null" ? null : Number(output) };
     case "list":
       return { values: numbers };
     case "balances":
       return { balances: numbers };
     case "swap":
     case "transfer":
-      assert.match(said, /^(yes|no)$/);
-      return { done: said === "yes" };
+      assert.match(output, /^(yes|no)$/);
+      return { done: output === "yes" };
     default:
-      assert.equal(said, "ok");
+      assert.equal(output, "ok");
       return {};
   }
 }

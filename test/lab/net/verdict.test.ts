@@ -21,8 +21,8 @@ interface Said {
   readonly epoch: number;
 }
 
-function order(number: number, said: Said, region: string = regionOf[said.member]): RequestRecord {
-  const { member, epoch, sentAt, doneAt } = said;
+function order(number: number, output: Said, region: string = regionOf[output.member]): RequestRecord {
+  const { member, epoch, sentAt, doneAt } = output;
   return {
     number,
     kind: "order",
@@ -37,7 +37,7 @@ function order(number: number, said: Said, region: string = regionOf[said.member
     tries: 1,
     heldMs: 0,
     receipt: {
-      id: `id-${said.member}-${number}-${doneAt}`,
+      id: `id-${output.member}-${number}-${doneAt}`,
       member,
       epoch,
       byMember: member,
@@ -116,7 +116,7 @@ function evidence(
   };
 }
 
-const requests = good.map((said, number) => order(number, said));
+const requests = good.map((output, number) => order(number, output));
 const inDoubt = order(0, { sentAt: 11_300, doneAt: 12_600, member: "pg-west", epoch: 1 });
 const missedIn = (verdict: ReturnType<typeof judge>) =>
   verdict.checks.filter(({ met }) => !met).map(({ id }) => id);

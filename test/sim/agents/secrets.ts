@@ -25,9 +25,9 @@ export function secretRotation(stage: Stage, rotations: "one" | "repeated" = "on
         alsoBefore: [],
         reload: async () => {},
         trust: () => ({ trust: "", keyId: "sim", signature: "0" }),
-        prepareChange: async (_next, told) => ({
+        prepareChange: async (_next, reported) => ({
           kind: "changed",
-          record: { schema: 1, ...told, at: 0, sealed: `password ${++made}` },
+          record: { schema: 1, ...reported, at: 0, sealed: `password ${++made}` },
         }),
         async apply(record) {
           if ((stored()?.number ?? 0) <= record.number && record.sealed !== stored()?.sealed)

@@ -66,10 +66,10 @@ export async function replay(regions: readonly Region[], name: string, count: nu
         table,
         of("send").map(({ one }) => one),
       );
-      const heard = of("hear").flatMap(({ one, step }) => one.sent[step.sent] ?? []);
+      const received = of("hear").flatMap(({ one, step }) => one.sent[step.sent] ?? []);
       const { late, refused } = await region.absorb(
         table,
-        heard.filter(({ row }) => row.seen.length > 0),
+        received.filter(({ row }) => row.seen.length > 0),
       );
       assert.deepEqual([late, refused], [[], []]);
     }
@@ -154,11 +154,11 @@ async function compare(
       assert.equal(found?.isGone, expected?.isGone, message);
       if (expected && !expected.isGone) assert.deepEqual(found?.values, expected.values, message);
     }
-    const { rows: told } = await region.user.query(
+    const { rows: reported } = await region.user.query(
       `select key, part, version, winner from ${schema}.lost where tab = $1`,
       [table.name],
     );
-    for (const { key, part, version, winner } of told) lost.add([key, part, version, winner].join());
+    for (const { key, part, version, winner } of reported) lost.add([key, part, version, winner].join());
   }
   const expected = all.flatMap(({ id, model }) =>
     model.lost.map(({ part, version, winner }) => [`["${id}"]`, part, version, winner].join()),

@@ -26,14 +26,14 @@ test("a URL gives hosts, user, password and TLS settings, with libpq's defaults 
 });
 
 test("an invalid URL is rejected with an example", () => {
-  for (const [url, said] of [
+  for (const [url, output] of [
     ["10.1.0.7:5432", /such as postgres:/],
     ["postgres://db:0", /not a host with a port/],
     ["postgres://db:5432:1", /not a host with a port/],
     ["postgres://postgres:100%@db", /has to be written as %25; PGPASSWORD takes/],
     ["postgres://db/?host=other", /has an unknown parameter host; supported parameters: sslmode/],
   ] as const)
-    assert.throws(() => parseOldPrimary(url, none), said, url);
+    assert.throws(() => parseOldPrimary(url, none), output, url);
 });
 
 test("the server certificate is verified only with verify-ca or verify-full", () => {

@@ -26,6 +26,6 @@ test("data corruption is distinguished from host and configuration errors", () =
     "FATAL:  database files are incompatible with server; DETAIL:  The data directory was initialized by PostgreSQL version 15, which is not compatible with this version 17.2.",
     'FATAL:  could not create lock file "/tmp/.s.PGSQL.5432.lock": Address already in use',
   ];
-  for (const said of damaged) assert.equal(indicatesCorruption(said), true, said);
-  for (const said of whole) assert.equal(indicatesCorruption(said), false, said);
+  for (const output of damaged) assert.equal(indicatesCorruption(output), true, output);
+  for (const output of whole) assert.equal(indicatesCorruption(output), false, output);
 });

@@ -31,22 +31,22 @@ const place: ServerConfig = {
 const upstream = { member: "pg-west", address: west.address, epoch: 3 };
 
 test("a standby connects to the resolved address without a DNS query", () => {
-  const told = conninfo(place, upstream, "/data/pass", { preferred: null, resolved: ["10.1.0.7"] });
-  assert.match(told, /^host='west\.test' port='5432' hostaddr='10\.1\.0\.7' /);
+  const reported = conninfo(place, upstream, "/data/pass", { preferred: null, resolved: ["10.1.0.7"] });
+  assert.match(reported, /^host='west\.test' port='5432' hostaddr='10\.1\.0\.7' /);
 });
 
 test("every address of a host is tried", () => {
-  const told = conninfo(place, upstream, "/data/pass", {
+  const reported = conninfo(place, upstream, "/data/pass", {
     preferred: null,
     resolved: ["10.1.0.7", "fd00::7"],
   });
-  assert.match(told, /^host='west\.test,west\.test' port='5432,5432' hostaddr='10\.1\.0\.7,fd00::7' /);
+  assert.match(reported, /^host='west\.test,west\.test' port='5432,5432' hostaddr='10\.1\.0\.7,fd00::7' /);
 });
 
 test("a temporary address is tried before the upstream's own", () => {
   const preferred = { host: "127.0.0.1", port: 6000 };
-  const told = conninfo(place, upstream, "/data/pass", { preferred, resolved: ["10.1.0.7"] });
-  assert.match(told, /^host='127\.0\.0\.1,west\.test' port='6000,5432' hostaddr=',10\.1\.0\.7' /);
+  const reported = conninfo(place, upstream, "/data/pass", { preferred, resolved: ["10.1.0.7"] });
+  assert.match(reported, /^host='127\.0\.0\.1,west\.test' port='6000,5432' hostaddr=',10\.1\.0\.7' /);
 });
 
 test("an unresolved host name is passed without hostaddr", () => {
@@ -82,8 +82,11 @@ test("a topology's hba rules follow Holdfast's, and admit no client as an agent 
 });
 
 test("the settings of an agent win over those of the topology", () => {
-  const said = { settings: { work_mem: "5MB", jit: "off" }, preload: ["auto_explain", "pg_stat_statements"] };
-  assert.deepEqual(mergeUserSettings(said, { Work_Mem: "9MB" }), {
+  const output = {
+    settings: { work_mem: "5MB", jit: "off" },
+    preload: ["auto_explain", "pg_stat_statements"],
+  };
+  assert.deepEqual(mergeUserSettings(output, { Work_Mem: "9MB" }), {
     work_mem: "9MB",
     jit: "off",
     shared_preload_libraries: "auto_explain, pg_stat_statements",

@@ -52,11 +52,11 @@ test("the freshness lifetime comes from s-maxage, max-age, Expires or the heuris
     ["max-age=60, public, must-revalidate", { credentials: ["authorization"] }, null],
     ["s-maxage=60", { credentials: ["authorization"] }, 60],
   ];
-  for (const [said, more, seconds] of rows)
+  for (const [output, more, seconds] of rows)
     assert.equal(
-      freshnessOf(facts(said, more), now, hour)?.freshForMs ?? null,
+      freshnessOf(facts(output, more), now, hour)?.freshForMs ?? null,
       seconds === null ? null : seconds * 1000,
-      `${said} ${JSON.stringify(more)}`,
+      `${output} ${JSON.stringify(more)}`,
     );
 });
 
@@ -91,11 +91,11 @@ test("request directives apply, and the response's restrictions override them", 
     ["s-maxage=60", "max-stale", 61, "validate"],
     ["max-age=60, no-cache", "max-stale", 1, "validate"],
   ] as const;
-  for (const [said, asked, ageS, expected] of rows)
+  for (const [output, asked, ageS, expected] of rows)
     assert.equal(
-      mayReuse(freshnessOf(facts(said), now, hour)!, 0, ageS * 1000, parseCacheControl(asked)).kind,
+      mayReuse(freshnessOf(facts(output), now, hour)!, 0, ageS * 1000, parseCacheControl(asked)).kind,
       expected,
-      `${said} | ${asked} | ${ageS}`,
+      `${output} | ${asked} | ${ageS}`,
     );
 });
 

@@ -36,11 +36,11 @@ test("private, uncacheable and unmarked responses are not stored", () => {
     ["max-age=60", { status: 206 }, false],
     ["max-age=60", { status: 404 }, true],
   ] as const;
-  for (const [said, more, expected] of rows)
+  for (const [output, more, expected] of rows)
     assert.equal(
-      stalePolicyOf(facts(said, more), minute) !== null,
+      stalePolicyOf(facts(output, more), minute) !== null,
       expected,
-      `${said} ${JSON.stringify(more)}`,
+      `${output} ${JSON.stringify(more)}`,
     );
   assert.equal(stalePolicyOf(facts("max-age=60"), 0), null);
 });

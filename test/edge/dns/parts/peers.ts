@@ -70,11 +70,11 @@ async function start(
 }
 
 async function answers(port: number, { name, type }: { readonly name: string; readonly type: number }) {
-  const told: Told | null = await exchange(port, ask(name, type, { flags: 0x0100 }), 300).then(
+  const reported: Told | null = await exchange(port, ask(name, type, { flags: 0x0100 }), 300).then(
     read,
     () => null,
   );
-  return told !== null && told.code === 0;
+  return reported !== null && reported.code === 0;
 }
 
 /** `zones`: the `zone:` section of its configuration, and any further sections. */

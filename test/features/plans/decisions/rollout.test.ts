@@ -43,11 +43,11 @@ function runWith(bake: "ordered" | "done"): Run {
 }
 
 /** The run after all writes of one agent. `measured`: the result of its comparison, or null without one. */
-function after(run: Run, sights: Seen, measured: string | null, seenForMs = 0): Run {
+function after(run: Run, observations: Seen, measured: string | null, seenForMs = 0): Run {
   const facts: RunFacts = {
     self: "west/1",
     wall: 1,
-    view: seen(sights),
+    view: seen(observations),
     isGone: () => false,
     isRunningHere: () => false,
     whyNotHere: () => "",
@@ -94,17 +94,17 @@ test("a waiting step records its reason with few writes, and an operator may ski
   const run = runWith("ordered");
   const few = (count: number) => `undecided: ${count} of 50 requests were answered`;
   assert.equal(after(run, { trial: "on" }, few(1), 2000), run);
-  const told = after(run, { trial: "on" }, few(3), 10_000);
-  assert.equal(viewRun(told).steps[0]?.because, `not yet: ${few(3)}`);
-  assert.equal(after(told, { trial: "on" }, few(4), 11_000), told);
-  assert.equal(viewRun(after(told, { trial: "on" }, "", 12_000)).steps[0]?.because, "");
+  const reported = after(run, { trial: "on" }, few(3), 10_000);
+  assert.equal(viewRun(reported).steps[0]?.because, `not yet: ${few(3)}`);
+  assert.equal(after(reported, { trial: "on" }, few(4), 11_000), reported);
+  assert.equal(viewRun(after(reported, { trial: "on" }, "", 12_000)).steps[0]?.because, "");
   const given = { step: "bake", by: "lead", why: "it is a hotfix", at: 1 };
-  assert.equal(applyResponse(told, { ...given, answer: "done" }), "the step bake accepts skip");
+  assert.equal(applyResponse(reported, { ...given, answer: "done" }), "the step bake accepts skip");
   assert.equal(
-    applyResponse(told, { ...given, step: "all", answer: "skip" }),
+    applyResponse(reported, { ...given, step: "all", answer: "skip" }),
     "the step all is not waiting for an operator",
   );
-  const skipped = applyResponse(told, { ...given, answer: "skip" }) as Run;
+  const skipped = applyResponse(reported, { ...given, answer: "skip" }) as Run;
   assert.deepEqual(statesOf(after(skipped, { trial: "on" }, few(4))), ["skipped", "begun"]);
 });
 

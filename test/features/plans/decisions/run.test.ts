@@ -291,9 +291,12 @@ test("an agent presumed dead can still report the outcome of its step", () => {
   world.dead.add("west");
   world.look("central");
   assert.equal(world.run.progress.stop?.question, "unknown");
-  const told = withEffect(world.run, hand.step, hand.by, { kind: "done", because: "exit code 0" }, 1);
-  assert.equal(told?.progress.stop?.state, "done");
-  assert.equal(withEffect(told ?? world.run, hand.step, hand.by, { kind: "failed", because: "" }, 1), null);
+  const reported = withEffect(world.run, hand.step, hand.by, { kind: "done", because: "exit code 0" }, 1);
+  assert.equal(reported?.progress.stop?.state, "done");
+  assert.equal(
+    withEffect(reported ?? world.run, hand.step, hand.by, { kind: "failed", because: "" }, 1),
+    null,
+  );
 });
 
 test("a worse version is rolled back automatically, and the region stays drained until the old version runs", () => {

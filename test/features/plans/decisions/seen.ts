@@ -20,8 +20,8 @@ export interface Seen {
   readonly trial?: "on" | "paused";
 }
 
-export function seen(sights: Seen): StatusView {
-  const { leader = "west", dead = [], drained = {}, followed = drained, trial } = sights;
+export function seen(observations: Seen): StatusView {
+  const { leader = "west", dead = [], drained = {}, followed = drained, trial } = observations;
   const members = names.map(
     (region): MemberView => ({
       name: `pg-${region}`,

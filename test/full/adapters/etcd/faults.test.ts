@@ -490,10 +490,10 @@ async function underLoad(
     running = false;
     await writing;
     await reader.reaches(acknowledged.at(-1)!.revision);
-    const told = new Map(reader.model.history.map((change) => [revisionOf(change), change]));
-    assert.equal(told.size, reader.model.history.length);
+    const reported = new Map(reader.model.history.map((change) => [revisionOf(change), change]));
+    assert.equal(reported.size, reader.model.history.length);
     for (const { revision, value } of acknowledged)
-      assert.deepEqual(told.get(revision), { kind: "put", record: { key: "load", value, revision } });
+      assert.deepEqual(reported.get(revision), { kind: "put", record: { key: "load", value, revision } });
     return Math.max(...acknowledged.slice(1).map(({ at }, index) => at - acknowledged[index]!.at));
   } finally {
     running = false;

@@ -329,11 +329,11 @@ test("a new member is seeded from a local archive, and streams the rest from its
   const to = { kind: "folder", region: "region-1", path: folder } as const;
   const archive = { places: [{ name: "disk", to }], backupHour: 2, keepMs: 1, proveEveryMs: 1 };
   const b = await lab.open("pg-b", { store: { ...lab.store, archive }, openDestination: () => place });
-  const said: string[] = [];
+  const output: string[] = [];
   const upstream = lab.upstream("pg-a", 1);
-  const joined = ok(await b.rejoin({ upstream, onProgress: (text) => said.push(text) }, within(60_000)));
+  const joined = ok(await b.rejoin({ upstream, onProgress: (text) => output.push(text) }, within(60_000)));
   assert.equal(joined.how, "seeded");
-  assert.match(said.join("\n"), /seeded .* from folder /);
+  assert.match(output.join("\n"), /seeded .* from folder /);
   const reader = await lab.admin("pg-b");
   const { rows } = await reader.query(
     "select (select count(*) from archived) + (select count(*) from streamed) as n",

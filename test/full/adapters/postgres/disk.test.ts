@@ -71,15 +71,15 @@ test("a server that exits with an I/O error is not restarted in a loop, and its 
   const database = await lab.open("pg-b", { binDir: server.binDir, clock });
   writeFileSync(server.broken, "");
   const { dataDir } = lab.member("pg-b");
-  const said: string[] = [];
+  const output: string[] = [];
   for (; at < 4000; at += 400) {
     const outcome = await rejoin(database, lab);
     assert.notEqual(outcome.kind, "succeeded");
-    if (outcome.kind !== "succeeded") said.push(outcome.because);
+    if (outcome.kind !== "succeeded") output.push(outcome.because);
   }
-  assert.equal(readFileSync(server.starts, "utf8"), "start\n", said.join("\n"));
-  assert.match(said[0] ?? "", /Input\/output error/);
-  for (const because of said.slice(1))
+  assert.equal(readFileSync(server.starts, "utf8"), "start\n", output.join("\n"));
+  assert.match(output[0] ?? "", /Input\/output error/);
+  for (const because of output.slice(1))
     assert.match(because, /disk of pg-b has failed.* next attempt is in \d+ s.*check it/);
   assert.ok(existsSync(join(dataDir, "PG_VERSION")));
   rmSync(server.broken);

@@ -52,8 +52,8 @@ async function withHeardTimeline(lab: Lab, dead: "pg-a" | "pg-b") {
   );
   assert.ok(fork && end < fork.at);
   ok(await one.end(within(3000)));
-  const told = { upstream: lab.upstream(dead, 2), promotedAt: position, fork };
-  assert.equal((await c.follow(told, within(1000))).kind, "unknown");
+  const reported = { upstream: lab.upstream(dead, 2), promotedAt: position, fork };
+  assert.equal((await c.follow(reported, within(1000))).kind, "unknown");
   assert.deepEqual(historiesOf(lab, "pg-c"), ["00000002.history"]);
   return { a, b, c, end };
 }
@@ -80,8 +80,8 @@ void test(
       await b.promote({ epoch: 3, acknowledgements: 1, standbys: ["pg-c"] }, within(5000)),
     );
     assert.equal(timeline, 2);
-    const told = { upstream: lab.upstream("pg-b", 3), promotedAt: position, ...(fork && { fork }) };
-    ok(await c.follow(told, within(5000)));
+    const reported = { upstream: lab.upstream("pg-b", 3), promotedAt: position, ...(fork && { fork }) };
+    ok(await c.follow(reported, within(5000)));
     assert.deepEqual([...(await acknowledges(lab, "pg-b"))].sort(), ["after", "of all", "of pg-a and pg-b"]);
   },
 );

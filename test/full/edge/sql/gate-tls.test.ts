@@ -59,7 +59,7 @@ function adminOf(edge: TestEdge) {
 
 /** Forwards and records all bytes. Without `passesTls`, it closes each connection that begins with TLS. */
 async function startTap(port: number, passesTls = true) {
-  const heard: Buffer[] = [];
+  const received: Buffer[] = [];
   const sockets = new Set<Socket>();
   const server = createServer((client) => {
     const upstream = connect({ host: "127.0.0.1", port });
@@ -67,7 +67,7 @@ async function startTap(port: number, passesTls = true) {
       sockets.add(from);
       from
         .on("data", (bytes: Buffer) => {
-          heard.push(bytes);
+          received.push(bytes);
           if (passesTls || !bytes.includes("HOLDFAST-TLS")) to.write(bytes);
           else client.destroy();
         })
@@ -78,7 +78,7 @@ async function startTap(port: number, passesTls = true) {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   return {
     address: { host: "127.0.0.1", port: (server.address() as AddressInfo).port },
-    heard: () => Buffer.concat(heard).toString("latin1"),
+    heard: () => Buffer.concat(received).toString("latin1"),
     [Symbol.dispose]: () => {
       server.close();
       for (const socket of sockets) socket.destroy();
@@ -154,14 +154,14 @@ test("a gate refuses a process that is not an edge, and sends the reason", async
   carrier.write("HOLDFAST-TLS\n");
   const { context: secureContext } = agent.credentials as Credentials;
   const socket = connectByTls({ socket: carrier, secureContext, rejectUnauthorized: false });
-  let said = "";
+  let output = "";
   socket
     .on("error", () => undefined)
     .on("data", (bytes: Buffer) => {
-      said += bytes.toString();
+      output += bytes.toString();
     });
-  await until(() => said.includes("refuses"), "it is reported");
-  assert.match(said, /agent of west, and edge is expected here/);
+  await until(() => output.includes("refuses"), "it is reported");
+  assert.match(output, /agent of west, and edge is expected here/);
   socket.destroy();
 });
 
@@ -172,9 +172,9 @@ async function requireTls(edge: TestEdge): Promise<void> {
     JSON.stringify({ number: 2, certificate: "", authorities, revoked: "", isRequired: true }),
   );
   const admin = new AdminClient(adminOf(edge));
-  const told = await admin.call("PUT", "/v1/certificate", notice, AbortSignal.timeout(10_000));
+  const reported = await admin.call("PUT", "/v1/certificate", notice, AbortSignal.timeout(10_000));
   await admin.close();
-  assert.deepEqual(told, { status: 200, body: { because: "" } });
+  assert.deepEqual(reported, { status: 200, body: { because: "" } });
 }
 
 test("an idle plain-text session moves to TLS with its state once all processes support it", async () => {
@@ -253,13 +253,13 @@ test("when a CA is retired, sessions between regions move to new connections wit
       const { publicKey } = held.body as { readonly publicKey: string };
       const { certificate } = await issueLeaf(next, { identity: edgeIn(region), hosts: [], publicKey });
       const notice = { number, certificate, authorities, revoked: "", isRequired: true };
-      const told = await admin.call(
+      const reported = await admin.call(
         "PUT",
         "/v1/certificate",
         sign(JSON.stringify(notice)),
         AbortSignal.timeout(10_000),
       );
-      assert.deepEqual(told.body, { because: "" });
+      assert.deepEqual(reported.body, { because: "" });
     }
   };
   const certified = agent.credentials;

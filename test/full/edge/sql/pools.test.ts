@@ -93,9 +93,9 @@ test("clients of a PgBouncer in front of an edge, over TLS, see no error in swit
     await new Promise((resolve) => setTimeout(resolve, 900));
     await world.change();
   }
-  const said = await benched;
-  assert.match(said, /^0\n/);
-  assert.doesNotMatch(said, /error|abort/i);
+  const output = await benched;
+  assert.match(output, /^0\n/);
+  assert.doesNotMatch(output, /error|abort/i);
 });
 
 test("a PgBouncer between gate and PostgreSQL serves as PostgreSQL does", { skip }, async () => {
@@ -156,17 +156,17 @@ test("psycopg continues through switchovers, over TLS", {
   const port = world.edge.tcp["orders-db"]?.port;
   const conninfo = `host=localhost port=${port} user=app password=${password} dbname=postgres sslmode=verify-full sslrootcert=${made.certFile}`;
   const child = spawn(python, ["-c", program, conninfo, "2"], { stdio: ["ignore", "pipe", "pipe"] });
-  let said = "";
+  let output = "";
   for (const stream of [child.stdout, child.stderr])
     stream.on("data", (chunk: Buffer) => {
-      said += chunk.toString();
+      output += chunk.toString();
     });
   const gone = once(child, "exit");
-  await until(() => said.startsWith("in"), "it is in", 10_000);
+  await until(() => output.startsWith("in"), "it is in", 10_000);
   await world.change();
   await world.change();
-  assert.deepEqual(await gone, [0, null], said);
-  assert.match(said, /^in\n\d+\n$/);
+  assert.deepEqual(await gone, [0, null], output);
+  assert.match(output, /^in\n\d+\n$/);
 });
 
 test("behind PgBouncer, a session keeps a quoted setting and learns of a statement's new columns", {

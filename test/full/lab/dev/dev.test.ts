@@ -82,12 +82,12 @@ test("the loss of a region is judged per route, and dev leaves nothing behind", 
       timeoutMs: 500_000,
     },
   );
-  const told = `${run.stdout}\n${run.stderr}`;
-  assert.ok(existsSync(join(folder, "v.json")), told);
+  const reported = `${run.stdout}\n${run.stderr}`;
+  assert.ok(existsSync(join(folder, "v.json")), reported);
   const verdict = JSON.parse(readFileSync(join(folder, "v.json"), "utf8")) as Verdict;
   assert.match(run.stderr, /requests for a drill: POST \/orders, GET \/, GET \/count/);
   const hurt = new Set(verdict.findings.filter(({ kind }) => kind === "hurt").map(({ route }) => route));
-  assert.deepEqual([run.code, [...hurt]], verdict.survived ? [0, []] : [7, ["GET /count"]], told);
+  assert.deepEqual([run.code, [...hurt]], verdict.survived ? [0, []] : [7, ["GET /count"]], reported);
   assert.match(run.stdout, /writes acknowledged: \d+; lost: none; done twice: none/);
   // Its startup and first request, which may run migrations, must run without other instances.
   assert.match(readFileSync(join(folder, "order.log"), "utf8"), /^started (\S+)\nasked \1\n/);
@@ -112,9 +112,9 @@ test("an unworkable setup is reported with its fix before anything starts", asyn
     ],
     [["--dump", "no.sql", "--", "node"], 3, /there is no file .*no\.sql/],
   ] as const;
-  for (const [args, code, told] of cases) {
+  for (const [args, code, reported] of cases) {
     const run = await holdfast(["dev", ...args], { cwd: tmpdir() });
-    assert.match(run.stderr, told);
+    assert.match(run.stderr, reported);
     assert.equal(run.code, code);
   }
 });

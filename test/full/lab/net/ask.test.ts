@@ -43,8 +43,8 @@ for (const status of ["succeeded", "refused"] as const)
       response.writeHead(202, { "content-type": "application/json" }).end(JSON.stringify(record));
     };
     await withAgent(answer, async (stateFile) => {
-      const told = await submitRequest(stateFile, "failback", "eu-west", 30_000);
-      assert.deepEqual(told, { status, detail: "as it is" });
+      const reported = await submitRequest(stateFile, "failback", "eu-west", 30_000);
+      assert.deepEqual(reported, { status, detail: "as it is" });
     });
     const { url, kind, dataStore, toRegion } = asked as Record<string, unknown>;
     assert.deepEqual(

@@ -33,10 +33,10 @@ for (const [what, settings, advice] of [
   ["nothing that a setting tells", { "user.max_user_namespaces": "9000" }, /container/],
 ] as const)
   test(`a user who cannot create namespaces because of ${what} is told what to do`, () => {
-    const told = adviceOn((name) => (settings as Record<string, string>)[name] ?? null);
-    assert.match(told, advice);
-    assert.match(told, /sudo.*"holdfast demo"/s);
-    assert.equal(told.includes("9000"), false);
+    const reported = adviceOn((name) => (settings as Record<string, string>)[name] ?? null);
+    assert.match(reported, advice);
+    assert.match(reported, /sudo.*"holdfast demo"/s);
+    assert.equal(reported.includes("9000"), false);
   });
 
 test("a labs directory that others can write to is not trusted, and a slot is claimed only once", {

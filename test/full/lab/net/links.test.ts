@@ -28,7 +28,7 @@ test("every region reports a cut and a lossy link, and an isolated region report
     const agents = Object.fromEntries(
       network.regions.map(({ name, address }) => [name, { host: address, port: 7078 }]),
     );
-    const told = network.regions.map(({ name, prefix }) => {
+    const reported = network.regions.map(({ name, prefix }) => {
       const [command, ...args] = [...prefix, process.execPath, main, name, JSON.stringify(agents)];
       const child = spawn(command as string, args, { stdio: ["ignore", "pipe", "inherit"] });
       children.push(child);
@@ -38,7 +38,7 @@ test("every region reports a cut and a lossy link, and an isolated region report
     });
     const [a, b, c, d] = network.regions;
     assert.ok(a && b && c && d);
-    const all = (line: string) => () => told.every((lines) => lines.at(-1) === line);
+    const all = (line: string) => () => reported.every((lines) => lines.at(-1) === line);
     await until(all("12"), "every region knows all links");
 
     dropPackets(
@@ -49,7 +49,7 @@ test("every region reports a cut and a lossy link, and an isolated region report
     // Waits until its losses have left the ten-second window.
     await sleep(15_000);
     assert.deepEqual(
-      told.flat().filter((line) => line.includes("->")),
+      reported.flat().filter((line) => line.includes("->")),
       [],
     );
 
@@ -57,9 +57,9 @@ test("every region reports a cut and a lossy link, and an isolated region report
     dropPackets([{ from: a, to: b }], everything, 60_000);
     dropPackets([{ from: c, to: d }], { kind: "loss", percent: 50 }, 60_000);
     // The number of links that b knows depends on when it discards a's reports.
-    const areNamed = () => told.every((lines) => lines.at(-1)?.endsWith(" a -> b, c -> d"));
+    const areNamed = () => reported.every((lines) => lines.at(-1)?.endsWith(" a -> b, c -> d"));
     await until(areNamed, "both links are named").catch((error: Error) => {
-      throw new Error(`${error.message}: ${JSON.stringify(told)}`);
+      throw new Error(`${error.message}: ${JSON.stringify(reported)}`);
     });
     context.diagnostic(`named after ${Math.round(performance.now() - cutAt)} ms`);
   } finally {

@@ -99,12 +99,12 @@ async function run(lab: Lab, args: readonly string[]): Promise<void> {
   const child = spawn(command, [...prefix, process.execPath, cli, ...args, "--state", lab.stateFile], {
     stdio: ["ignore", "ignore", "pipe"],
   });
-  let said = "";
+  let output = "";
   child.stderr.on("data", (bytes: Buffer) => {
-    said += bytes.toString();
+    output += bytes.toString();
   });
   const [code] = await once(child, "close");
-  assert.equal(code, 0, `${args.join(" ")}: ${said}`);
+  assert.equal(code, 0, `${args.join(" ")}: ${output}`);
 }
 
 /** Captures all traffic between regions meanwhile, except that of clients and this machine. */
@@ -117,21 +117,21 @@ async function recordWhile(context: TestContext, lab: Lab, act: () => Promise<vo
   const dump: ChildProcess = spawn("nsenter", [`--net=/run/netns/${hub}`, ...args], {
     stdio: ["ignore", "ignore", "pipe"],
   });
-  let said = "";
+  let output = "";
   dump.stderr?.on("data", (bytes: Buffer) => {
-    said += bytes.toString();
+    output += bytes.toString();
   });
   const ended = once(dump, "close");
   try {
-    await eventually("it listens", 10_000, () => said.includes("listening on"));
+    await eventually("it listens", 10_000, () => output.includes("listening on"));
     await act();
     await new Promise((done) => setTimeout(done, 500));
   } finally {
     dump.kill("SIGINT");
     await ended;
   }
-  context.diagnostic(said.trim().split("\n").join("; "));
-  assert.match(said, /\b0 packets dropped by kernel/);
+  context.diagnostic(output.trim().split("\n").join("; "));
+  assert.match(output, /\b0 packets dropped by kernel/);
   return readFileSync(file, "latin1");
 }
 

@@ -95,8 +95,8 @@ test("a wrapped PostgreSQL is discovered normally, and its server uses the skewe
     mkdirSync(programs);
     writeFileSync(join(programs, "postgres"), '#!/bin/sh\nexec date "$@"\n', { mode: 0o755 });
     const server = join(wrapPostgres(join(folder, "b"), programs, prefix), "postgres");
-    const told = Number(execFileSync(server, ["+%s"], { encoding: "utf8" })) * 1000;
-    assert.ok(Math.abs(told - Date.now() - hour) < 5000, `${told - Date.now()} ms off`);
+    const reported = Number(execFileSync(server, ["+%s"], { encoding: "utf8" })) * 1000;
+    assert.ok(Math.abs(reported - Date.now() - hour) < 5000, `${reported - Date.now()} ms off`);
   } finally {
     rmSync(folder, { recursive: true, force: true });
     removeOrphanedClocks();

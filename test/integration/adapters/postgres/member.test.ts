@@ -127,14 +127,14 @@ void test("a member outlives its agent, and the next agent adopts it as it is", 
   const owner = spawn(process.execPath, ["--input-type=module", "-e", script], {
     stdio: ["ignore", "pipe", "inherit"],
   });
-  let said = "";
+  let output = "";
   owner.stdout.on("data", (text) => {
-    said += text;
+    output += text;
   });
   const signal = await new Promise((resolve) => owner.on("close", (_, by) => resolve(by)));
-  assert.equal(signal, "SIGKILL", said);
+  assert.equal(signal, "SIGKILL", output);
   const before = findTree(lab.treePlace("pg-a"))[0];
-  assert.ok(before?.isPostmaster, said);
+  assert.ok(before?.isPostmaster, output);
   const heir = await lab.open("pg-a");
   const seen = await heir.inspect(5000);
   assert.deepEqual([seen.state, seen.epoch, seen.frozen], ["primary", 4, true]);
@@ -236,12 +236,12 @@ void test("a seed that is interrupted or finds the disk full is never started, a
     // At 2 MB/s, the whole clone takes 15 s.
     const b = await lab.open("pg-b", { store: { ...lab.store, seedMegabytesPerSecondMax: 2 } });
     const cut = new AbortController();
-    let told = "";
+    let reported = "";
     const seeding = b.rejoin(
       {
         upstream,
         onProgress: (text) => {
-          told = text;
+          reported = text;
           cut.abort();
         },
       },
@@ -249,7 +249,7 @@ void test("a seed that is interrupted or finds the disk full is never started, a
     );
     await eventually(b, (seen) => seen.state === "rejoining");
     assert.equal((await seeding).kind, "unknown");
-    assert.match(told, /seeded \d+ %/);
+    assert.match(reported, /seeded \d+ %/);
     assert.equal((await b.inspect(500)).state, "absent");
     assert.deepEqual(readdirSync(lab.member("pg-b").dataDir), []);
     // Version 0.1.0 was killed during the clone. Its leftovers have a name that is never started.
@@ -348,16 +348,16 @@ void test("a sealed standby that is given the promotion's fork point streams the
   const before = readFileSync(log, "utf8").length;
   const upstream = lab.upstream(first, 2);
   ok(await follower.follow({ upstream, promotedAt: position, ...(fork && { fork }) }, within(5000)));
-  const said = readFileSync(log, "utf8").slice(before);
+  const output = readFileSync(log, "utf8").slice(before);
   const asked = new Set(
     // "started streaming WAL from primary at ...", then "restarted WAL streaming at ...".
-    [...said.matchAll(/started (?:streaming WAL|WAL streaming) .* on timeline (\d+)/g)].map(([, on]) =>
+    [...output.matchAll(/started (?:streaming WAL|WAL streaming) .* on timeline (\d+)/g)].map(([, on]) =>
       Number(on),
     ),
   );
   // A standby that lacks the end of the old timeline must request that first, and then switches to the new one.
   if (fork && Math.min(sealedB, sealedC) < fork.at) asked.delete(fork.parent);
-  assert.deepEqual([...asked], [timeline], said);
+  assert.deepEqual([...asked], [timeline], output);
   const client = await lab.client(first);
   await client.query("create table after (i int)");
   await client.end();

@@ -160,8 +160,8 @@ test("a WAL copy sets aside another cluster's WAL, and starts over with the new 
   const memory = { schema: 1, incarnation: "old", floor: 7, publication: 3, epoch: 7, systemId: "42" };
   writeFileSync(join(old, "state.json"), JSON.stringify({ ...memory, timeline: 7, segmentBytes: 2 ** 24 }));
   writeFileSync(join(old, "0000000003000000.wal"), Buffer.alloc(2 ** 24));
-  const said: string[] = [];
-  const copy = await openCopy(lab, walCopy, null, (text) => said.push(text));
+  const output: string[] = [];
+  const copy = await openCopy(lab, walCopy, null, (text) => output.push(text));
   assert.equal((await copy.inspect(100)).floor, 7);
   const upstream = lab.upstream("pg-a", 1);
   assert.equal(
@@ -172,7 +172,7 @@ test("a WAL copy sets aside another cluster's WAL, and starts over with the new 
   assert.deepEqual({ floor, state }, { floor: 1, state: "standby" });
   const aside = join(folder, "orders-db.of-cluster-42");
   assert.deepEqual(readdirSync(aside).sort(), ["0000000003000000.wal", "state.json"]);
-  assert.ok(said.some((text) => text.includes(aside)));
+  assert.ok(output.some((text) => text.includes(aside)));
   // For the same cluster, an earlier epoch means that the control store has lost records.
   ok(await copy.seal({ basis: 3 }, within(5000)));
   await copy.close();

@@ -10,9 +10,12 @@ import { folder } from "../../../edge/parts/edges.ts";
 test("a DNS server that no datagram can be sent to is reported as unresponsive, with the reason", async () => {
   // No such host can exist, so no server is queried.
   const server = { host: "a..b", port: 53 };
-  const told = await queryDnsServer({ server, name: "example.com", type: "A" });
-  assert.equal(told.kind, "silent");
-  assert.match(told.kind === "silent" ? told.because : "", /^its host name (is unknown|cannot be resolved)$/);
+  const reported = await queryDnsServer({ server, name: "example.com", type: "A" });
+  assert.equal(reported.kind, "silent");
+  assert.match(
+    reported.kind === "silent" ? reported.because : "",
+    /^its host name (is unknown|cannot be resolved)$/,
+  );
 });
 
 test("a resolver is used to find a DNS server of the parent zone", { skip: missing("knotd") }, async () => {

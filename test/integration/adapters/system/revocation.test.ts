@@ -36,10 +36,10 @@ test("every trusted CA has a revocation list, and a revoked process issues itsel
   const trust = join(north.directory, "trust");
   const order = async (ask: Pick<SecretsBody, "act" | "certificates">) => {
     const number = west.number + 1;
-    const told = { number, did: `${ask.act} authority`, by: "ann" };
+    const reported = { number, did: `${ask.act} authority`, by: "ann" };
     const change = await west.prepareChange(
       (contents, make, at) => changeSecrets(contents, { ...ask, name: "authority" }, make, number, at),
-      told,
+      reported,
       "orders",
     );
     if (change.kind === "unchanged") return change.because;

@@ -76,23 +76,24 @@ async function dig(at: number, options: string): Promise<string> {
 }
 
 /** What is wrong with the response, or empty. */
-function faultsOf(told: string, { status = "NOERROR", ...expected }: Expected): readonly string[] {
+function faultsOf(reported: string, { status = "NOERROR", ...expected }: Expected): readonly string[] {
   const hasAnswer = expected.hasAnswer ?? status === "NOERROR";
-  const flags = /;; flags:([^;]*);/.exec(told)?.[1]?.trim().split(" ") ?? [];
+  const flags = /;; flags:([^;]*);/.exec(reported)?.[1]?.trim().split(" ") ?? [];
   const checks = {
-    status: told.includes(`status: ${status},`),
-    answer: hasAnswer === new RegExp(`^${zone}\\.\\s+\\d+\\s+IN\\s+SOA`, "m").test(sectionOf(told, "ANSWER")),
+    status: reported.includes(`status: ${status},`),
+    answer:
+      hasAnswer === new RegExp(`^${zone}\\.\\s+\\d+\\s+IN\\s+SOA`, "m").test(sectionOf(reported, "ANSWER")),
     authority: flags.includes("aa") || status !== "NOERROR",
-    "EDNS version": (expected.hasOpt ?? false) === /EDNS: version: 0,/.test(told),
-    "reserved flags": !told.includes("MBZ"),
-    "unknown option": !/OPT=100\b/.test(told),
-    "flag DO": !expected.dnssecOk || told.includes("flags: do;"),
+    "EDNS version": (expected.hasOpt ?? false) === /EDNS: version: 0,/.test(reported),
+    "reserved flags": !reported.includes("MBZ"),
+    "unknown option": !/OPT=100\b/.test(reported),
+    "flag DO": !expected.dnssecOk || reported.includes("flags: do;"),
   };
   return Object.entries(checks).flatMap(([what, isRight]) => (isRight ? [] : [what]));
 }
 
-function sectionOf(told: string, name: string): string {
-  return told.split(`;; ${name} SECTION:\n`)[1]?.split("\n\n")[0] ?? "";
+function sectionOf(reported: string, name: string): string {
+  return reported.split(`;; ${name} SECTION:\n`)[1]?.split("\n\n")[0] ?? "";
 }
 
 test("an edge passes the same resolver compliance probes as Knot", {
@@ -108,9 +109,9 @@ test("an edge passes the same resolver compliance probes as Knot", {
   ] as const) {
     const failed = await Promise.all(
       probes.map(async ([what, options, expected]) => {
-        const told = await dig(server, options);
-        const faults = faultsOf(told, expected);
-        return faults.length === 0 ? [] : [`${what}: ${faults.join(", ")}\n${told}`];
+        const reported = await dig(server, options);
+        const faults = faultsOf(reported, expected);
+        return faults.length === 0 ? [] : [`${what}: ${faults.join(", ")}\n${reported}`];
       }),
     );
     assert.deepEqual(failed.flat(), [], `${who} fails`);
@@ -120,9 +121,9 @@ test("an edge passes the same resolver compliance probes as Knot", {
 test("an edge recognizes its DNS cookie in the client's next query", {
   skip: missing("dig"),
 }, async () => {
-  const told = await dig(port, "+edns=0 +cookie=0123456789abcdef soa");
-  const cookie = /COOKIE: (0123456789abcdef\w{32})/.exec(told)?.[1];
-  assert.ok(cookie, told);
+  const reported = await dig(port, "+edns=0 +cookie=0123456789abcdef soa");
+  const cookie = /COOKIE: (0123456789abcdef\w{32})/.exec(reported)?.[1];
+  assert.ok(cookie, reported);
   assert.match(await dig(port, `+edns=0 +cookie=${cookie} soa`), new RegExp(`COOKIE: ${cookie} \\(good\\)`));
 });
 
@@ -169,7 +170,7 @@ test("an edge responds on all its addresses, so that IPv6-only resolvers reach i
   await until(async () => read(await exchange(first, ask(zone, types.SOA))).code === 0, "it has a table");
   for (const at of [server, both.dns])
     for (const overTcp of [false, true]) {
-      const told = await queryDnsServer({ server: at, name: `www.${zone}`, type: "A", overTcp });
-      assert.deepEqual(told.kind === "answer" && told.answers.map(({ text }) => text), ["192.0.2.1"]);
+      const reported = await queryDnsServer({ server: at, name: `www.${zone}`, type: "A", overTcp });
+      assert.deepEqual(reported.kind === "answer" && reported.answers.map(({ text }) => text), ["192.0.2.1"]);
     }
 });

@@ -72,9 +72,9 @@ test("an edge serves DNS from its current table over UDP and TCP, and reports th
   assert.equal(read(await exchange(westPort, question)).code, 2);
   await shift("west", "central");
   await until(async () => (await addresses(westPort)).length === 2, "both regions are named");
-  const told = await exchangeStream(westPort, [question, question, question], 3);
+  const reported = await exchangeStream(westPort, [question, question, question], 3);
   assert.deepEqual(
-    told.map((each) => read(each).answers.length),
+    reported.map((each) => read(each).answers.length),
     [2, 2, 2],
   );
   const { dns } = (await west.state()) as { dns: readonly { serial: number; because: string }[] };

@@ -118,11 +118,11 @@ test("a validating resolver accepts records, denials of existence and an unsigne
     [zone, types.SOA, 0, 1],
   ] as const;
   for (const [name, type, code, count] of cases) {
-    const told = read(await exchange(resolver.port, ask(name, type, { flags: 0x0120 }), 5000));
-    const found = told.answers.filter((record) => record.type !== types.RRSIG).length;
+    const reported = read(await exchange(resolver.port, ask(name, type, { flags: 0x0120 }), 5000));
+    const found = reported.answers.filter((record) => record.type !== types.RRSIG).length;
     // 0x20 is AD: the resolver has validated the response.
     assert.deepEqual(
-      [told.code, found, told.flags & 0x20],
+      [reported.code, found, reported.flags & 0x20],
       [code, count, 0x20],
       `${name} ${type}: ${resolver.log()}`,
     );
@@ -150,10 +150,10 @@ test("a zone signed with an RSA key validates too", {
     ["www", 0],
     ["nope", 3],
   ] as const) {
-    const told = read(
+    const reported = read(
       await exchange(resolver.port, ask(`${name}.${zone}`, types.A, { flags: 0x0120 }), 5000),
     );
-    assert.deepEqual([told.code, told.flags & 0x20], [code, 0x20], resolver.log());
+    assert.deepEqual([reported.code, reported.flags & 0x20], [code, 0x20], resolver.log());
   }
 });
 
@@ -200,12 +200,12 @@ zone "${zone}" { type secondary; primaries { 127.0.0.1 port ${port} key transfer
       const { answers } = read(await exchange(knot.port, ask(zone, types.DNSKEY)));
       const data = Buffer.from(answers[0]?.data.slice(4) ?? "", "latin1").toString("base64");
       writeFileSync(anchors, `trust-anchors { "${zone}." static-key 257 3 15 "${data}"; };`);
-      const told = execFileSync(
+      const reported = execFileSync(
         "delv",
         ["@127.0.0.1", "-p", String(knot.port), "-a", anchors, `+root=${zone}`, `www.${zone}`, "A"],
         { encoding: "utf8" },
       );
-      assert.match(told, /fully validated/);
+      assert.match(reported, /fully validated/);
     }
   } finally {
     await bind?.[Symbol.asyncDispose]();

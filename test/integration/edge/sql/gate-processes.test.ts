@@ -172,12 +172,12 @@ test("a region's sessions stay while its heartbeat reaches any worker", async ()
   const beat = Buffer.from("HOLDFAST-EDGE north\n");
   const heartbeat = await connectAvoiding(one, gatePort(), beat);
   using _beating = setInterval(() => heartbeat.socket.write(beat), 200);
-  const [heard, silent] = [await from("north"), await from("south")];
+  const [received, silent] = [await from("north"), await from("south")];
   await until(
     () => order("open", null, ["north", "south"]).then(() => silent.isClosed),
     "the silent region's session ends",
   );
-  assert.equal(heard.isClosed, false);
+  assert.equal(received.isClosed, false);
 });
 
 test("a frozen worker delays no renewal; a hold is confirmed only once it is dead, and its successor holds too", async () => {

@@ -346,8 +346,8 @@ test("a write whose wait for standbys was cancelled is not acknowledged, in any 
         );
         return client.isClosed;
       }, `${way}: the session ended`);
-      const told = client.received().slice(before);
-      assert.ok(!told.includes(ready("I").toString("latin1")), `${way}: ${JSON.stringify(told)}`);
+      const reported = client.received().slice(before);
+      assert.ok(!reported.includes(ready("I").toString("latin1")), `${way}: ${JSON.stringify(reported)}`);
       const { rowCount } = await observer.query("select from t where way = $1", [way]);
       assert.equal(rowCount, more === "" ? 1 : 2);
     }

@@ -328,8 +328,8 @@ for (const major of isThorough ? [15, 18] : [15]) {
 
     test("with holdfast.listen=again, a moved session receives later notifications", async () => {
       const client = await world.connect({ options: "-c holdfast.listen=again" });
-      const heard: string[] = [];
-      client.on("notification", ({ channel, payload = "" }) => heard.push(`${channel}: ${payload}`));
+      const received: string[] = [];
+      client.on("notification", ({ channel, payload = "" }) => received.push(`${channel}: ${payload}`));
       await client.query('listen news; listen "Other ""news"""');
       await world.change();
       assert.equal(
@@ -337,8 +337,8 @@ for (const major of isThorough ? [15, 18] : [15]) {
         2,
       );
       await world.observer.query(`notify news, 'first'; notify "Other ""news""", 'second'`);
-      await until(() => heard.length === 2, "both arrive");
-      assert.deepEqual(heard, ["news: first", 'Other "news": second']);
+      await until(() => received.length === 2, "both arrive");
+      assert.deepEqual(received, ["news: first", 'Other "news": second']);
       await client.end();
     });
 

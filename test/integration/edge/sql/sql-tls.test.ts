@@ -158,9 +158,9 @@ test("Ctrl-C in psql over TLS cancels its statement", { skip }, async () => {
   const env = { ...process.env, PGPASSWORD: password };
   const sleep = ["-X", "-c", "select pg_sleep(60)", "-d", uri(edgePort(), "sslmode=require")];
   const child = spawn(join(programs, "psql"), sleep, { env });
-  let said = "";
+  let output = "";
   child.stderr.on("data", (chunk: Buffer) => {
-    said += chunk.toString();
+    output += chunk.toString();
   });
   const observer = clientOf(postgres.port);
   await observer.connect();
@@ -168,7 +168,7 @@ test("Ctrl-C in psql over TLS cancels its statement", { skip }, async () => {
     const running = "select 1 from pg_stat_activity where query = 'select pg_sleep(60)'";
     await until(async () => (await observer.query(running)).rows.length > 0, "it sleeps", 15_000);
     child.kill("SIGINT");
-    await until(() => said.includes("canceling statement due to user request"), "it is cancelled", 10_000);
+    await until(() => output.includes("canceling statement due to user request"), "it is cancelled", 10_000);
   } finally {
     child.kill("SIGKILL");
     await observer.end();

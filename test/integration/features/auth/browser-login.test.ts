@@ -52,11 +52,11 @@ test("a console login sets a cookie that is valid only for the console's own pag
   const end = (cookie: string) => ask("POST", "/v1/login/end", cookie, origin, { answer });
   assert.equal((await end("")).status, 401, "another browser cannot end it");
   const ended = await end(login);
-  const told = await ended.text();
-  assert.equal(ended.status, 200, told);
-  assert.equal(JSON.parse(told).name, "sre@example.com");
+  const reported = await ended.text();
+  assert.equal(ended.status, 200, reported);
+  assert.equal(JSON.parse(reported).name, "sre@example.com");
   const session = cookieOf(ended, "holdfast-session");
-  assert.ok(!told.includes(session.split("=")[1] ?? ""), "no script sees the session");
+  assert.ok(!reported.includes(session.split("=")[1] ?? ""), "no script sees the session");
   assert.match(ended.headers.getSetCookie().join("\n"), /holdfast-session.*HttpOnly; SameSite=Strict/);
   assert.equal((await end(login)).status, 401, "a code counts once");
 
@@ -111,8 +111,8 @@ test("a provider that requires a client secret gets it from the agent, and users
   } as const;
   assert.equal((await west.change(west.secrets.token, set)).status, 200);
   const logIn = async () => {
-    const told = await west.send("GET", "/v1/login", {}, null);
-    const text = await told.text();
+    const reported = await west.send("GET", "/v1/login", {}, null);
+    const text = await reported.text();
     assert.ok(!text.includes(secret));
     const { provider: place } = JSON.parse(text) as { readonly provider: PublicProvider };
     let browsing: Promise<string> | undefined;
@@ -128,9 +128,9 @@ test("a provider that requires a client secret gets it from the agent, and users
   );
   writeFileSync(join(root, "west", "secrets", "login-client-secret"), `${secret}\n`);
   const answer = await logIn();
-  const told = await answer.text();
-  assert.equal(answer.status, 200, told);
-  assert.equal(JSON.parse(told).name, "sre@example.com");
+  const reported = await answer.text();
+  assert.equal(answer.status, 200, reported);
+  assert.equal(JSON.parse(reported).name, "sre@example.com");
 });
 
 test("an issuer mismatch is reported with the provider's own issuer", async (t) => {

@@ -23,13 +23,13 @@ interface Event {
 
 const regions = ["west", "mid", "east"];
 const [{ binDir } = { binDir: "" }] = await installations();
-const heard: Event[] = [];
+const received: Event[] = [];
 let answers = 204;
 let receiver: Server;
 let lab: Lab;
 let world: SharingWorld;
 
-const of = (subject: string) => heard.filter((event) => event.subject === subject);
+const of = (subject: string) => received.filter((event) => event.subject === subject);
 const isLast = (subject: string, data: Event["data"]) => () =>
   isDeepStrictEqual(of(subject).at(-1)?.data, data);
 
@@ -37,7 +37,7 @@ before(async () => {
   receiver = createServer((request, response) => {
     assert.equal(request.headers["content-type"], "application/cloudevents+json; charset=utf-8");
     void json(request).then((event) => {
-      if (answers === 204) heard.push(event as Event);
+      if (answers === 204) received.push(event as Event);
       response.writeHead(answers).end();
     });
   });
@@ -104,7 +104,7 @@ test("another region continues without a gap when the sender is lost, and its re
       const { rowCount } = await world.user(name).query(`select from ${schema}.events where key <> ''`);
       return rowCount === 0;
     });
-  const numbered = () => heard.filter(({ subject }) => /^n\d/.test(subject));
+  const numbered = () => received.filter(({ subject }) => /^n\d/.test(subject));
   await world.end("west");
   await world.user("mid").query("insert into carts select 'n' || n, n from generate_series(1, 1200) n");
   await world.until("all are received", () => numbered().length >= 1200, 60_000);

@@ -151,12 +151,12 @@ test("external deletion of the last base backup, or of the WAL after it, is dete
   const upTo = await shipAll(a, place, begun, signal);
   const loss = () => checkArchive(place, name, upTo, Date.now(), signal);
   assert.equal(await loss(), "");
-  for (const [folder, told] of [
+  for (const [folder, reported] of [
     ["wal/", /lacks the WAL from/],
     ["base/", /lacks pieces of the base backup/],
     ["backups/", /lacks the base backup/],
   ] as const) {
     await place.remove((await place.list(folder, signal)).at(-1)?.name ?? "", signal);
-    assert.match(await loss(), told);
+    assert.match(await loss(), reported);
   }
 });

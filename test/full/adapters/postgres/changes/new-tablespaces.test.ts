@@ -35,18 +35,18 @@ for (const [at, { name, binDir }] of (await installations()).entries()) {
     rmSync(join(lab.root, "fast"), { recursive: true });
     // An administrator has created the directory, but with the wrong owner.
     if (isMade) mkdirSync(folder, { recursive: true });
-    const said: string[] = [];
+    const output: string[] = [];
     const upstream = lab.upstream("pg-a", 1);
     // Rejoins after every exit, as its agent does, even if it had already streamed.
     const hasCaughtUp = async () => {
       const outcome = await b.rejoin({ upstream, onProgress: () => undefined }, within(20_000));
-      if (outcome.kind !== "succeeded") return void said.push(outcome.because);
+      if (outcome.kind !== "succeeded") return void output.push(outcome.because);
       const copy = await lab.admin("pg-b").catch(() => null);
       const found = await copy?.query("select to_regclass('after') is not null as yes").catch(() => null);
       await copy?.end().catch(() => undefined);
       return found?.rows[0].yes || undefined;
     };
-    await until(hasCaughtUp, 100, within(90_000)).catch(() => assert.fail(said.join("\n")));
+    await until(hasCaughtUp, 100, within(90_000)).catch(() => assert.fail(output.join("\n")));
     assert.ok(existsSync(folder));
     await admin.end();
   });

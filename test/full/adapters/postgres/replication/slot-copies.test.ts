@@ -40,13 +40,13 @@ for (const { name, binDir } of old) {
     const second = await lab.admin("pg-b");
     await second.query("insert into public.stock values (1000)");
     // PostgreSQL skips what commits before the position that a consumer has confirmed.
-    const { rows: told } = await second.query(
+    const { rows: reported } = await second.query(
       `select data from pg_logical_slot_peek_changes('cdc', null, null)
        where data like '%1000%' and lsn > $1`,
       [rows[0].confirmed],
     );
     await second.end();
-    assert.equal(told.length, 1);
+    assert.equal(reported.length, 1);
   });
 
   test(`${name}: a complete slot copy survives inspections during a promotion, and is not reported as a local slot`, {

@@ -14,14 +14,14 @@ test("an inactive slot is reported once it retains more WAL than max_wal_size, u
   });
   ok(await a.initialize({ epoch: 1 }, within(30_000)));
   ok(await a.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, within(5000)));
-  const said = ({ remarks }: MemberInspection) => remarks?.find(({ key }) => key === "unread-slot")?.text;
+  const outputOf = ({ remarks }: MemberInspection) => remarks?.find(({ key }) => key === "unread-slot")?.text;
   const admin = await lab.admin("pg-a");
   await admin.query("select pg_create_physical_replication_slot('forgotten', true)");
   for (let segment = 0; segment < 16; segment++)
     await admin.query(`create table t${segment} (n int); select pg_switch_wal()`);
-  const seen = await eventually(a, (now) => said(now) !== undefined, 30_000);
+  const seen = await eventually(a, (now) => outputOf(now) !== undefined, 30_000);
   const [, statement] =
-    /^no consumer reads the replication slot forgotten, .* -c '(.*)'$/.exec(said(seen) ?? "") ?? [];
-  await admin.query(statement?.replaceAll("'\\''", "'") ?? assert.fail(said(seen)));
-  await eventually(a, (now) => said(now) === undefined, 30_000);
+    /^no consumer reads the replication slot forgotten, .* -c '(.*)'$/.exec(outputOf(seen) ?? "") ?? [];
+  await admin.query(statement?.replaceAll("'\\''", "'") ?? assert.fail(outputOf(seen)));
+  await eventually(a, (now) => outputOf(now) === undefined, 30_000);
 });

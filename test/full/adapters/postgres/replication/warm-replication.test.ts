@@ -73,9 +73,9 @@ for (const isBehind of [false, true])
     // WARM-1: the WAL is only in memory.
     assert.equal((await c.inspect(1000)).position, own);
     assert.equal((await c.inspect(1000)).streaming, false);
-    const [connections, said] = [way.connections, log().length];
+    const [connections, output] = [way.connections, log().length];
     ok(await c.follow({ upstream, promotedAt: position, ...(fork && { fork }) }, within(5000)));
-    assert.equal(way.connections, connections, log().slice(said));
+    assert.equal(way.connections, connections, log().slice(output));
 
     const client = await lab.writer("pg-b");
     await client.write("the first of pg-b");

@@ -12,7 +12,7 @@ for (const { name, binDir } of await installations())
     await using lab = await Lab.make(binDir, ["pg-a"]);
     const [a = assert.fail()] = await lab.cluster(0);
     const admin = await lab.admin("pg-a");
-    const told = (isSo: (text: string) => boolean) =>
+    const reportOf = (isSo: (text: string) => boolean) =>
       until(
         async () => {
           const { refused = "" } = await a.inspect(500);
@@ -23,17 +23,17 @@ for (const { name, binDir } of await installations())
       );
     await admin.query(`create role "old staff" login password 'x' valid until '2001-01-01'`);
     await admin.query("create role shop login password 'x' valid until 'yesterday'");
-    const text = await told((refused) => refused !== "");
+    const text = await reportOf((refused) => refused !== "");
     assert.match(text ?? "", /password has expired: shop \([^,]* UTC\); .*alter role "?shop"? valid until/);
     await admin.query("alter role shop valid until 'infinity'");
-    await told((refused) => refused === "");
+    await reportOf((refused) => refused === "");
     await admin.query("create database shop");
     // As if VACUUM had not completed for 1.2 billion transactions.
     await admin.query(`update pg_database set datname = datname, datfrozenxid =
       mod(4294967296 + pg_current_xact_id()::text::bigint - 1200000000, 4294967296)::text::xid where datname = 'shop'`);
-    const numbers = await told((refused) => refused !== "");
+    const numbers = await reportOf((refused) => refused !== "");
     assert.match(numbers ?? "", /shop has used 1\.2 of 2\.1 billion .*shop -c 'vacuum \(freeze\)'$/);
     await admin.query("drop database shop");
-    await told((refused) => refused === "");
+    await reportOf((refused) => refused === "");
     await admin.end();
   });

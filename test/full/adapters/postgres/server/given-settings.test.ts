@@ -63,10 +63,10 @@ for (const { name, binDir } of await installations()) {
       },
       refused: "",
     });
-    for (const [setting, value, told] of wrong)
+    for (const [setting, value, reported] of wrong)
       await assert.rejects(validateSettings({ member, settings: { ...good, [setting]: value } }, installed), {
         code: "HOLDFAST_PG_SETTING",
-        message: told,
+        message: reported,
       });
 
     // A member with data must start, even without the setting.
@@ -150,8 +150,8 @@ void test("an agent restarted with another topology reconfigures the running ser
   const third = await lab.open("pg-a", {
     store: { ...lab.store, hba: ["host all all samehost scram-sha-256 map=x"] },
   });
-  const told = await until(async () => (await third.inspect(1000)).refused, 100, within(15_000));
-  assert.match(told, /cannot read the rules in DataStore\/orders-db spec\.hba \(line \d+: /);
+  const reported = await until(async () => (await third.inspect(1000)).refused, 100, within(15_000));
+  assert.match(reported, /cannot read the rules in DataStore\/orders-db spec\.hba \(line \d+: /);
   await third.end(within(5000));
   ok(await third.startSealed({ basis: 1 }, within(20_000)));
   assert.match((await third.inspect(1000)).refused ?? "", /runs without them/);

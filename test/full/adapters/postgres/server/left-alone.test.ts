@@ -35,11 +35,11 @@ test("a primary with blocked commits and lost secrets can continue without Holdf
     // Without a terminal of its own, psql reads the password from its input.
     execFileSync("setsid", ["-w", "sh", "-ec", script], { env, input: "new\nnew\n", stdio: "pipe" });
     const login = ["-h", address.host, "-p", String(address.port), "-U", "app", "orders"];
-    const said = execFileSync("psql", [...login, "-c", "create table alone (n int)"], {
+    const output = execFileSync("psql", [...login, "-c", "create table alone (n int)"], {
       env,
       timeout: 30_000,
     });
-    assert.equal(String(said), "CREATE TABLE\n");
+    assert.equal(String(output), "CREATE TABLE\n");
   } finally {
     await terminateServer(dataDir);
   }

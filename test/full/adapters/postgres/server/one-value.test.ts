@@ -35,8 +35,8 @@ for (const { name, binDir } of await installations()) {
       ["delete from orders returning n", /syntax error/],
     ] as const)
       await assert.rejects(ask(query), refusal, query);
-    const told = () => ask("select count(*) from orders", b).catch(() => undefined);
-    assert.equal(await until(told, 50, within(10_000)), "3", "a standby has the role from its primary");
+    const reported = () => ask("select count(*) from orders", b).catch(() => undefined);
+    assert.equal(await until(reported, 50, within(10_000)), "3", "a standby has the role from its primary");
     await client.end();
   });
 }

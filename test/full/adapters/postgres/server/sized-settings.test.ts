@@ -76,11 +76,11 @@ test("a member starts on a host that limits the memory of a process", {
     mode: 0o755,
   });
   await using lab = await Lab.make(folder, ["pg-a"]);
-  const told: string[] = [];
-  const one = await lab.open("pg-a", { memoryBytes: 16 * gibibyte, note: (text) => told.push(text) });
+  const reported: string[] = [];
+  const one = await lab.open("pg-a", { memoryBytes: 16 * gibibyte, note: (text) => reported.push(text) });
   ok(await one.initialize({ epoch: 1 }, within(30_000)));
   assert.match(
-    told.join("\n"),
+    reported.join("\n"),
     /pg-a starts with reduced memory settings, because this host cannot provide more: .*allocate/s,
   );
 });

@@ -44,7 +44,10 @@ test("two WAL receivers with the same standby name are reported if both stay con
   assert.deepEqual([await watch.check(0), await watch.check(0)], [[], []]);
   await receive();
   assert.deepEqual(await watch.check(0), [], "it may be a standby that has connected again");
-  const [told] = await watch.check(0);
-  assert.match(told?.cause ?? "", /^2 WAL receivers confirm commits as pg-b_e1, from 127\.0\.0\.1:\d+, 127/);
+  const [reported] = await watch.check(0);
+  assert.match(
+    reported?.cause ?? "",
+    /^2 WAL receivers confirm commits as pg-b_e1, from 127\.0\.0\.1:\d+, 127/,
+  );
   await admin.end();
 });

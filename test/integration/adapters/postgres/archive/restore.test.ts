@@ -112,7 +112,7 @@ test("a restore to just before a failover descends from the first timeline, gets
 
 test("an interrupted restore resumes where it stopped, and reports the remaining time (RESTORE-3)", async () => {
   const plan = await planRestore(place, null, signal);
-  const told: RestoreProgress[] = [];
+  const reported: RestoreProgress[] = [];
   const request = { plan, folder: join(lab.root, "again"), binDir, runAs: undefined, clock };
   /** Resolves with the objects that it requested. */
   const failAt = async (end: string) => {
@@ -122,15 +122,15 @@ test("an interrupted restore resumes where it stopped, and reports the remaining
       if (name.includes(end)) throw new Error("interrupted");
     });
     await assert.rejects(
-      restoreFromArchive({ ...request, place: failing, onProgress: (one) => told.push(one) }, signal),
+      restoreFromArchive({ ...request, place: failing, onProgress: (one) => reported.push(one) }, signal),
     );
     return asked.join(" ");
   };
   assert.match(await failAt("base.tar.000005"), /base\.tar\.000001/);
-  const before = told.splice(0);
+  const before = reported.splice(0);
   assert.doesNotMatch(await failAt(plan.segments.at(-1)?.name ?? ""), /base\.tar\.00000[12]/);
-  assert.ok((before[0]?.doneBytes ?? 0) < (told[0]?.doneBytes ?? 0));
-  assert.ok(told.every(({ leftMs }) => 0 < leftMs));
+  assert.ok((before[0]?.doneBytes ?? 0) < (reported[0]?.doneBytes ?? 0));
+  assert.ok(reported.every(({ leftMs }) => 0 < leftMs));
   const onlyWal = watched("get", (name) => assert.match(name, /^wal\//));
   assert.equal(await restoredRows(lab, onlyWal, plan, signal, request.folder), rows);
 });

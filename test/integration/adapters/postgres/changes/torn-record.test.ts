@@ -43,8 +43,8 @@ for (const { name, binDir } of await installations())
         await b.promote({ epoch: 2, acknowledgements: 1, standbys: ["pg-c"] }, within(5000)),
       );
       assert.ok(fork && position < torn);
-      const told = way === "unseen" ? { promotedAt: position, fork } : { promotedAt: null };
-      ok(await c.follow({ upstream, ...told }, within(5000)));
+      const reported = way === "unseen" ? { promotedAt: position, fork } : { promotedAt: null };
+      ok(await c.follow({ upstream, ...reported }, within(5000)));
       const { timeline, streaming } = await c.inspect(5000);
       assert.deepEqual({ timeline, streaming }, { timeline: fork.timeline, streaming: true });
     });

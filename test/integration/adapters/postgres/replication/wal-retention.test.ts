@@ -38,7 +38,7 @@ test("a standby behind a slow link keeps streaming while more than wal_keep_size
       setTimeout(() => far.resume(), 1000 * (chunk.length / (4 * MB)));
     });
   }).listen(0, "127.0.0.1");
-  await new Promise((heard) => link.once("listening", heard));
+  await new Promise((received) => link.once("listening", received));
   const { port } = link.address() as { port: number };
   const upstream = { ...lab.upstream("pg-a", 1), address: { host: "127.0.0.1", port } };
   ok(await b.rejoin({ upstream, onProgress: () => undefined }, within(60_000)));

@@ -110,10 +110,10 @@ for (const { name, binDir } of await installations()) {
     const { incarnation } = await standby.inspect(5000);
     damage(lab, "pg-a", file);
     const request = { upstream: lab.upstream("pg-a", 1), replace: true, onProgress: () => undefined };
-    const told = await standby.rejoin(request, within(60_000));
-    assert.equal(told.kind, "failed");
+    const reported = await standby.rejoin(request, within(60_000));
+    assert.equal(reported.kind, "failed");
     assert.match(
-      told.kind === "failed" ? told.because : "",
+      reported.kind === "failed" ? reported.because : "",
       /pages of the upstream are damaged: move the primary/,
     );
     assert.ok((await primary.inspect(5000)).damaged);

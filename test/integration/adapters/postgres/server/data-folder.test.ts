@@ -67,15 +67,15 @@ test("a data directory with foreign files is refused, and no file in or beside i
     put(lab.root, "wal/000000010000000000000001");
     mkdirSync(dataDir, { recursive: true });
     symlinkSync(join(lab.root, "wal"), join(dataDir, "pg_wal"));
-    const told = /links to .*wal, which holds files .*\(000000010000000000000001\)/;
-    await assert.rejects(lab.open("pg-a"), refusal("HOLDFAST_PG_FOREIGN_DATA", told));
+    const reported = /links to .*wal, which holds files .*\(000000010000000000000001\)/;
+    await assert.rejects(lab.open("pg-a"), refusal("HOLDFAST_PG_FOREIGN_DATA", reported));
   }
-  for (const [name, paths, told] of cases) {
+  for (const [name, paths, reported] of cases) {
     await using lab = await Lab.make(binDir, ["pg-a"]);
     const { dataDir } = lab.member("pg-a");
     for (const path of paths) put(dataDir, path);
     const before = contentOf(lab.root);
-    await assert.rejects(lab.open("pg-a"), refusal("HOLDFAST_PG_FOREIGN_DATA", told), name);
+    await assert.rejects(lab.open("pg-a"), refusal("HOLDFAST_PG_FOREIGN_DATA", reported), name);
     assert.deepEqual(contentOf(lab.root), before, name);
   }
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -101,8 +101,8 @@ test("the error for an unwritable parent directory names the directory to create
     process.setuid(${uid});
     const request = { dataDir: ${JSON.stringify(dataDir)}, topology: "t", store: "s", member: "pg-a", account };
     await MemberFile.open(request).catch((error) => console.log(error.code, error.message));`;
-  const said = execFileSync(process.execPath, ["--input-type=module", "-e", open], { encoding: "utf8" });
-  assert.match(said, /^HOLDFAST_PG_FOLDER .*install -d -m 700 -o postgres .*data\.holdfast" as root/);
+  const output = execFileSync(process.execPath, ["--input-type=module", "-e", open], { encoding: "utf8" });
+  assert.match(output, /^HOLDFAST_PG_FOLDER .*install -d -m 700 -o postgres .*data\.holdfast" as root/);
 });
 
 test("nothing is written to the mount point while the data disk is not mounted", {
@@ -126,12 +126,12 @@ test("nothing is written to the mount point while the data disk is not mounted",
     ls "$2"
     mount -t tmpfs tmpfs "$2"
     "$3" --input-type=module -e "$4"`;
-  const said = execFileSync(
+  const output = execFileSync(
     "unshare",
     ["--mount", "sh", "-ec", run, "sh", table, disk, process.execPath, open],
     { encoding: "utf8" },
   );
-  assert.match(said, /^HOLDFAST_PG_DISK the disk for .*a disk, where .* is not mounted.*\nopened\n$/);
+  assert.match(output, /^HOLDFAST_PG_DISK the disk for .*a disk, where .* is not mounted.*\nopened\n$/);
 });
 
 test("foreign files that appear after the member was opened prevent initialization and seeding", {

@@ -27,8 +27,8 @@ for (const { name, binDir } of await installations()) {
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
     await Promise.all((await lab.cluster(1)).map((member) => member.close()));
-    const said: string[] = [];
-    const a = await lab.open("pg-a", { note: (text) => void said.push(text) });
+    const output: string[] = [];
+    const a = await lab.open("pg-a", { note: (text) => void output.push(text) });
     const admin = await lab.admin("pg-a");
     const now = async () => {
       const { rows } = await admin.query(
@@ -59,8 +59,12 @@ for (const { name, binDir } of await installations()) {
       refused ?? "",
       /ALTER SYSTEM has set work_mem = 7MB on pg-a alone, until its next start: .*spec.settings/,
     );
-    await until(() => said.some((text) => text.includes("changed outside")) || undefined, 10, within(10_000));
-    assert.match(said.join("\n"), /settings of pg-a .* were changed outside it.*synchronous_standby_names/);
+    await until(
+      () => output.some((text) => text.includes("changed outside")) || undefined,
+      10,
+      within(10_000),
+    );
+    assert.match(output.join("\n"), /settings of pg-a .* were changed outside it.*synchronous_standby_names/);
 
     // A freeze that comes first still takes effect.
     await admin.query("alter system set synchronous_standby_names = ''");
