@@ -241,10 +241,8 @@ export async function featureLines(
   lines.push(
     measurement("watchdog", "parts: watchdog", watchdog ?? "none", {
       fit: "ok",
-      fits: "optional: it restarts the host if the fencer cannot kill PostgreSQL",
-      advice: watchdog
-        ? ""
-        : "to use a watchdog, run modprobe softdog on hosts that may restart on their own",
+      fits: "not needed: an installed fencer uses no watchdog device",
+      advice: "",
     }),
   );
   return lines;
