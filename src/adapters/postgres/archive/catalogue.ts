@@ -122,7 +122,7 @@ export async function readTimelinesSince(
     const record: ArchivedTimeline | null = await readRecord(place, recordName("timelines", at), signal);
     if (record === null) break;
     found.set(at, record);
-    const begin = parseHistory(record.timeline, record.history).at(-1)?.begin ?? 0;
+    const begin: number = parseHistory(record.timeline, record.history).at(-1)?.begin ?? 0;
     at = from - (from % record.segmentBytes) < begin ? record.parent : null;
   }
   return found;
