@@ -3,8 +3,9 @@
  *
  * - EXPORT-1. No caller waits for a collector. Items that do not fit into the queue, or that no collector accepts, are dropped and counted.
  * - EXPORT-2. A full queue drops the newest items, because the first ones explain an outage.
- * - EXPORT-3. After the first collector has failed, the fallback gets every batch. Only empty requests probe the first one, so that a
- *   collector in a lost region delays the items once.
+ * - EXPORT-3. After the first collector has failed, the fallback gets every batch. The first one gets a batch again only once it has
+ *   responded to an empty request, so that a collector in a lost region delays the items once.
+ * - EXPORT-4. A collector that works gets every item: a batch that is too large is split, and a timeout doubles the next wait.
  */
 import { withoutCredentials } from "../../core/model/address.ts";
 import { type Delivery, postTo, type SignalPath } from "./otlp.ts";
@@ -17,26 +18,36 @@ export interface ExportQueueOptions {
   readonly pauseMs: number;
   /** Whether a batch stays in the queue while the collectors are unavailable. */
   readonly retries: boolean;
+  /** The first limit on the wait for a response. */
+  readonly timeoutMs?: number;
+  /** How often a failing collector is probed while its fallback works. */
+  readonly probeEveryMs?: number;
   readonly onDropped: (count: number) => void;
   /** Called when a collector begins to fail, and with an empty `because` when it has recovered. The URL has no credentials. */
   readonly onHealth?: (url: string, because: string) => void;
 }
 
-/** Well below the 4 MiB that collectors and log stores commonly accept. */
-const batchCharsMax = 2 ** 20;
+/** A batch may exceed this by one item. Proxies commonly accept 1 MiB, and collectors 4 MiB. */
+const batchCharsMax = 2 ** 19;
 /** Some 6,000 requests, or 15,000 other records. */
 const queueCharsMax = 8 * 2 ** 20;
 /** The wait for a collector that has an alternative. A longer one means fewer duplicates, and later records. */
 const failoverAfterMs = 2_000;
 const retryMs = 1_000;
-const probeEveryMs = 10_000;
+const timeoutMaxMs = 20_000;
+const defaults = { timeoutMs: 5_000, probeEveryMs: 10_000 };
 
 export class ExportQueue {
-  readonly #options: ExportQueueOptions;
+  readonly #options: ExportQueueOptions & typeof defaults;
   /** The collector, and its fallback if there is one. */
   #urls: readonly string[] = [];
   readonly #failing = new Set<string>();
+  /** The longer waits for collectors that are slow. */
+  readonly #timeoutsMs = new Map<string, number>();
   #probeAt = 0;
+  /** Whether the first collector has refused a probe, so that only a batch can show if it works. */
+  #isTrialDue = false;
+  #batchChars = batchCharsMax;
   #waiting: string[] = [];
   #inFlight: readonly string[] = [];
   /** The size of the waiting items and of the batch in flight. */
@@ -45,12 +56,15 @@ export class ExportQueue {
   #sending: Promise<boolean> | null = null;
 
   constructor(options: ExportQueueOptions) {
-    this.#options = options;
+    this.#options = { ...defaults, ...options };
   }
 
   /** Waiting items go to the new collectors. Without any, they are dropped. */
   sendTo(urls: readonly string[]): void {
-    if (urls.join() !== this.#urls.join()) this.#failing.clear();
+    if (urls.join() === this.#urls.join()) return;
+    this.#failing.clear();
+    this.#timeoutsMs.clear();
+    this.#batchChars = batchCharsMax;
     this.#urls = urls;
   }
 
@@ -90,13 +104,13 @@ export class ExportQueue {
     }, ms).unref();
   }
 
-  /** Resolves with false if the batch is back in the queue. */
+  /** Resolves with false if the collectors are unavailable, and the batch is back in the queue. */
   #send(): Promise<boolean> {
     if (this.#timer !== null) clearTimeout(this.#timer);
     this.#timer = null;
     this.#sending ??= this.#sendBatch().then((isDone) => {
       this.#sending = null;
-      const pauseMs = this.#chars < batchCharsMax ? this.#options.pauseMs : 0;
+      const pauseMs = this.#chars < this.#batchChars ? this.#options.pauseMs : 0;
       this.#sendAfter(isDone ? pauseMs : retryMs);
       return isDone;
     });
@@ -105,15 +119,19 @@ export class ExportQueue {
 
   async #sendBatch(): Promise<boolean> {
     let [count, chars] = [0, 0];
-    while (count < this.#waiting.length && chars < batchCharsMax)
-      chars += this.#waiting[count++]?.length ?? 0;
+    do chars += this.#waiting[count++]?.length ?? 0;
+    while (count < this.#waiting.length && chars < this.#batchChars);
     const batch = this.#waiting.splice(0, count);
     this.#inFlight = batch;
     const delivery = await this.#deliver(this.#options.envelope(batch.join(",")));
     this.#inFlight = [];
-    if (delivery.kind === "unavailable" && this.#options.retries) {
+    // EXPORT-4
+    const isSplit = delivery.kind === "too-large" && 1 < count;
+    if (delivery.kind === "too-large")
+      this.#batchChars = isSplit ? Math.min(this.#batchChars, chars) / 2 : batchCharsMax;
+    if (isSplit || (isRetryable(delivery) && this.#options.retries)) {
       this.#waiting = batch.concat(this.#waiting);
-      return false;
+      return isSplit;
     }
     this.#chars -= chars;
     const dropped = delivery.kind === "accepted" ? Math.min(count, delivery.rejected) : count;
@@ -126,27 +144,40 @@ export class ExportQueue {
     if (first === undefined) return { kind: "refused", because: "there is no collector" };
     if (fallback === undefined) return this.#post(first, body);
     // EXPORT-3
-    const usesFallback = this.#failing.has(first) && !this.#failing.has(fallback);
+    const isTrial = this.#isTrialDue;
+    this.#isTrialDue = false;
+    const usesFallback = !isTrial && this.#failing.has(first) && !this.#failing.has(fallback);
     if (usesFallback && this.#probeAt <= performance.now()) {
-      this.#probeAt = performance.now() + probeEveryMs;
-      void this.#post(first, this.#options.envelope(""), failoverAfterMs);
+      this.#probeAt = performance.now() + this.#options.probeEveryMs;
+      void this.#post(first, this.#options.envelope(""), failoverAfterMs).then(({ kind }) => {
+        this.#isTrialDue = kind === "refused";
+      });
     }
     // If both are slow, each gets the full time.
-    const timeoutMs = this.#failing.size === 0 ? failoverAfterMs : undefined;
+    const timeoutMs = isTrial || this.#failing.size === 0 ? failoverAfterMs : undefined;
     const delivery = await this.#post(usesFallback ? fallback : first, body, timeoutMs);
-    if (delivery.kind === "accepted") return delivery;
-    this.#probeAt = performance.now() + probeEveryMs;
+    if (isWorking(delivery)) return delivery;
+    this.#probeAt = performance.now() + this.#options.probeEveryMs;
     const second = await this.#post(usesFallback ? first : fallback, body);
     return second.kind === "refused" ? delivery : second;
   }
 
   async #post(url: string, body: string, timeoutMs?: number): Promise<Delivery> {
-    const delivery = await postTo(url, this.#options.path, body, timeoutMs);
-    const because = delivery.kind === "accepted" ? "" : delivery.because;
-    if (!this.#urls.includes(url) || this.#failing.has(url) === (delivery.kind !== "accepted"))
-      return delivery;
+    const waitMs = timeoutMs ?? this.#timeoutsMs.get(url) ?? this.#options.timeoutMs;
+    const sentAt = performance.now();
+    const delivery = await postTo(url, this.#options.path, body, waitMs);
+    if (!this.#urls.includes(url)) return delivery;
+    // EXPORT-4
+    if (delivery.kind === "timed-out" && timeoutMs === undefined)
+      this.#timeoutsMs.set(url, Math.min(2 * waitMs, timeoutMaxMs));
+    else if (performance.now() - sentAt < this.#options.timeoutMs / 4) this.#timeoutsMs.delete(url);
+    if (this.#failing.has(url) !== isWorking(delivery)) return delivery;
     if (!this.#failing.delete(url)) this.#failing.add(url);
+    const because = delivery.kind === "accepted" || isWorking(delivery) ? "" : delivery.because;
     this.#options.onHealth?.(withoutCredentials(url), because);
     return delivery;
   }
 }
+
+const isWorking = ({ kind }: Delivery) => kind === "accepted" || kind === "too-large";
+const isRetryable = ({ kind }: Delivery) => kind === "unavailable" || kind === "timed-out";

@@ -18,13 +18,14 @@ export type SignalPath = "/v1/traces" | "/v1/metrics" | "/v1/logs";
 export type Delivery =
   /** `rejected`: the items that the collector has discarded nevertheless. */
   | { readonly kind: "accepted"; readonly rejected: number }
-  /** The same request may succeed later only if the collector was `unavailable`. */
-  | { readonly kind: "unavailable" | "refused"; readonly because: string };
+  /** The same request may succeed later only if it was `unavailable` or `timed-out`. */
+  | { readonly kind: "unavailable" | "timed-out" | "too-large" | "refused"; readonly because: string };
 
 /** Source: OTLP specification, "Retryable Response Codes". */
 const retryableStatuses = [429, 502, 503, 504];
 /** Enough for a `partialSuccess`. */
 const responseCharsMax = 4096;
+const reasonCharsMax = 200;
 /** Keep connections open, so that an export every second needs no new handshake. */
 const plain = new PlainAgent({ keepAlive: true });
 let tls: TlsAgent | undefined;
@@ -42,16 +43,23 @@ export async function postTo(
     const { status, text } = await (proxyFor(url) === null ? postDirectly : postByProxy)(url, body, signal);
     const rejected = Number(/"rejected\w+"\s*:\s*"?(\d+)/.exec(text)?.[1] ?? 0);
     if (status < 300) return { kind: "accepted", rejected };
-    return {
-      kind: retryableStatuses.includes(status) ? "unavailable" : "refused",
-      because: `status ${status}`,
-    };
+    const because = [`status ${status}`, reasonIn(text)].filter(Boolean).join(": ");
+    if (status === 413) return { kind: "too-large", because };
+    return { kind: retryableStatuses.includes(status) ? "unavailable" : "refused", because };
   } catch (error) {
-    return {
-      kind: "unavailable",
-      because: signal.aborted ? `no response in ${timeoutMs} ms` : messageOf(error),
-    };
+    return signal.aborted
+      ? { kind: "timed-out", because: `no response in ${timeoutMs} ms` }
+      : { kind: "unavailable", because: messageOf(error) };
   }
+}
+
+/** The readable start of an error response. A proxy's HTML page says no more than its status. */
+function reasonIn(body: string): string {
+  const text = body
+    .slice(0, reasonCharsMax)
+    .replace(/[^!-~]+/g, " ")
+    .trim();
+  return text.startsWith("<") ? "" : text;
 }
 
 interface Response {
