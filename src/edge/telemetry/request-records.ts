@@ -39,6 +39,8 @@ export interface RequestSummary {
 
 /** Longer paths would let a client fill the queue with a few requests. */
 const targetCharsMax = 2048;
+/** Java servers repeat the session cookie in links, until they know that the client accepts cookies. */
+const sessionParameter = /;jsessionid=[^/;?]*/gi;
 
 export class RequestRecords {
   readonly #exporter: LogExporter;
@@ -59,7 +61,7 @@ export class RequestRecords {
 
   push(request: RequestSummary): void {
     const { trace, status, code, outcome, triedRegions } = request;
-    const target = request.target?.slice(0, targetCharsMax) ?? null;
+    const target = request.target?.slice(0, targetCharsMax).replace(sessionParameter, "") ?? null;
     const queryAt = target?.indexOf("?") ?? -1;
     const path = target === null || queryAt < 0 ? target : target.slice(0, queryAt);
     const query = target !== null && 0 <= queryAt && this.#includesQuery ? target.slice(queryAt + 1) : null;

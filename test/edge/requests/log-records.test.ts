@@ -43,7 +43,7 @@ test("failed, retried and traced requests are exported without their secrets, an
   await get(edge, "/", "ordinary-1");
   await get(edge, "/", "traced-01", { traceparent: `00-${traceId}-b7ad6b7169203331-01` });
   const secrets = { cookie: "session=hunter2", authorization: "Bearer hunter2" };
-  assert.equal(await get(edge, "/retry?token=hunter2", "retried-1", secrets), 200);
+  assert.equal(await get(edge, "/retry;jsessionid=hunter2?token=hunter2", "retried-1", secrets), 200);
   assert.equal(await get(edge, "/fail", "failed-01"), 500);
   await until(() => requestsAt(collector).length === 3 && collector.spans.length === 1, "all have arrived");
 

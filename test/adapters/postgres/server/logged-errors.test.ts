@@ -32,6 +32,10 @@ const cases: readonly (readonly [logged: string, exported: string | null])[] = [
   ["ERROR:  card 4111111111111111 of hunter2@example.com is invalid", "? ? of ? is invalid"],
   ['ERROR:  user "hunter2" not found', "user ?"],
   ['ERROR:  booking at table "hunter2"', "? at table ?"],
+  ["ERROR:  permission denied for table orders", "permission denied for table orders"],
+  ["ERROR:  must be owner of materialized view totals", "must be owner of materialized view totals"],
+  ["ERROR:  permission denied for user hunter2", "permission denied for user ?"],
+  ["ERROR:  column o.totl does not exist at character 8", "column o.totl does not exist"],
   ["WARNING:  no row for 'hunter2'", "no row for ?"],
   [
     'ERROR:  could not extend file "base/5/16384": No space left on device',

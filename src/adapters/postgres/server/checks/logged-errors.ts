@@ -77,17 +77,25 @@ const objectKind =
   /\b(relation|table|column|constraint|index|schema|database|slot|extension) $|^could not [a-z ]+ (file|directory) $/;
 const serverKind = /\b(file|directory|user|role|host|parameter) $/;
 const quotedName = /^"[\w./:-]{1,255}"$/;
+/** PostgreSQL's common messages that name an object without quotes. */
+const unquotedName =
+  /^((permission denied for|must be owner of) (table|(materialized )?view|sequence|schema|database|function|procedure) \w{1,63}|column \w{1,63}\.\w{1,63} does not exist)$/;
 const token = /"[^"]*"|[\p{L}\p{N}_](?:[^\s"':,()]*[\p{L}\p{N}_])?|./gu;
 
 function withoutValues(message: string, severity: string): string {
   // LOGGED-1
-  const line = message.slice(0, 1000).split("\n")[0] ?? "";
+  const line =
+    message
+      .slice(0, 1000)
+      .split("\n")[0]
+      ?.replace(/ at character \d+$/, "") ?? "";
+  if (unquotedName.test(line)) return line;
   const crashText = crash.exec(line)?.[0];
   if (severity === "LOG" && crashText !== undefined) return crashText;
   const isFromServer = severity === "FATAL" || severity === "PANIC";
   let result = "";
   let isKnownSoFar = true;
-  for (const [part] of line.replace(/ at character \d+$/, "").matchAll(token)) {
+  for (const [part] of line.matchAll(token)) {
     if (part.startsWith('"') || part === "'") {
       // LOGGED-2
       const isName = objectKind.test(result) || (isFromServer && serverKind.test(result));
