@@ -5,7 +5,7 @@
  */
 
 import { formatAddress } from "../../core/config/decoding/units.ts";
-import { nameOfService, publishedTtlMs, validAddresses } from "../../core/dns/published.ts";
+import { nameOfService, publishedTtlMs, validAddresses, withoutDns64 } from "../../core/dns/published.ts";
 import { type CacheWatch, observeCache, startCacheWatch } from "../../core/dns/resolver-cache.ts";
 import type { HostCheck, HostProblem, ResolverMeasurement } from "../../core/model/host-requirements.ts";
 import { regionOfHost } from "../../core/model/hosts.ts";
@@ -39,6 +39,11 @@ export function startResolverChecks(runtime: Runtime, options: Options) {
   const watches = new Map<Check, CacheWatch>();
   const storedOf = ({ dnsName, resolver }: Check) =>
     stored().find((one) => one.name === dnsName && one.resolver === resolver);
+  const isKnown = (check: Check) => watches.has(check) || storedOf(check) !== undefined;
+  /** A resolver that knows only the service's other zones is not faulty: this one may be private. */
+  const isHidden = (check: Check) =>
+    !isKnown(check) &&
+    checks.some((one) => one.service === check.service && one.resolver === check.resolver && isKnown(one));
 
   const run = async (check: Check, resolve: ResolveName) => {
     const startedAt = clock.now();
@@ -47,13 +52,15 @@ export function startResolverChecks(runtime: Runtime, options: Options) {
     if (response.kind === "addresses" && current) {
       const valid = validAddresses(check.zone, check.definition, current);
       const watch = before ?? startCacheWatch(at, storedOf(check));
-      watches.set(check, observeCache(watch, { valid, ttlMs: check.publishedMs }, { ...response, at }));
+      const seen = { ...response, at, addresses: withoutDns64(check.zone, response.addresses) };
+      watches.set(check, observeCache(watch, { valid, ttlMs: check.publishedMs }, seen));
     } else if (before) watches.set(check, { ...before, overdue: [] });
     if (String(before?.overdue ?? []) !== String(watches.get(check)?.overdue ?? [])) onChange();
+    const isFailed = response.kind === "failed" && !isHidden(check);
     return {
-      ok: response.kind === "addresses",
+      ok: !isFailed,
       tookMs: at - startedAt,
-      problem: response.kind === "failed" ? response.because : "",
+      problem: isFailed ? response.because : "",
       details: { url: `dns://${check.resolver}/${check.dnsName}`, certificateEndsAt: null },
     };
   };

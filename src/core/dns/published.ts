@@ -2,6 +2,7 @@
 import type { RoutingTable } from "../model/routing.ts";
 import type { SpanMs } from "../model/time.ts";
 import type { DnsZone, Service } from "../model/topology.ts";
+import { isSameIp, parseIp } from "../model/traffic/network.ts";
 import { orderTargets } from "../traffic/choose.ts";
 import { compileSovereignty } from "../traffic/sovereignty.ts";
 import { providerApi } from "./provider-records.ts";
@@ -13,6 +14,17 @@ export function nameOfService({ names, domain }: DnsZone, service: string): stri
   const label = labels.find((one) => !one.includes("*")) ?? labels[0]?.replace("*", "holdfast-check");
   if (label === undefined) return null;
   return label === "@" ? domain : `${label}.${domain}`;
+}
+
+/** Replaces each address that DNS64 (RFC 6147, with a /96 prefix) has derived from one of the zone's IPv4 addresses with that address. */
+export function withoutDns64({ regions }: DnsZone, addresses: readonly string[]): readonly string[] {
+  const own = Object.values(regions).flat();
+  const lastBits = (address: string) => parseIp(address)?.slice(6).join();
+  const original = (address: string) =>
+    own.find((one) => isSameIp(one, address)) ??
+    own.find((one) => !one.includes(":") && lastBits(one) === lastBits(address)) ??
+    address;
+  return [...new Set(addresses.map(original))];
 }
 
 /** The longest TTL that the zone's servers give to the service's records. */

@@ -15,7 +15,7 @@ const service = exampleText("three-regions.yaml").replace(
   "  journeys:\n",
   '  resolvers: [{ address: "192.0.2.53:53", region: eu-west }]\n$&',
 );
-const topology = topologyOf(`${service}---
+const zone = `---
 apiVersion: holdfast/v1
 kind: DnsZone
 metadata: { name: shop }
@@ -24,7 +24,13 @@ spec:
   updates: [{ address: "192.0.2.54:53", keyFile: key, edges: [edge-west] }]
   regions: { eu-west: [${west}], eu-central: [${central}], eu-north: [${north}] }
   names: { "*": { service: orders }, www: { service: orders } }
-`);
+`;
+const topology = topologyOf(service + zone);
+
+function tableWith(regions: Record<string, "drained" | "standby">) {
+  const facts = { stores: {}, regions, health: {}, modes: {} };
+  return compileTable({ topology, facts, previous: null, issuedAt: 0, issuedBy: "eu-west", digest: sha256 });
+}
 
 function watch(host = "eu-west", stored: readonly ResolverMeasurement[] = []) {
   let [now, changes] = [0, 0];
@@ -35,10 +41,7 @@ function watch(host = "eu-west", stored: readonly ResolverMeasurement[] = []) {
     topology,
     host,
     resolveName: async () => response,
-    table: () => {
-      const facts = { stores: {}, regions, health: {}, modes: {} };
-      return compileTable({ topology, facts, previous: null, issuedAt: 0, issuedBy: host, digest: sha256 });
-    },
+    table: () => tableWith(regions),
     stored: () => stored,
     onChange: () => changes++,
   });
@@ -121,6 +124,43 @@ test("an address that was never published is a problem, but no measurement", asy
   assert.deepEqual(await at(30, ["198.51.100.9"]), [1, 5, 0]);
 });
 
+test("an address that DNS64 derives from a region's IPv4 address stands for that region", async () => {
+  const { at, set, checks } = watch();
+  const synthesized = ["64:ff9b::c000:201", "2001:db8:64::c000:203"];
+  await at(0, [...all, ...synthesized]);
+  assert.deepEqual(await at(30, [...all, ...synthesized]), [0, 5, 0]);
+  set({ "eu-north": "drained" });
+  await at(35, [west, ...synthesized]);
+  assert.deepEqual(await at(45, [west, ...synthesized]), [1, 5, 10]);
+  assert.match(checks.findings().problems[0]?.text ?? "", /eu-north/);
+});
+
+test("a resolver need not know every zone of the service, but must keep resolving those that it knew", async () => {
+  const internal = zone.replace("name: shop", "name: internal").replace("shop.example", "shop.internal");
+  let known = ["www.shop.example"];
+  const runtime = manualRuntime();
+  const checks = startResolverChecks(runtime, {
+    topology: topologyOf(service + zone + internal),
+    host: "eu-west",
+    resolveName: async (_, name) =>
+      known.includes(name)
+        ? { kind: "addresses", addresses: all, ttlMs: 5000 }
+        : { kind: "failed", because: "no address" },
+    table: () => tableWith({}),
+    stored: () => [],
+    onChange() {},
+  });
+  const failing = async (names: string[]) => {
+    known = names;
+    await runtime.look();
+    await runtime.look();
+    return checks.view().flatMap(({ name, failed }) => (0 < failed ? name.split(" ", 1) : []));
+  };
+  assert.deepEqual(await failing(["www.shop.example"]), []);
+  assert.deepEqual(await failing(["www.shop.example", "www.shop.internal"]), []);
+  assert.deepEqual(await failing(["www.shop.example"]), ["www.shop.internal"]);
+});
+
 test("a resolver without a response fails as a dependency", async () => {
   const { at, checks } = watch();
   await at(0, null);
@@ -141,16 +181,16 @@ test("a measurement outlasts a restart, and only the named region queries", asyn
 });
 
 test("a wildcard is queried by one of its names, and a provider's minimum TTL counts as published", () => {
-  const [zone = assert.fail(), orders = assert.fail()] = [
+  const [shop = assert.fail(), orders = assert.fail()] = [
     topology.dnsZones?.[0],
     topology.services[0],
   ] as const;
   assert.equal(
-    nameOfService({ ...zone, names: { "*": { service: "orders" } } }, "orders"),
+    nameOfService({ ...shop, names: { "*": { service: "orders" } } }, "orders"),
     "holdfast-check.shop.example",
   );
   const providers = [{ kind: "cloudflare", zoneId: "z", credentialsFile: "/f", edges: [] }] as const;
-  assert.equal(publishedTtlMs({ ...zone, providers }, orders), 60_000);
+  assert.equal(publishedTtlMs({ ...shop, providers }, orders), 60_000);
 });
 
 test("resolvers without a DNS name for the service are refused", () => {
