@@ -33,6 +33,34 @@ test("in mode approve, the time that the players take counts against the RTO", a
   assert.deepEqual(quick.missing, ["leave eu-west/requests", "checks"]);
 });
 
+test("a long discussion counts in full while writes are stopped", async () => {
+  const text = exampleText("two-regions-and-witness.yaml")
+    .replace(/mode: \w+/, "mode: approve")
+    .replace(/rto: \w+/, "rto: 150s");
+  const { writeGapMs, drill } = await played(topologyOf(text), "region", () => ["approve"], {
+    thinkMs: 160_000,
+  });
+  assert.deepEqual([160_000 < writeGapMs, drill.outcome], [true, "missed"]);
+});
+
+test("players may type the commands as they would in a shell", async () => {
+  const topology = topologyOf(threeRegions.replace("mode: auto", "mode: approve"));
+  const { text, events } = await played(topology, "region", () => [
+    "holdfast status",
+    "holdfast approve another-db",
+    "sudo holdfast approve",
+    'holdfast failover orders-db --if-epoch 2 --reason "west is gone" --allow-data-loss',
+  ]);
+  assert.deepEqual(text.match(/^.*(?= is not one of the choices)/gm), ['"holdfast approve another-db"']);
+  assert.equal(events.filter(({ who }) => who === "operator").length, 2);
+});
+
+test("a primary that only restarts needs no checks of a new primary", async () => {
+  const topology = topologyOf(threeRegions.replace("mode: auto", "mode: approve"));
+  const { missing } = await played(topology, "crash", () => []);
+  assert.deepEqual(missing, ["notification"]);
+});
+
 test("the writes that an asynchronous standby lacked are counted, and no plan reviews them", async () => {
   const text = exampleText("two-regions-and-witness.yaml")
     .replace(/ {4}synchronous:\n.*\n.*\n/, "    asynchronous: { rpo: 5s, strict: false }\n")
@@ -42,19 +70,25 @@ test("the writes that an asynchronous standby lacked are counted, and no plan re
   assert.ok(result.missing.includes("lost-writes"));
 });
 
-test("of two regions, the one without a vote serves only after a recovery of the control store", async () => {
-  const layout = exampleText("hosts-and-zones.yaml")
+const twoRegions = topologyOf(
+  exampleText("hosts-and-zones.yaml")
     .replace(/---\n[^-]*name: north[^-]*/, "")
     .replace("10.2.1.5:2379", "10.1.2.5:2379")
     .replace("10.3.1.5:2379", "10.1.3.5:2379")
-    .replace("{ name: east }\nspec:\n", "$&  votes: false\n");
-  const result = await played(topologyOf(layout), "region", function* (exercise) {
-    yield "force";
-    assert.ok(!exercise.isServed());
-    yield "recover";
+    .replace("{ name: east }\nspec:\n", "$&  votes: false\n") + pager,
+);
+
+for (const outage of ["region", "partition"])
+  test(`${outage}: of two regions, the one without a vote pages, and serves only after a recovery of the control store`, async () => {
+    const result = await played(twoRegions, outage, function* (exercise) {
+      assert.deepEqual([0 < exercise.pager.pages.length, exercise.canOrder()], [true, false]);
+      yield "force";
+      assert.ok(!exercise.isServed());
+      yield "recover";
+    });
+    assert.ok(60_000 < (result.chronicle.t1 ?? 0), result.text);
+    assert.ok(result.isServed && result.missing.includes("recover"), result.text);
   });
-  assert.ok(result.isServed && result.missing.includes("recover"), result.text);
-});
 
 test("players who end before the second fault do not avoid it", async () => {
   const { isServed, drill } = await played(topologyOf(threeRegions), "two-regions", () => ["end"]);

@@ -130,7 +130,7 @@ function missingSteps(exercise: Exercise, conduct: Conduct, hasLoss: boolean): r
     hasLoss &&
       !hasManualStep && ["lost-writes", "a step that reviews the lost writes (docs/guide/lost-writes.md)"],
     !dataStore.checks &&
-      exercise.world.lease()?.epoch !== 1 && [
+      exercise.hasMoved && [
         "checks",
         `checks of ${dataStore.name}, which verify the data on a new primary (docs/guide/runbooks.md)`,
       ],
@@ -186,7 +186,7 @@ export function debriefText(report: TabletopReport): string {
     ],
     [
       "Lost",
-      `${lostWrites === 0 ? "no acknowledged write" : `${lostWrites} acknowledged writes, made in ${describeSpan(lostMs)}`} (RPO ${rpo})`,
+      `${lostWrites === 0 ? "no acknowledged write" : `${lostWrites} acknowledged writes, made in ${describeSpan(lostMs)}`}${isServed ? "" : " so far"} (RPO ${rpo})`,
     ],
   ]);
   return [

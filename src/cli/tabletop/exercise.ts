@@ -12,7 +12,7 @@ import { type Micros, millis, seconds } from "../../sim/kernel.ts";
 import type { Site } from "../../sim/world.ts";
 import type { HostFault, Outage } from "./outages.ts";
 import { Pager } from "./pager.ts";
-import type { TabletopWorld } from "./world.ts";
+import { etcdHostsOf, type TabletopWorld } from "./world.ts";
 
 export interface TimelineEvent {
   /** Counted from the fault. */
@@ -28,6 +28,9 @@ const stoppedAfter: Micros = seconds(2);
 const settleSeconds = 15;
 /** Longer than any automatic failover. */
 const playOutMs: SpanMs = 60_000;
+/** While writes succeed, a break must not take minutes to simulate. */
+const thinkingMaxMs: SpanMs = 120_000;
+export const exerciseMaxMs: SpanMs = 3_600_000;
 /** Long enough for an operator to prefer a failover to waiting. */
 export const repairMs: SpanMs = 300_000;
 
@@ -40,8 +43,11 @@ export class Exercise {
   readonly automaticPlans: string[] = [];
   repair: "none" | "ordered" | "done" = "none";
   isStoreRecovered = false;
+  /** Whether another member has been the primary. */
+  hasMoved = false;
   #beganAt: Micros | null = null;
   #epoch = 0;
+  #firstPrimary: string | undefined;
   #isServed = true;
   #requests = 0;
   readonly #faults: FaultInjector;
@@ -72,6 +78,7 @@ export class Exercise {
     this.advance(1000 * settleSeconds);
     this.#beganAt = world.kernel.now;
     this.#epoch = world.lease()?.epoch ?? 0;
+    this.#firstPrimary = world.lease()?.holder;
     this.pager.pages.length = 0;
     world.longestGap = 0;
     for (const one of this.outage.faults)
@@ -120,6 +127,13 @@ export class Exercise {
     return false;
   }
 
+  /** Runs for the time that the players have taken. All of it counts while writes are stopped. */
+  think(ms: SpanMs): void {
+    this.advance(Math.min(thinkingMaxMs, ms));
+    const restMs = Math.min(ms - thinkingMaxMs, exerciseMaxMs - this.elapsedMs());
+    if (!this.isServed()) this.advance(restMs, () => this.isServed());
+  }
+
   /** Whether every fault of the outage has struck, and had time to stop writes. */
   hasUnfolded(): boolean {
     const lastSeconds = Math.max(...this.outage.faults.map(({ afterSeconds = 0 }) => afterSeconds));
@@ -136,6 +150,7 @@ export class Exercise {
     const { phase, epoch = 0, holder = "" } = this.world.lease() ?? {};
     if (phase === "committed" && epoch !== this.#epoch) {
       this.#epoch = epoch;
+      this.hasMoved ||= holder !== this.#firstPrimary;
       this.note("holdfast", `${holder} on ${hostOfMember(this.world.dataStore, holder)} is the primary`);
     }
     if (this.#isServed !== this.isServed()) {
@@ -159,7 +174,10 @@ export class Exercise {
 
   /** Whether an operator's command can be stored. */
   canOrder(): boolean {
-    return this.world.store.hasQuorum() && this.#vantage() !== undefined;
+    const { store, topology, cutOff } = this.world;
+    const members = topology.store.kind === "etcd" && !this.isStoreRecovered ? etcdHostsOf(topology) : [];
+    const isCutOff = members.length < 2 * members.filter((host) => cutOff.has(host)).length;
+    return store.hasQuorum() && !isCutOff && this.#vantage() !== undefined;
   }
 
   /** Submits a request as its command does, and waits for the agents' decision. */

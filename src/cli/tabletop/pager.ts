@@ -64,12 +64,13 @@ export class Pager {
 
   /** Call it twice a second, like the loop of `features/alerts/controller.ts`. */
   tick(): void {
-    const { siteList, network, kernel } = this.#world;
+    const { siteList, network, kernel, cutOff } = this.#world;
     for (const from of siteList.filter(({ agent }) => agent.process.running))
       for (const to of siteList)
         if (network.reaches(from.region, to.region))
           this.#heardAt.set(`${from.region} ${to.region}`, kernel.now);
-    for (const site of siteList) {
+    // A host that is cut off reaches no receiver either.
+    for (const site of siteList.filter(({ region }) => !cutOff.has(region))) {
       const view = this.#viewOf(site);
       if (view?.routing && view.storeSeenMsAgo !== null) this.#notify(site, view);
     }

@@ -6,7 +6,7 @@ import { conditionsOf } from "../../core/review/conditions.ts";
 import type { Paint } from "../output/paint.ts";
 import { statusSummary, statusText } from "../status/status.ts";
 import { type Conduct, clockText } from "./debrief.ts";
-import { type Exercise, repairMs } from "./exercise.ts";
+import { type Exercise, exerciseMaxMs, repairMs } from "./exercise.ts";
 import type { Page } from "./pager.ts";
 import { type Operator, plansFor, runPlan } from "./plans.ts";
 import { recoverStore } from "./store-recovery.ts";
@@ -26,12 +26,9 @@ interface Decision {
   run(): { isDone: boolean; text: string } | undefined | Promise<undefined>;
 }
 
-/** If no page comes by then, a customer or a dashboard does. */
-const noticedWithinMs = 60_000;
+/** If no page comes by then, a customer or a dashboard does. An agent without a majority pages only after a minute. */
+const noticedWithinMs = 75_000;
 const waitMs = 60_000;
-/** A team's discussion, or a break, must not take minutes to simulate. */
-const thinkingMaxMs = 120_000;
-const exerciseMaxMs = 3_600_000;
 /** Health checks need this long to notice a repair. */
 const settleMs = 15_000;
 
@@ -43,7 +40,7 @@ export async function play(exercise: Exercise, terminal: Terminal): Promise<Cond
     print,
     async confirm(question) {
       const reply = await terminal.ask(`${question} [y/n] `);
-      exercise.advance(Math.min(thinkingMaxMs, reply?.tookMs ?? 0));
+      exercise.think(reply?.tookMs ?? 0);
       return /^y/i.test(reply?.line ?? "");
     },
   };
@@ -121,15 +118,26 @@ async function choose(
     print(`\n${paint("bold", "What do you do?")}${showsMenu ? ` Type one of these:${menu}` : words}`);
     const reply = await ask("> ");
     if (reply === null) return null;
-    const word = reply.line.trim().replace(/\s+/g, " ");
+    const normal = (command: string) => essenceOf(command, exercise.world.storeName);
+    const word = normal(reply.line);
     if (word === "end") return null;
-    exercise.advance(Math.min(thinkingMaxMs, reply.tookMs));
-    const decision = decisions.find((one) => word === one.word || word === one.text);
+    exercise.think(reply.tookMs);
+    const decision = decisions.find((one) => word === normal(one.word) || word === normal(one.text));
     if (decision) return decision;
     if (word === "status") showStatus();
-    else if (word !== "help" && word !== "") print(`"${word}" is not one of the choices.`);
+    else if (word !== "help" && word !== "") print(`"${reply.line.trim()}" is not one of the choices.`);
     showsMenu = word !== "status";
   }
+}
+
+/** Removes the parts of a command that do not change the decision. */
+function essenceOf(command: string, dataStore: string): string {
+  return command
+    .replace(/\s--reason[\s=]+("[^"]*"|'[^']*'|\S+)/, "")
+    .trim()
+    .split(/\s+/)
+    .filter((word, index) => !["sudo", "holdfast"].includes(word) && (word !== dataStore || index === 0))
+    .join(" ");
 }
 
 /** Wrong decisions are offered too, and the agents refuse them as they would in production. */
