@@ -117,7 +117,10 @@ export class Installation implements Disposable {
       "all standbys stream",
       ({ primary, members, durable, takeover }) =>
         members.every(({ name, streaming }) => streaming || name === primary?.member) &&
-        members.some(({ name }) => durable.standbys.includes(name)) &&
+        (members.some(({ name }) => durable.standbys.includes(name)) ||
+          // A primary without neighbours has no standby in another zone.
+          (members.filter(({ region }) => region === primary?.region).length === 1 &&
+            0 < (takeover?.lossMaxMs ?? 0))) &&
         takeover !== undefined &&
         takeover.needs !== "repair",
     );
