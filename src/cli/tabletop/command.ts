@@ -1,6 +1,6 @@
 /** `holdfast test practice --topology`: a tabletop exercise in the simulator, which contacts no host. */
 import { randomInt } from "node:crypto";
-import { accessSync, constants, writeFileSync } from "node:fs";
+import { accessSync, constants, statSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { describeNames } from "../../core/model/primitives/describe.ts";
@@ -92,10 +92,17 @@ function dataStoreOf({ dataStores }: Topology, name: string | undefined): DataSt
 
 /** Checked before the exercise, so that its result is not lost. */
 function requireWritable(file: string): void {
-  try {
-    accessSync(dirname(resolve(file)), constants.W_OK);
-  } catch {
+  if (!isWritable(file))
     fail(`cannot write the result to ${file}: name another file with --json`, exit.invalid);
+}
+
+function isWritable(file: string): boolean {
+  try {
+    const existing = statSync(file, { throwIfNoEntry: false });
+    accessSync(existing ? file : dirname(resolve(file)), constants.W_OK);
+    return !existing?.isDirectory();
+  } catch {
+    return false;
   }
 }
 

@@ -47,6 +47,19 @@ test("the command refuses an outage, a data store, a seed or a result file that 
   );
 });
 
+test("the command refuses a directory as its result before the exercise", async () => {
+  using directory = folder();
+  const { code, stdout } = await holdfast([
+    "test",
+    "practice",
+    "--topology",
+    example,
+    "--json",
+    directory.path,
+  ]);
+  assert.deepEqual([code, stdout], [3, ""]);
+});
+
 test("the command refuses a topology in mode observe before it simulates anything", async () => {
   using directory = folder();
   const file = join(directory.path, "holdfast.yaml");
