@@ -95,6 +95,13 @@ test("players who end before the second fault do not avoid it", async () => {
   assert.deepEqual([isServed, drill.outcome], [false, "missed"]);
 });
 
+test("a lasting outage of the whole control store pages once, although writes succeed", async () => {
+  const topology = topologyOf(exampleText("two-regions-and-witness.yaml") + pager);
+  const { exercise, isServed, chronicle } = await played(topology, "control-store", () => []);
+  assert.deepEqual([isServed, exercise.pager.pages.map(({ message }) => message.urgency)], [true, ["page"]]);
+  assert.ok(60_000 < (chronicle.t1 ?? 0));
+});
+
 test("a recovery is refused while the control store has a quorum", async () => {
   const topology = topologyOf(exampleText("two-regions-and-witness.yaml"));
   const { exercise, missing } = await played(topology, "crash", () => ["recover"]);

@@ -118,6 +118,9 @@ export function describePendingRestart(
   return `${process} needs a restart to apply the change to ${fields.join(", ")}: on the host of ${region} run "systemctl restart holdfast-edge"`;
 }
 
+/** No failover is possible without the control store, so its loss pages as late as a missing standby does. */
+const storeLossPagesAfterMs = 60_000;
+
 export function controlPlaneConditions(view: StatusView): readonly Diagnostic[] {
   const { isStoreLost, storeRefusal, unpublished, unsent = [], isMute, region } = view;
   const found: Diagnostic[] = isMute
@@ -137,12 +140,13 @@ export function controlPlaneConditions(view: StatusView): readonly Diagnostic[] 
   );
   const hosts =
     others.length === 0 ? "" : `; if none answers, bring back the hosts of ${describeNames(others)}`;
+  const storeSeverity = (view.storeSeenMsAgo ?? 0) < storeLossPagesAfterMs ? "warning" : "error";
   if (storeRefusal)
     found.push(
       diagnostic(
         "control-store-silent",
         region,
-        "warning",
+        storeSeverity,
         `the control store refuses the agent of ${region}: ${storeRefusal}`,
       ),
     );
@@ -151,7 +155,7 @@ export function controlPlaneConditions(view: StatusView): readonly Diagnostic[] 
       diagnostic(
         "control-store-silent",
         region,
-        "warning",
+        storeSeverity,
         `the control store does not answer the agent of ${region}`,
         `ask the agent of another region whether it is cut off too; if all are, start the members of the store${hosts}${adviceOnLastHost(view)}`,
       ),
