@@ -235,6 +235,18 @@ const rows: readonly (readonly [
     /PostgreSQL 15 to 19 has no setting "xyzzy"/,
     /leave it out, or correct its name/,
   ],
+  ...["logging_collector: 'on'", "log_destination: syslog", "lc_messages: de_DE.UTF-8"].map(
+    (setting): (typeof rows)[number] => [
+      edit(
+        edit(three, "  members:", `  settings: { ${setting} }\n  members:`),
+        "  mode: auto",
+        "  logs: { collector: 'http://127.0.0.1:4318' }\n  mode: auto",
+      ),
+      "warning",
+      /errors do not reach the collector/,
+      /leave the setting out/,
+    ],
+  ),
   [edit(three, "expectStatus: 200", "expectStatus: 100"), "warning", /never has status 100/, /200/],
   [
     edit(edit(three, "mode: auto", "mode: approve"), "mode: manual", "mode: auto"),

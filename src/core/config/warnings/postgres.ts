@@ -9,7 +9,8 @@ const builtin = ["C", "C.UTF-8", "PG_UNICODE_FAST"];
 /** Keywords of GRANT. */
 const reserved = ["public", "none"];
 
-export function postgresWarnings({ DataStore }: Drafts): readonly DraftWarning[] {
+export function postgresWarnings({ DataStore, Topology }: Drafts): readonly DraftWarning[] {
+  const exportsLogs = Topology.some(({ spec }) => spec.logs);
   return DataStore.flatMap((draft) => {
     const found: DraftWarning[] = [
       ...unknownSettings(draft),
@@ -18,6 +19,7 @@ export function postgresWarnings({ DataStore }: Drafts): readonly DraftWarning[]
       ...rulesForClients(draft),
       ...encryptedRules(draft),
       ...rejectedRoles(draft),
+      ...(exportsLogs ? unreadableLog(draft) : []),
     ];
     const { locale, roles } = draft.spec;
     const name = locale?.name;
@@ -64,6 +66,26 @@ function unknownSettings(draft: Draft<"DataStore">): readonly DraftWarning[] {
       },
     ];
   });
+}
+
+/** Values with which the agent finds no errors in PostgreSQL's standard error. */
+const hidesErrors = new Map([
+  ["logging_collector", /^(on|true|yes|1)$/i],
+  ["log_destination", /^(?!.*stderr)/i],
+  ["lc_messages", /^(?!C\b|POSIX|en[_.-]|en$)./i],
+]);
+
+function unreadableLog(draft: Draft<"DataStore">): readonly DraftWarning[] {
+  return Object.entries(draft.spec.settings ?? {})
+    .filter(([name, value]) => hidesErrors.get(name.toLowerCase())?.test(String(value)))
+    .map(([name]) => ({
+      severity: "warning",
+      cause: `log ${name}`,
+      draft,
+      path: ["spec", "settings", name],
+      message: `with this ${name}, PostgreSQL's errors do not reach the collector of logs`,
+      hint: "leave the setting out, or send PostgreSQL's own log to the collector yourself",
+    }));
 }
 
 /** Extensions whose library, of the same name, works only if PostgreSQL loads it when it starts. */
