@@ -42,7 +42,7 @@ export async function createNotesTable(world: World): Promise<void> {
   await session.query("create table notes (key text primary key)");
 }
 
-export interface NoteResponse {
+interface NoteResponse {
   readonly isFound: boolean;
   readonly isFromStandby: boolean;
   /** The region that served it, or null behind HAProxy. */
