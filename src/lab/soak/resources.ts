@@ -63,7 +63,7 @@ function* readProcesses({ world }: Lab): Iterable<Reading> {
   }
 }
 
-function residentBytes(pid: number): number {
+export function residentBytes(pid: number): number {
   return 1024 * Number(/^VmRSS:\s+(\d+) kB/m.exec(textIn(`/proc/${pid}/status`))?.[1] ?? 0);
 }
 
