@@ -101,20 +101,20 @@ const signedTrust = z.object({ trust: z.string(), keyId: z.string(), signature: 
 
 const drainRequest = z.object({ member: z.string(), waitMs: z.number().min(0).max(60_000) });
 
-const prepareRequest = z.object({
+const nextPrimary = z.object({
   member: z.string(),
-  next: z.object({
-    member: z.string(),
-    region: z.string(),
-    gate: z.object({ host: z.string(), port: z.number() }),
-  }),
+  region: z.string(),
+  gate: z.object({ host: z.string(), port: z.number() }),
 });
+
+const prepareRequest = z.object({ member: z.string(), next: nextPrimary });
 
 const rolesRequest = z.object({
   dataStore: z.string(),
   storedKeys: z.record(z.string(), z.string()),
   serverKeys: z.record(z.string(), z.string()).default({}),
   isSynchronous: z.boolean().default(false),
+  successor: nextPrimary.extend({ replaces: z.number() }).optional(),
 });
 
 const faultSchema = z.object({

@@ -3,9 +3,10 @@
 import type { AgentEventBody } from "../../core/machine/event.ts";
 import { syncOverdueMs } from "../../core/model/database/storage.ts";
 import { ownCertificates } from "../../core/model/formats.ts";
-import type { MemberName } from "../../core/model/id.ts";
+import type { MemberName, StoreName } from "../../core/model/id.ts";
 import type { MemberInspection } from "../../core/model/inspection.ts";
 import { type LeaseRecord, recordKeys } from "../../core/model/record.ts";
+import type { LikelySuccessor } from "../../core/model/session.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { type VersionInfo, version } from "../../core/model/version.ts";
 import type { Loop, Runtime } from "../../runtime/runtime.ts";
@@ -98,15 +99,22 @@ export function createChangeFilter(): (event: AgentEventBody) => boolean {
 /** A new cluster's roles are still being created. */
 const rolesSoonMs = 1000;
 
-/** Sends the region's data planes the roles with which they can log in for SQL clients. A standby has them too. */
+/** The logins at a successor must be complete when the shortest lease has expired. */
+const successorEveryMs = 500;
+
+/**
+ * Sends the region's data planes the roles with which they can log in for SQL clients. A standby has them too. A change of
+ * `successorOf` is sent at once (PRELOGIN-4).
+ */
 export function rolesRound(
   { planes, members }: AgentParts,
   { dataStores }: Topology,
   everyMs: number,
   runtime: Runtime,
-): Loop {
+  successorOf: (store: StoreName) => LikelySuccessor | undefined = () => undefined,
+): void {
   let areKnown = false;
-  return runtime.every(
+  const loop = runtime.every(
     "sending SQL roles to the edges",
     () => (areKnown ? everyMs : rolesSoonMs),
     async () => {
@@ -118,10 +126,17 @@ export function rolesRound(
         if (keys === undefined || runtime.signal.aborted) continue;
         // With active-active replication, another region may not have the latest rows.
         const isSynchronous = store.replication === "synchronous" && !store.shared;
-        await planes.sendRoleKeys(store.name, { ...keys, isSynchronous }, runtime.signal);
+        const successor = isSynchronous ? successorOf(store.name) : undefined;
+        await planes.sendRoleKeys(store.name, { ...keys, isSynchronous, successor }, runtime.signal);
       }
     },
   );
+  let successors = "";
+  runtime.every("watching for late renewals", successorEveryMs, () => {
+    const before = successors;
+    successors = dataStores.flatMap(({ name }) => successorOf(name)?.member ?? []).join();
+    if (successors !== before) loop.wake();
+  });
 }
 
 /** Corrects the data planes, and reads the versions of planes and fencers. */

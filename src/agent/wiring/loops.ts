@@ -1,6 +1,7 @@
 /** Starts the loops that watch members, services, edges and other agents. */
 
 import type { AgentEventBody } from "../../core/machine/event.ts";
+import { successorToPrepare } from "../../core/machine/preparation/successor.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import { inspectEveryMs } from "../../core/model/profile.ts";
@@ -94,7 +95,11 @@ export function startNetworkLoops(
     ),
   );
   startReachability(runtime, controller, parts);
-  rolesRound(parts, topology, rolesEveryMs, runtime);
+  rolesRound(parts, topology, rolesEveryMs, runtime, (name) => {
+    const state = controller.state();
+    const current = state.dataStores[name];
+    return current && successorToPrepare(state, parts.clock.now(), current);
+  });
   startPositionReads(parts, topology, runtime);
   if (fallbacks.size > 0 || topology.edges.some(({ tcpReads }) => tcpReads !== undefined))
     loops.set(

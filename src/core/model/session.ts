@@ -1,5 +1,5 @@
 /** SQL sessions as gates report them. PostgreSQL itself sees only the gate's address for every client. */
-import type { MemberName, RegionName } from "./id.ts";
+import type { Epoch, MemberName, RegionName } from "./id.ts";
 import type { SpanMs } from "./time.ts";
 import type { Address } from "./topology.ts";
 
@@ -71,6 +71,11 @@ export interface NextPrimary {
   readonly gate: Address;
 }
 
+/** The member that will probably replace the primary of the epoch `replaces`, whose lease is no longer renewed (PRELOGIN-4). */
+export interface LikelySuccessor extends NextPrimary {
+  readonly replaces: Epoch;
+}
+
 export interface RoleKeys {
   /** Each role's SCRAM StoredKey (RFC 5802), in base64. */
   readonly storedKeys: Readonly<Record<string, string>>;
@@ -82,4 +87,6 @@ export interface RoleKeys {
 export interface SessionMoveSettings extends RoleKeys {
   /** Whether acknowledged writes survive a failover, so that sessions may continue across it. */
   readonly isSynchronous: boolean;
+  /** Edges before 0.7.0 ignore it. */
+  readonly successor?: LikelySuccessor | undefined;
 }

@@ -47,6 +47,7 @@ export class FailoverWorld implements AsyncDisposable {
   #postgres = "";
   #ports: readonly number[] = [];
   #gate!: EdgeGate;
+  #roles = {};
   #epoch = 1;
   #generation = 0;
   #history: StoreHistory = { intactSince: 0 };
@@ -231,8 +232,22 @@ export class FailoverWorld implements AsyncDisposable {
     const [storedKeys, serverKeys] = [0, 1].map((at) =>
       Object.fromEntries(rows.map(({ rolname, keys }) => [rolname, keys.split(":")[at]])),
     );
-    const terms = { dataStore: "orders-db", storedKeys, serverKeys, isSynchronous: true };
-    assert.equal((await this.edge.post("/v1/roles", terms)).status, 200);
+    this.#roles = { dataStore: "orders-db", storedKeys, serverKeys, isSynchronous: true };
+    await this.expectFailover(false);
+  }
+
+  /** Names the standby as the likely successor, or withdraws that. */
+  async expectFailover(isExpected = true): Promise<void> {
+    const successor = isExpected ? { ...this.#writerOf(this.#epoch + 1), replaces: this.#epoch } : undefined;
+    assert.equal((await this.edge.post("/v1/roles", { ...this.#roles, successor })).status, 200);
+  }
+
+  /** The process IDs of the clients' sessions at the standby. */
+  async sessionsAtStandby(): Promise<readonly number[]> {
+    const standby = await this.#observe(this.#epoch + 1);
+    const { rows } = await standby.query("select pid from pg_stat_activity where usename = 'app'");
+    await standby.end();
+    return rows.map(({ pid }) => pid);
   }
 
   async #open(): Promise<void> {

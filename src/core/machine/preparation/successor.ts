@@ -7,9 +7,11 @@
  * LEADER-3. A renewal takes two round trips to a remote leader, so a host that is too far from the primary is passed over.
  */
 import { successorsOf } from "../../decide/successors.ts";
+import { effectiveProfile } from "../../lease/lease.ts";
 import { hostOf } from "../../model/hosts.ts";
 import type { HostName } from "../../model/id.ts";
 import type { MemberReport } from "../../model/record.ts";
+import type { LikelySuccessor } from "../../model/session.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import { type Member, regionOf } from "../../model/topology.ts";
 import { votingHosts } from "../../model/voters.ts";
@@ -31,6 +33,24 @@ export function likelySuccessors(
   }
   const facts = { ...rankingFacts(state, dataStore, lease.record, reports), regions: state.topology.regions };
   return successorsOf(facts).map(({ member }) => member);
+}
+
+/** Where edges should log in (PRELOGIN-4), from when a third of a lease has passed without a renewal until the next commit. */
+export function successorToPrepare(
+  state: AgentState,
+  at: InstantMs,
+  current: DataStoreState,
+): LikelySuccessor | undefined {
+  const { lease, member, dataStore, lastRenewalSeenAt } = current;
+  const { primary, phase, holder, handover } = lease?.record ?? {};
+  if (!primary || primary.member === member || handover || phase === "released") return undefined;
+  if (at < lastRenewalSeenAt + effectiveProfile(lease?.record, state.topology.profile).leaseMs / 3)
+    return undefined;
+  const next =
+    phase === "claimed"
+      ? dataStore.members.find(({ name }) => name === holder)
+      : likelySuccessors(state, at, current)[0];
+  return next && { member: next.name, region: next.region, gate: next.gate, replaces: primary.epoch };
 }
 
 /** A transfer delays writes, so it waits until clients have returned after a change of primary. */

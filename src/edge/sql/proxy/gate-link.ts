@@ -9,7 +9,7 @@
  */
 import type { Socket } from "node:net";
 import { TLSSocket } from "node:tls";
-import type { RegionName } from "../../../core/model/id.ts";
+import type { Epoch, RegionName } from "../../../core/model/id.ts";
 import type { StoreRoute } from "../../../core/model/routing.ts";
 import type { NextPrimary } from "../../../core/model/session.ts";
 import type { Address } from "../../../core/model/topology.ts";
@@ -22,7 +22,7 @@ import { keepAliveMs } from "../protocol/tcp-retries.ts";
 import { closeGracefully, isResponse } from "../session-end.ts";
 import type { Attempt, GateTarget, LinkPhase, RetryLoop } from "./link-phase.ts";
 import type { Replica } from "./read-routing.ts";
-import { isPrimaryOf, type SessionListener } from "./session-listener.ts";
+import { type ExpectedPrimary, isPrimaryOf, type SessionListener } from "./session-listener.ts";
 
 const connectTimeoutMs = 500;
 /** A new routing table ends the backoff. This limit is for a primary that returns without one. */
@@ -106,7 +106,6 @@ export class GateLink {
   connect(move: SessionMove | null, excludedReplica: Replica | null): void {
     // During read-only service there is no other member, so a session returns to a standby that has restarted.
     const retryLoop = this.#beginRetryLoop(move, excludedReplica?.isFallback ? null : excludedReplica);
-    this.#closePrePromotionLogin();
     this.#attempt(retryLoop);
   }
 
@@ -124,20 +123,36 @@ export class GateLink {
     const pendingLogin = this.#prePromotionLogin;
     // An edge whose table does not show the switchover would not learn of its cancellation either.
     if (!pendingLogin?.hasStarted || !this.#listener.route?.changing) {
-      this.#closePrePromotionLogin();
+      this.closePrePromotionLogin();
       return this.#attempt(retryLoop);
     }
-    this.#prePromotionLogin = null;
     const expected = { ...pendingLogin.nextPrimary, epoch: this.#listener.route.epoch + 1 };
-    const { gate, region, epoch } = expected;
-    const target = { socket: pendingLogin.upstream, gate, region, replica: null, expected, epoch };
-    this.#setPhase({ kind: "starting", retryLoop, target });
-    move.beginWithPrePromotionLogin(pendingLogin);
+    this.#useLogin(pendingLogin, retryLoop, expected, expected.epoch);
   }
 
-  /** PRELOGIN-1. Logs in at the target of a switchover while that is still a standby. */
+  /** Makes the pre-promotion login the current attempt. `expected` is null if its member is already primary. */
+  #useLogin(
+    login: PrePromotionLogin,
+    retryLoop: RetryLoop,
+    expected: ExpectedPrimary | null,
+    epoch: Epoch,
+  ): void {
+    const {
+      upstream: socket,
+      nextPrimary: { gate, region },
+    } = login;
+    this.#prePromotionLogin = null;
+    const target = { socket, gate, region, replica: null, expected, epoch };
+    const timer = expected
+      ? undefined
+      : setTimeout(() => this.#connectionLost(socket), prePromotionLoginTimeoutMs);
+    this.#setPhase({ kind: "starting", retryLoop, target, ...(timer && { timer }) });
+    retryLoop.move?.beginWithPrePromotionLogin(login);
+  }
+
+  /** PRELOGIN-1. Logs in at the next primary while that is still a standby. */
   logInBeforePromotion(next: NextPrimary, login: Login, startup: Buffer): void {
-    this.#closePrePromotionLogin();
+    this.closePrePromotionLogin();
     const socket = this.#dial(next.gate, next.region, () => pendingLogin.begin(startup));
     const pendingLogin = new PrePromotionLogin(next, socket, login);
     this.#prePromotionLogin = pendingLogin;
@@ -158,6 +173,7 @@ export class GateLink {
   primaryChanged(route: StoreRoute | null): GateTarget | null {
     const phase = this.#phase;
     const { target } = this;
+    if (route?.writer?.member !== this.#prePromotionLogin?.nextPrimary.member) this.closePrePromotionLogin();
     // A replica's gate closes its sessions itself before a promotion.
     if (target !== null && target.replica !== null) return null;
     this.#previousGate = null;
@@ -181,13 +197,13 @@ export class GateLink {
   }
 
   switchoverCancelled(): void {
-    this.#closePrePromotionLogin();
+    this.closePrePromotionLogin();
     if (this.#retryLoop !== null && this.target?.expected !== null) this.#restart(this.#retryLoop);
   }
 
   close(): void {
     this.#setPhase({ kind: "closed" });
-    this.#closePrePromotionLogin();
+    this.closePrePromotionLogin();
     if (this.#previousGate !== null) reset(this.#previousGate);
   }
 
@@ -205,13 +221,14 @@ export class GateLink {
       this.receive(socket, chunk);
     } else if (socket === this.#previousGate && isResponse(chunk)) this.#owner.destroy();
     else if (socket === this.#prePromotionLogin?.upstream && !this.#prePromotionLogin.receive(chunk))
-      this.#closePrePromotionLogin();
+      this.closePrePromotionLogin();
   }
 
   /** Releases the timers and the socket that the next phase does not keep. */
   #setPhase(next: LinkPhase, close: (socket: Socket) => void = reset): void {
     const last = this.#phase;
     this.#phase = next;
+    if (next.kind === "established") this.closePrePromotionLogin();
     if ("timer" in last) clearTimeout(last.timer);
     if ("retryLoop" in last && last.retryLoop !== this.#retryLoop) clearTimeout(last.retryLoop.timer);
     if ("target" in last && last.target !== this.target) close(last.target.socket);
@@ -242,6 +259,12 @@ export class GateLink {
     const replica = this.#chooseReplica(retryLoop);
     const gate = replica?.gate ?? expected?.gate ?? route?.writer?.gate;
     if (!gate) return this.#backOff(retryLoop);
+    const epoch = (expected ?? route)?.epoch ?? 0;
+    // PRELOGIN-4
+    const login = this.#prePromotionLogin;
+    const isAtPrimary = replica === null && login?.nextPrimary.member === (expected ?? route?.writer)?.member;
+    if (login?.hasStarted && isAtPrimary && retryLoop.move !== null)
+      return this.#useLogin(login, retryLoop, expected, epoch);
     // An expected primary is always in the edge's own region.
     const primaryRegion = expected ? config.region : (route?.writer?.region ?? config.region);
     const region = replica?.region ?? primaryRegion;
@@ -250,7 +273,6 @@ export class GateLink {
       this.#setPhase({ kind: "starting", retryLoop, target });
       this.#owner.sendStartup(socket, retryLoop.move);
     });
-    const epoch = (expected ?? route)?.epoch ?? 0;
     const target: GateTarget = { socket, gate, region, replica, expected, epoch };
     // A TLS handshake takes another round trip, and some CPU time.
     const withinMs =
@@ -300,7 +322,7 @@ export class GateLink {
   }
 
   /** An unused pre-promotion login would occupy a connection of the next primary for as long as the client stays. */
-  #closePrePromotionLogin(): void {
+  closePrePromotionLogin(): void {
     const pendingLogin = this.#prePromotionLogin;
     this.#prePromotionLogin = null;
     if (pendingLogin !== null) reset(pendingLogin.upstream);
@@ -333,7 +355,7 @@ export class GateLink {
   }
 
   #connectionLost(socket: Socket, isGraceful = false): void {
-    if (socket === this.#prePromotionLogin?.upstream) this.#closePrePromotionLogin();
+    if (socket === this.#prePromotionLogin?.upstream) this.closePrePromotionLogin();
     const phase = this.#phase;
     if (!("target" in phase) || socket !== phase.target.socket) return;
     if (phase.kind === "established") return this.#owner.gateLost(phase.target, isGraceful);

@@ -15,6 +15,7 @@ import type { JournalBudget } from "../continuity/transaction.ts";
 import type { GateDialer } from "../gate-dialer.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import type { Replica, ReplicaRouter } from "./read-routing.ts";
+import type { SuccessorLogins } from "./successor-logins.ts";
 
 /** A member that is being promoted, and that no routing table names as primary yet. */
 export interface ExpectedPrimary {
@@ -61,6 +62,7 @@ export interface SessionListener<Session> {
   readonly journalBudget: JournalBudget;
   readonly crashes: CrashEvidence;
   readonly logins: SqlLogins;
+  readonly successorLogins: SuccessorLogins;
   /** Shared by the sessions of a role and database that have logged in. */
   sequenceUseOf(role: string, database: string): SequenceUse;
   databaseOf(name: string): SharedDatabase;

@@ -30,6 +30,8 @@ export interface MovableSession {
   readonly origin: ClientOrigin;
   readonly continuity: ContinuityLink | null;
   readonly isRecovering: boolean;
+  readonly isIdle: boolean;
+  readonly isReplication: boolean;
 }
 
 export class SessionMover {
@@ -51,6 +53,10 @@ export class SessionMover {
     this.#listener = listener;
     this.#link = link;
     this.#recorder = recorder;
+    listener.successorLogins.register(session, (next) => {
+      if (next === null) link.closePrePromotionLogin();
+      else this.#logInBeforePromotion(next);
+    });
   }
 
   /** SESSIONMOVE-3. Whether writes were lost since the session left its last gate, as in a restore. */
@@ -95,7 +101,7 @@ export class SessionMover {
   /** PRELOGIN-1. A read-only client gets no pre-promotion login, because it may continue at a replica. */
   #logInBeforePromotion(next: NextPrimary): void {
     const credentials = this.#recorder.loginCredentials(this.#session.startup, this.#storedKeyOf);
-    if (credentials === null || this.#listener.replicaRouter !== null) return;
+    if (credentials === null || this.#listener.replicaRouter !== null || this.#session.isReplication) return;
     const startup = withOrigin(this.#session.startup, this.#session.origin, {
       clientCancelKey: credentials.login.key,
     });

@@ -35,6 +35,7 @@ import {
   type SessionListener,
   type SharedDatabase,
 } from "./session-listener.ts";
+import { SuccessorLogins } from "./successor-logins.ts";
 import { TcpSession } from "./tcp-session.ts";
 
 export const tcpSessionsMax = 10_000;
@@ -74,6 +75,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
   readonly #onSessionLost: () => void;
   readonly #server: Server;
   readonly #sessions = new Set<TcpSession>();
+  readonly successorLogins = new SuccessorLogins(this.#sessions);
   readonly #heartbeat: EdgeHeartbeat;
   readonly #deadConnections: DeadConnections;
   readonly #metrics: Metrics;
@@ -161,6 +163,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
       return;
     }
     this.#expected = null;
+    this.successorLogins.stop();
     // After a planned change on the same member, the gate has closed the old epoch's sessions and reopened, so current sessions may
     // stay.
     const isInPlace =
@@ -200,8 +203,8 @@ export class TcpProxy implements SessionListener<TcpSession> {
     this.#server.close();
   }
 
-  /** Replaces the SCRAM keys of the data store's roles, and its replication mode. */
-  setRoleKeys({ storedKeys, serverKeys = {}, isSynchronous }: SessionMoveSettings): void {
+  /** Replaces the SCRAM keys of the data store's roles, its replication mode and its likely successor. */
+  setRoleKeys({ storedKeys, serverKeys = {}, isSynchronous, successor }: SessionMoveSettings): void {
     this.isSynchronous = isSynchronous;
     // Role names in startup packets are decoded as latin1.
     const bytesOf = (role: string) => Buffer.from(role).toString("latin1");
@@ -211,6 +214,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
     this.#serverKeys = new Map(
       Object.entries(serverKeys).map(([role, key]) => [bytesOf(role), Buffer.from(key, "base64")]),
     );
+    this.successorLogins.expect(successor, this.#route?.epoch);
   }
 
   sessionToCancel(request: Buffer): TcpSession | null {
@@ -296,6 +300,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
 
   close(): Promise<void> {
     this.#unsubscribe();
+    this.successorLogins.stop();
     return new Promise((resolve) => {
       if (this.#server.listening) this.#server.close(() => resolve());
       else resolve();

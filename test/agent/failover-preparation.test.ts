@@ -1,9 +1,9 @@
-/** Where agents put etcd's leader, and how often. */
+/** What agents prepare for a failover: the place of etcd's leader, and logins at the likely successor. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemClock } from "../../src/adapters/system/clock.ts";
 import { watchStoreLeader } from "../../src/agent/checks/store-leader.ts";
-import { placeStoreLeader } from "../../src/core/machine/preparation/successor.ts";
+import { placeStoreLeader, successorToPrepare } from "../../src/core/machine/preparation/successor.ts";
 import type { AgentState } from "../../src/core/machine/state.ts";
 import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
 import type { Store } from "../../src/ports/store.ts";
@@ -83,4 +83,18 @@ test("an agent takes a leader that keeps leaving ever more rarely, but soon afte
   state = stateOf({ lease: { epoch: committedLease.epoch + 1 } });
   await runUntil(2010);
   assert.deepEqual(transfersAt.slice(3), [2003]);
+});
+
+test("PRELOGIN-4: a successor is named once a third of the lease has passed, and then the member that claimed it", () => {
+  const successorAfter = (ms: number, lease: Partial<LeaseRecord> = {}) => {
+    const state = stateOf({ lease });
+    const current = state.dataStores[storeName];
+    assert.ok(current);
+    const successor = successorToPrepare(state, current.lastRenewalSeenAt + ms, current);
+    return successor && [successor.member, successor.replaces];
+  };
+  assert.equal(successorAfter(1600), undefined);
+  assert.deepEqual(successorAfter(1700), ["pg-central", committedLease.epoch]);
+  const claim = { phase: "claimed", holder: "pg-east", epoch: committedLease.epoch + 1 } as const;
+  assert.deepEqual(successorAfter(1700, claim), ["pg-east", committedLease.epoch]);
 });

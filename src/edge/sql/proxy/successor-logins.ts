@@ -1,0 +1,58 @@
+/**
+ * PRELOGIN-4. While a lease is about to expire, a listener logs its clients in at the likely successor, as before a switchover. That saves
+ *   each of them four to six round trips after the failover. A session uses the login only if that member becomes primary.
+ */
+import type { Epoch } from "../../../core/model/id.ts";
+import type { LikelySuccessor, NextPrimary } from "../../../core/model/session.ts";
+import type { SpanMs } from "../../../core/model/time.ts";
+
+/** A login takes 15 ms of a core on the host that is about to be promoted. */
+const loginEveryMs: SpanMs = 30;
+
+interface Session {
+  readonly isIdle: boolean;
+}
+
+/** Logs a session in at the next primary. Null closes that login. */
+type Prepare = (next: NextPrimary | null) => void;
+
+export class SuccessorLogins {
+  readonly #sessions: ReadonlySet<Session>;
+  readonly #prepare = new WeakMap<Session, Prepare>();
+  #successor: LikelySuccessor | undefined;
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(sessions: ReadonlySet<Session>) {
+    this.#sessions = sessions;
+  }
+
+  register(session: Session, prepare: Prepare): void {
+    this.#prepare.set(session, prepare);
+  }
+
+  /** `successor` is undefined while the lease is renewed. `epoch` is that of the routing table. */
+  expect(successor: LikelySuccessor | undefined, epoch: Epoch | undefined): void {
+    const before = this.#successor;
+    if (successor && successor.replaces !== epoch) return;
+    if (before?.member === successor?.member) return;
+    this.stop();
+    if (before) for (const session of this.#sessions) this.#prepare.get(session)?.(null);
+    this.#successor = successor;
+    if (!successor) return;
+    // Clients that wait for a response go first.
+    const waiting = [...this.#sessions].sort((a, b) => Number(b.isIdle) - Number(a.isIdle));
+    const logInNext = () => {
+      const session = waiting.pop();
+      if (!session) return;
+      if (this.#sessions.has(session)) this.#prepare.get(session)?.(successor);
+      this.#timer = setTimeout(logInNext, loginEveryMs).unref();
+    };
+    logInNext();
+  }
+
+  /** Begins no more logins. Each session uses or closes its own. */
+  stop(): void {
+    clearTimeout(this.#timer);
+    this.#successor = undefined;
+  }
+}
