@@ -1,12 +1,10 @@
-/** Keeps an idle, authenticated connection to each member that may be promoted next and is far enough away to benefit. */
+/** Keeps an idle, authenticated connection to each member that may be promoted next. */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Epoch, MemberName } from "../../../core/model/id.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Member } from "../../../core/model/topology.ts";
 import type { Upstream } from "../../../ports/database.ts";
 
-/** The minimum round-trip time for a warm connection. To a nearer member, a WAL receiver connects faster than an agent decides. */
-const roundTripMinMs: SpanMs = 10;
 /**
  * Pause after a lost connection, doubled each time up to the maximum; and the pause before the distance of a near member is
  * measured again.
@@ -27,12 +25,15 @@ type Open<Connection> = (member: Member, epoch: Epoch, signal: AbortSignal) => P
 
 export class WarmConnections<Connection extends WarmConnection> {
   readonly #open: Open<Connection>;
+  readonly #roundTripMinMs: SpanMs;
   #epoch: Epoch = 0;
   #names = "";
   #stopping = new AbortController();
   readonly #ready = new Map<MemberName, Connection>();
 
-  constructor(open: Open<Connection>) {
+  /** A member that is nearer than `roundTripMinMs` gets no connection. */
+  constructor(roundTripMinMs: SpanMs, open: Open<Connection>) {
+    this.#roundTripMinMs = roundTripMinMs;
     this.#open = open;
   }
 
@@ -53,7 +54,7 @@ export class WarmConnections<Connection extends WarmConnection> {
     while (!signal.aborted) {
       try {
         const connection = await this.#open(member, epoch, signal);
-        const hasHighLatency = roundTripMinMs <= (await connection.roundTrip());
+        const hasHighLatency = this.#roundTripMinMs <= (await connection.roundTrip());
         if (hasHighLatency && !signal.aborted) {
           this.#ready.set(member.name, connection);
           waitMs = retryMs;

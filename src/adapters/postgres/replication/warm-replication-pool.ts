@@ -1,6 +1,7 @@
 /** A standby's warm replication connections, and the WAL that they fetch before it may follow. */
 import { join } from "node:path";
 import type { Epoch, MemberName } from "../../../core/model/id.ts";
+import type { SpanMs } from "../../../core/model/time.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { readReplayedLsn } from "../server/checks/standby-status.ts";
 import type { Server } from "../server/server.ts";
@@ -10,11 +11,13 @@ import { readSegment, segmentSize } from "./wal-files.ts";
 import { WarmConnections } from "./warm-connections.ts";
 import { WarmReplication } from "./warm-replication.ts";
 
+/** The minimum round-trip time for a warm connection. To a nearer member, a WAL receiver connects faster than an agent decides. */
+const roundTripMinMs: SpanMs = 10;
 const connectTimeoutMs = 3000;
 
 export class WarmReplicationPool {
   readonly #server: Server;
-  readonly #connections = new WarmConnections((member, epoch, signal) => {
+  readonly #connections = new WarmConnections(roundTripMinMs, (member, epoch, signal) => {
     const { context, files } = this.#server;
     // Read the password and certificates for each attempt, because they may be rotated.
     const target = {

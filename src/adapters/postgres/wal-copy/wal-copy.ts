@@ -80,7 +80,8 @@ class WalCopyDatabase implements Database {
   readonly #operations = new Operations(async () => undefined);
   readonly #space: DiskSpace;
   readonly #retained: RetainedData;
-  readonly #warm = new WarmConnections(({ address }, epoch, signal) =>
+  /** At any distance, because a comparison of histories also needs two logins. */
+  readonly #warm = new WarmConnections(0, ({ address }, epoch, signal) =>
     WarmUpstream.open(this.#targetOf(address, epoch), signal),
   );
   #state: PersistentState;

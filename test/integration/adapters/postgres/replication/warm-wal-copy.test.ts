@@ -1,4 +1,4 @@
-/** A WAL copy that is far from the next primary follows it on a connection that it has opened in advance. */
+/** A WAL copy follows the next primary on a connection that it has opened in advance. */
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -24,13 +24,17 @@ const cases = [
 ] as const;
 
 for (const [title, kind, expected] of cases)
-  test(`WALCOPY-5: a distant WAL copy that ${title}`, { timeout: 120_000 }, async () => {
+  test(`WALCOPY-5: a WAL copy that ${title}`, { timeout: 120_000 }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"], walCopy);
     const [a, b] = (await lab.cluster(1)) as readonly [Database, Database];
     let isIdentified = false;
-    await using link = await startRelay(lab.member("pg-b").address.port, 20, (bytes) => {
-      isIdentified ||= bytes.includes("xlogpos");
-    });
+    await using link = await startRelay(
+      lab.member("pg-b").address.port,
+      kind === "level" ? 0 : 20,
+      (bytes) => {
+        isIdentified ||= bytes.includes("xlogpos");
+      },
+    );
     const address = { host: "127.0.0.1", port: link.port };
     const folder = join(lab.root, "wal");
     const copy = await openWalCopy({
