@@ -184,6 +184,11 @@ export class SharedStore {
 
   // ---------------------------------------------------------------- the store itself
 
+  /** The number of changes that are kept for watches. */
+  get logLength(): number {
+    return this.#log.length;
+  }
+
   hasQuorum(): boolean {
     return this.kind === "embedded" ? !this.down : !this.down && this.#canLead(this.leader);
   }

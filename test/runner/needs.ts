@@ -1,9 +1,10 @@
 /** Declares what test files need of the machine. Each entry is the start of a path below test/. Other files are light jobs. */
 
-/** They assert 50 ms on a real clock, run a Kubernetes node, or boot systemd. */
+/** They assert times on a real clock, run a Kubernetes node, or boot systemd. */
 const wholeMachine = [
   "integration/fencer/fencer.",
   "integration/fencer/postgres.",
+  "full/lab/aged.",
   "full/kubernetes/kubelet.",
   "full/lifecycle/lifecycle.",
 ];

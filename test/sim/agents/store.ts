@@ -21,11 +21,19 @@ export interface Life {
   deliver(act: () => void): void;
 }
 
+const longestWait = millis(300_000);
+
 export function simulatedClock(kernel: Kernel, host: Host, life: Life): Clock {
   const after: Clock["after"] = (ms, act) => {
     let isCancelled = false;
     const at = host.whenMonotonic(host.monotonicMs() + Math.max(1, ms));
-    kernel.at(at, () => isCancelled || life.deliver(() => isCancelled || act()));
+    const wait = () => {
+      if (isCancelled || !life.isAlive()) return;
+      // In steps, because a daily timer would keep a killed process in memory.
+      if (kernel.now + longestWait < at) kernel.after(longestWait, wait);
+      else kernel.at(at, () => isCancelled || life.deliver(() => isCancelled || act()));
+    };
+    wait();
     return () => {
       isCancelled = true;
     };
@@ -37,11 +45,24 @@ export function simulatedClock(kernel: Kernel, host: Host, life: Life): Clock {
     wall: () => Math.floor(host.wallMs()),
     after,
     timeout(ms, ...others) {
-      const timer = new AbortController();
-      after(ms, () => timer.abort(reason));
-      return others.length === 0 ? timer.signal : AbortSignal.any([...others, timer.signal]);
+      const { signal, abort } = following(others);
+      after(ms, () => abort(reason));
+      return signal;
     },
   };
+}
+
+/** Not `AbortSignal.any`: Node keeps such a signal while it has a listener, and with it a whole process that was killed. */
+function following(sources: readonly AbortSignal[]) {
+  const controller = new AbortController();
+  const onAbort = () => abort(sources.find(({ aborted }) => aborted)?.reason);
+  const abort = (reason: unknown) => {
+    for (const source of sources) source.removeEventListener("abort", onAbort);
+    controller.abort(reason);
+  };
+  for (const source of sources) source.addEventListener("abort", onAbort);
+  if (sources.some(({ aborted }) => aborted)) onAbort();
+  return { signal: controller.signal, abort };
 }
 
 /** The simulated store holds objects, which its oracle reads. */
@@ -130,7 +151,7 @@ export function simulatedStore({ kernel, shared, region, life, onWrite, compacte
       return outcome ?? { kind: "unknown", because: "no response in time (perhaps written)" };
     },
     async *watch(prefix, from, given) {
-      const signal = AbortSignal.any([given, closing.signal]);
+      const { signal } = following([given, closing.signal]);
       const queue: WatchEvent[] = [];
       let revision = from;
       if (from === 0 || from < (compacted?.() ?? 0)) {

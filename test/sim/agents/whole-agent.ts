@@ -2,7 +2,8 @@
 
 import { type Agent as RunningAgent, startAgent } from "../../../src/agent/agent.ts";
 import type { AgentParts } from "../../../src/agent/parts.ts";
-import type { AgentEventBody } from "../../../src/core/machine/event.ts";
+import type { AgentEvent, AgentEventBody } from "../../../src/core/machine/event.ts";
+import type { AgentState } from "../../../src/core/machine/state.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { type Rollout, startRollout } from "../../../src/features/rollout/controller.ts";
 import type { ActiveTopology } from "../../../src/features/rollout/record.ts";
@@ -10,6 +11,7 @@ import type { Clock } from "../../../src/ports/clock.ts";
 import type { Database } from "../../../src/ports/database.ts";
 import type { MemberWal } from "../../../src/ports/member-wal.ts";
 import type { RecordSigner } from "../../../src/ports/secrets.ts";
+import type { Store, StoredRecord } from "../../../src/ports/store.ts";
 import type { Log } from "../../../src/runtime/log.ts";
 import { createRuntime } from "../../../src/runtime/runtime.ts";
 import { Agent, type AgentOptions } from "../../../src/sim/agent.ts";
@@ -32,8 +34,14 @@ export interface Hooks {
     agent: WholeAgent,
     life: Life,
   ): { readonly run?: NonNullable<AgentParts["plans"]>["commands"]["run"] } & Partial<
-    Pick<AgentParts, "runArchiveTask" | "openDestination" | "secrets" | "channels" | "certificates">
+    Pick<
+      AgentParts,
+      "runArchiveTask" | "openDestination" | "secrets" | "channels" | "certificates" | "kept" | "outcomes"
+    >
   > & { readonly wal?: MemberWal };
+  /** For the parts of the agent's process that follow its events and records, such as the audit log. */
+  follow?(agent: WholeAgent, state: AgentState, event: AgentEvent): void;
+  onRecord?(agent: WholeAgent, record: StoredRecord): void;
 }
 
 const seal: RecordSigner = {
@@ -47,6 +55,7 @@ export class WholeAgent extends Agent {
   running!: RunningAgent;
   rollout!: Rollout;
   clock!: Clock;
+  store!: Store;
   readonly #world: World;
   readonly #hooks: Hooks;
 
@@ -86,6 +95,7 @@ export class WholeAgent extends Agent {
       life,
       onWrite: (key) => hooks.onWrite(this, key),
     });
+    Object.assign(this, { clock, store });
     const log: Log = (_level, text, fields) => {
       const line = `${text} ${JSON.stringify(fields ?? {})}`;
       if (life.isAlive()) kernel.dispatch("part", `agent ${region}`, line);
@@ -134,11 +144,15 @@ export class WholeAgent extends Agent {
         onBug: crash("bug"),
         onReplacedStore: crash("replaced store"),
         onDuplicateAgent: crash("RIVAL-1"),
-        onOther: (record) => rollout.onRecord(record),
+        onOther: (record) => {
+          hooks.onRecord?.(this, record);
+          rollout.onRecord(record);
+        },
         record: (event, commands, state) => {
           if (!life.isAlive()) return;
           world.onTransition(this, this.state ?? state, event, state, commands);
           this.state = state;
+          hooks.follow?.(this, state, event);
         },
       });
     };
@@ -160,7 +174,7 @@ export class WholeAgent extends Agent {
         launch();
       },
     });
-    Object.assign(this, { rollout, clock });
+    this.rollout = rollout;
     launch();
     hooks.onWoken();
   }

@@ -1,0 +1,39 @@
+/**
+ * Prints the sizes in bytes after 30 and after 40 virtual days, as JSON. It is a process of its own, because the test runner's
+ * records of promises would be most of the heap. Needs `--expose-gc`, and an empty directory as its argument.
+ */
+import { readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { getHeapSpaceStatistics } from "node:v8";
+import { splitKey } from "../../../src/core/model/record.ts";
+import { LongRun, lastingHost } from "../../sim/agents/long-run.ts";
+
+/** The real limit of 64 MiB takes years to reach. */
+const auditBytesMax = 512 * 1024;
+const root = process.argv[2] ?? "";
+const run = new LongRun(root, Date.UTC(2026, 0, 1), auditBytesMax);
+
+async function sizesAfter(days: number): Promise<Record<string, number>> {
+  await run.live(days, 12);
+  await run.settle();
+  const sizes: Record<string, number> = {};
+  const add = (name: string, bytes: number) => {
+    sizes[name] = (sizes[name] ?? 0) + bytes;
+  };
+  for (let round = 0; round < 3; round++) await nextTurn().then(() => globalThis.gc?.());
+  for (const { space_name, space_used_size } of getHeapSpaceStatistics())
+    if (!/code|trusted/.test(space_name)) add("heap", space_used_size);
+  for (const [key, value] of run.records()) add(`store ${splitKey(key)[0]}`, value.length);
+  for (const directory of ["audit", "history"])
+    for (const name of readdirSync(join(root, lastingHost, directory)))
+      add(`disk ${directory}`, statSync(join(root, lastingHost, directory, name)).size);
+  return sizes;
+}
+
+// The hourly load is kept for four weeks.
+const before = await sizesAfter(30);
+const after = await sizesAfter(10);
+console.log(
+  JSON.stringify({ before, after, epoch: run.world.oracle.highestCommitted, boots: run.observer.boots }),
+);

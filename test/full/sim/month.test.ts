@@ -1,0 +1,32 @@
+/** Whole agents run for 40 virtual days with traffic and twelve changes of primary a day. */
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { temporaryFolder } from "../../adapters/system/temporary-folder.ts";
+
+const main = fileURLToPath(new URL("month-main.ts", import.meta.url));
+
+/**
+ * Anything that is never deleted grows by a third in the last ten days. The history gains a bucket each day, up to 400. The heap
+ * has three agents and the simulator, and may gain 4 KiB for each change of primary.
+ */
+const marginOf = (name: string, bytes: number) => (name === "heap" ? 120 * 4096 : 0.15 * bytes + 100);
+
+test("after 30 days, the heap and every stored size have levelled off", { timeout: 1_200_000 }, async (t) => {
+  const args = ["--expose-gc", main, temporaryFolder(t)];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { signal: t.signal });
+  t.diagnostic(stdout.trim());
+  const { before, after, epoch, boots } = JSON.parse(stdout);
+  assert.ok(480 <= epoch);
+  assert.equal(boots, 1);
+  for (const kind of ["incident", "request", "evidence", "review", "audit"])
+    assert.ok(before[`store ${kind}`], kind);
+  const changed = Object.keys(after).filter((name) => {
+    const bytes = before[name] ?? 0;
+    // A size that falls would show that the measurement is too noisy to find growth.
+    return marginOf(name, bytes) < Math.abs(after[name] - bytes);
+  });
+  assert.deepEqual(changed, []);
+});
