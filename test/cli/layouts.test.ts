@@ -7,7 +7,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { membersOnlyIn } from "../../src/agent/process/local-etcd-member.ts";
-import { compose, layoutOf, optionsMismatch, whyImpossible } from "../../src/cli/setup/compose.ts";
+import {
+  compose,
+  ignoredOptions,
+  layoutOf,
+  optionsMismatch,
+  whyImpossible,
+} from "../../src/cli/setup/compose.ts";
 import { askChoices, type Choices } from "../../src/cli/setup/interview.ts";
 import { costsOf, describeCosts, measureRoundTrip } from "../../src/cli/setup/layout-costs.ts";
 import { parseArchive, parsePager } from "../../src/cli/setup/offers.ts";
@@ -120,6 +126,42 @@ test("a commit waits for the nearest synchronous standby, and only the asynchron
     );
     assert.match(describeCosts(topology, "west", new Map()), /no response from .*east/);
   }
+});
+
+test("the costs are those of the first primary, on whichever host init runs", async () => {
+  const topology = await topologyFor(choices.zones);
+  const fromElsewhere = new Map(Object.entries({ west: 70, "west-b": 71, "west-c": 72 }));
+  for (const own of ["east", "north", "west-b"]) {
+    const text = describeCosts(topology, own, fromElsewhere);
+    assert.match(text, /first primary on west:.*host or zone lost.*west lost/s, own);
+    assert.doesNotMatch(text, /commit latency +\d/, own);
+  }
+});
+
+test("a repeated init names the options that the existing topology does not follow", async () => {
+  const first: Choices = {
+    ...choices.zones,
+    mode: "approve",
+    rpo: "8s",
+    service: 8080,
+    balance: "local-first",
+    readOnlyFallback: "1h",
+    archive: parseArchive("s3://acme/shop?region=eu-central-1"),
+    pager: parsePager("webhook=https://pager.example/a"),
+  };
+  const topology = await topologyFor(first);
+  assert.deepEqual([ignoredOptions(topology, first), ignoredOptions(topology, {})], [[], []]);
+  for (const [option, other] of Object.entries<Choices>({
+    "--mode": { mode: "auto" },
+    "--rpo": { rpo: "1s" },
+    "--service": { service: 8000 },
+    "--balance": { balance: "shared" },
+    "--read-only-fallback": { readOnlyFallback: "none" },
+    "--session-continuity": { sessionContinuity: true },
+    "--archive": { archive: parseArchive("s3://other/shop?region=eu-central-1") },
+    "--pager": { pager: parsePager("webhook=https://pager.example/b") },
+  }))
+    assert.deepEqual(ignoredOptions(topology, { ...first, ...other }), [option]);
 });
 
 test("a host that refuses the connection has a round trip too", async () => {

@@ -1,4 +1,5 @@
 /** Turns the options and answers of `holdfast init` into the first topology. */
+import { parseDuration } from "../../core/config/decoding/units.ts";
 import { defaultReadOnlyMaxAge, type Layout, starterHosts, starterText } from "../../core/config/starter.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
@@ -84,4 +85,34 @@ export function optionsMismatch(topology: Topology, given: Choices): string | nu
       return `has ${known.agent?.host ?? "no agent"} for ${host.name}, not ${host.address}`;
   }
   return null;
+}
+
+/** The options that have no effect, because the topology exists already and says otherwise. */
+export function ignoredOptions(topology: Topology, given: Choices): readonly string[] {
+  const { dataStores, services, notifiers = [] } = topology;
+  const [store] = dataStores;
+  const { mode, rpo, service, balance, readOnlyFallback, sessionContinuity, archive, pager } = given;
+  // The topology names copies of the secret files.
+  const includes = (actual: object, fields: object) =>
+    Object.entries(fields).every(
+      ([key, value]) => key.endsWith("File") || Reflect.get(actual, key) === value,
+    );
+  const isFollowed = {
+    "--mode": !mode || mode === topology.mode,
+    "--rpo": !rpo || parseDuration(rpo) === store?.rpoMs,
+    "--service":
+      !service ||
+      services.some(({ endpoints }) =>
+        endpoints.some(({ url }) => URL.canParse(url) && Number(new URL(url).port || 80) === service),
+      ),
+    "--balance": !balance || services.some(({ traffic }) => traffic?.balance?.regions === balance),
+    "--read-only-fallback":
+      !readOnlyFallback || parseDuration(readOnlyFallback) === (store?.readOnlyFallback?.maxAgeMs ?? null),
+    "--session-continuity": !sessionContinuity || store?.sessionContinuity !== false,
+    "--archive":
+      !archive ||
+      store?.archive?.places.some(({ to }) => includes(to, archive.kind === "s3" ? archive.fields : archive)),
+    "--pager": !pager || notifiers.some(({ to }) => includes(to, { kind: pager.kind, ...pager.fields })),
+  };
+  return Object.entries(isFollowed).flatMap(([option, agrees]) => (agrees ? [] : option));
 }

@@ -28,7 +28,7 @@ import { effectiveTopology } from "../topology/effective-topology.ts";
 import { saveHostNetwork } from "../topology/host-network.ts";
 import { requireValid } from "../topology/topology-file.ts";
 import { type AwaitComponent, awaitComponents } from "./await-component.ts";
-import { compose, optionsMismatch } from "./compose.ts";
+import { compose, ignoredOptions, optionsMismatch } from "./compose.ts";
 import { createEtcdCa, makeEtcdCertificate } from "./etcd-certificates.ts";
 import { writeFirstMember } from "./etcd-member.ts";
 import { absentAgents, follow, isProtected } from "./follow.ts";
@@ -91,9 +91,10 @@ export async function init(given: InitArguments): Promise<void> {
         : `${files.topology} exists already, and ${other}. To change a running topology, edit the output of "holdfast config apply --print", and apply it. To start over, stop Holdfast on this host, and move ${configDir} and ${stateDir} away. Nothing was changed.`,
       exit.refused,
     );
-  if (given.mode !== undefined && given.mode !== topology.mode)
+  const ignored = composed ? [] : ignoredOptions(topology, given);
+  if (ignored.length > 0)
     process.stderr.write(
-      `warning: the topology keeps its mode ${topology.mode}; to change it, edit the output of "holdfast config apply --print", and apply it\n`,
+      `warning: ${ignored.join(", ")} had no effect, because the topology exists already; to change it, edit the output of "holdfast config apply --print", and apply it\n`,
     );
   const region = regionOf(configDir) ?? given.here ?? (await regionHere(topology));
   if (region === null || ![...topology.regions, ...hostsOf(topology)].some(({ name }) => name === region))

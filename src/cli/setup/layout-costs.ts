@@ -104,8 +104,9 @@ export function costsOf(
 
 export function describeCosts(topology: Topology, own: HostName, roundTrips: RoundTrips): string {
   const [store] = topology.dataStores;
-  const primary = store?.members.find((member) => hostOf(member) === own);
+  const primary = store?.members.find(({ promotable }) => promotable);
   if (!store || !primary) return "";
+  const isHere = hostOf(primary) === own;
   const { commit, losses } = costsOf(topology, store, primary, roundTrips);
   const others = hostsOf(topology).flatMap(({ name }) => (name === own ? [] : name));
   const silent = others.filter((name) => !roundTrips.has(name));
@@ -120,7 +121,7 @@ export function describeCosts(topology: Topology, own: HostName, roundTrips: Rou
     ],
     [
       "commit latency",
-      `${commit ? `${latency(commit.roundTripMs)} to ${commit.host}` : "one round trip to the nearest synchronous standby"}, plus a disk flush on each side`,
+      `${commit && isHere ? `${latency(commit.roundTripMs)} to ${commit.host}` : `one round trip from ${hostOf(primary)} to its nearest synchronous standby`}, plus a disk flush on each side`,
     ],
     ...losses.map(({ scope, downtimeMs, lossMaxMs }) => [
       scope === "zone" ? "host or zone lost" : `${primary.region} lost`,
@@ -133,12 +134,12 @@ export function describeCosts(topology: Topology, own: HostName, roundTrips: Rou
     [
       "other region lost",
       store.survive
-        ? `writes continue, with an alert; until it is back, the loss of ${primary.region} would lose all writes since`
+        ? `writes continue, with an alert; while it is down or lags, the loss of ${primary.region} would lose all writes since`
         : "writes continue",
     ],
   ];
   const table = columns(rows).replace(/^(?=.)/gm, "  ");
-  return `The layout ${layoutOf(topology)}, with the primary on this host:\n${table}\n`;
+  return `The layout ${layoutOf(topology)}, with the first primary on ${isHere ? "this host" : hostOf(primary)}:\n${table}\n`;
 }
 
 const latency = (ms: SpanMs) => `${ms < 10 ? ms.toFixed(1) : Math.round(ms)} ms`;
