@@ -1,8 +1,19 @@
-/** Delays a response until one more header field is known. */
+/** Delays a response until more header fields are known. */
+import type { SpanMs } from "../../core/model/time.ts";
 import type { Responder } from "../clients/responder.ts";
 
-/** Called when the response is ready. Resolves with alternating names and values, and never rejects. Null adds nothing. */
-type ExtraFields = () => Promise<readonly string[]> | null;
+/**
+ * Called when the head is ready. Resolves with alternating names and values, and never rejects. Null adds nothing.
+ * `isComplete` resolves with whether the service has produced the whole response, for which it waits briefly.
+ */
+type ExtraFields = (
+  headers: readonly string[],
+  isComplete: () => Promise<boolean>,
+) => Promise<readonly string[]> | null;
+
+/** Compression and many frameworks omit the length even of a short response. Beyond these limits, it counts as a stream. */
+const endWaitMs: SpanMs = 50;
+const bufferedMaxBytes = 256 * 1024;
 
 export class DelayedResponder implements Responder {
   readonly peer: Responder["peer"];
@@ -13,6 +24,9 @@ export class DelayedResponder implements Responder {
   readonly #extraFields: ExtraFields;
   /** The calls that wait behind the head; null while nothing is delayed. Each returns false on backpressure. */
   #queue: (() => unknown)[] | null = null;
+  #queuedBytes = 0;
+  /** Set while a response without a length is awaited. */
+  #settleEnd: ((isComplete: boolean) => void) | null = null;
 
   constructor(client: Responder, extraFields: ExtraFields) {
     this.#client = client;
@@ -33,21 +47,24 @@ export class DelayedResponder implements Responder {
   respond(status: number, headers: readonly string[], body: Buffer | null): void {
     // Bodies are slices of a read buffer that the next read overwrites.
     const copy = body && Buffer.from(body);
-    this.#sendHead(headers, (fields) => this.#client.respond(status, fields, copy));
+    this.#sendHead(headers, true, (fields) => this.#client.respond(status, fields, copy));
   }
 
   begin(status: number, headers: readonly string[], hasLength: boolean): void {
-    this.#sendHead(headers, (fields) => this.#client.begin(status, fields, hasLength));
+    this.#sendHead(headers, hasLength, (fields) => this.#client.begin(status, fields, hasLength));
   }
 
   chunk(bytes: Buffer): boolean {
     if (this.#queue === null) return this.#client.chunk(bytes);
     const copy = Buffer.from(bytes);
     this.#queue.push(() => this.#client.chunk(copy));
-    return false;
+    this.#queuedBytes += copy.length;
+    if (bufferedMaxBytes < this.#queuedBytes) this.#settleEnd?.(false);
+    return this.#settleEnd !== null;
   }
 
   end(trailers?: readonly string[]): void {
+    this.#settleEnd?.(true);
     this.#afterHead(() => this.#client.end(trailers));
   }
 
@@ -64,8 +81,19 @@ export class DelayedResponder implements Responder {
     else this.#queue.push(call);
   }
 
-  #sendHead(headers: readonly string[], send: (fields: readonly string[]) => void): void {
-    const extra = this.#extraFields();
+  #awaitEnd(): Promise<boolean> {
+    return new Promise((resolve) => {
+      const timer = setTimeout(() => this.#settleEnd?.(false), endWaitMs);
+      this.#settleEnd = (isComplete) => {
+        clearTimeout(timer);
+        this.#settleEnd = null;
+        resolve(isComplete);
+      };
+    });
+  }
+
+  #sendHead(headers: readonly string[], hasLength: boolean, send: (fields: readonly string[]) => void): void {
+    const extra = this.#extraFields(headers, async () => hasLength || this.#awaitEnd());
     if (extra === null) return send(headers);
     this.#queue = [];
     void extra.then((fields) => {
@@ -73,7 +101,7 @@ export class DelayedResponder implements Responder {
       this.#queue = null;
       if (queue === null) return;
       send([...headers, ...fields]);
-      // Only a chunk returns true, and its sender has been paused.
+      // Only a chunk returns true, and its sender may have been paused.
       if (queue.map((call) => call()).at(-1) === true) this.onDrain?.();
     });
   }

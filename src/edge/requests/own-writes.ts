@@ -4,7 +4,7 @@ import type { WalPosition } from "../../core/model/database/lsn.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { StoreRoute } from "../../core/model/routing.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import { carriesCookies, hasReplayed } from "../../core/traffic/distance/own-writes.ts";
+import { carriesCookies, hasReplayed, sharedCookieScope } from "../../core/traffic/distance/own-writes.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Responder } from "../clients/responder.ts";
 import type { GatePosition } from "../sql/position-wire.ts";
@@ -29,12 +29,16 @@ export function withPositionCookie(
   // A client with a token is not made to wait for a position that it may never send back.
   const needsPosition = carriesCookies(request.upstream.headers);
   if (needsPosition && writer) context.positions.prepare(writer);
-  const cookieFields = async () => {
-    const position = needsPosition ? await primaryPosition(scope, backend.table.stores[name]) : null;
+  const cookieFields = async (headers: readonly string[], isComplete: () => Promise<boolean>) => {
+    const isStreaming = needsPosition && !(await isComplete());
+    const position =
+      needsPosition && !isStreaming ? await primaryPosition(scope, backend.table.stores[name]) : null;
     if (needsPosition) context.counters.positionCookie(backend.name, position !== null);
-    return ["set-cookie", context.positionCookies.format(name, position, localReads.cookieMaxAgeMs)];
+    const sharedScope = sharedCookieScope(request.upstream.headers, headers);
+    const terms = { maxAgeMs: localReads.cookieMaxAgeMs, isStreaming, sharedScope };
+    return context.positionCookies.format(name, position, terms);
   };
-  return new DelayedResponder(responder, () => (wasSent() ? cookieFields() : null));
+  return new DelayedResponder(responder, (...response) => (wasSent() ? cookieFields(...response) : null));
 }
 
 /** A read whose client may have written recently (OWNWRITES-2). */

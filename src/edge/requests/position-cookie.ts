@@ -3,9 +3,16 @@ import { createHmac, timingSafeEqual } from "node:crypto";
 import type { WalPosition } from "../../core/model/database/lsn.ts";
 import type { StoreName } from "../../core/model/id.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import { affinityKey } from "../../core/traffic/affinity.ts";
+import { fieldOf } from "../../core/traffic/affinity.ts";
 
 const format = /^(\d{1,15})\.([0-9a-f]{1,13})\.([\w-]{22})$/;
+
+interface CookieTerms {
+  readonly maxAgeMs: SpanMs;
+  readonly isStreaming: boolean;
+  /** See `sharedCookieScope`. */
+  readonly sharedScope: string | null;
+}
 
 export class PositionCookies {
   #key: Buffer | null = null;
@@ -15,17 +22,36 @@ export class PositionCookies {
     this.#key = linkKey === "" ? null : createHmac("sha256", linkKey).update("position cookies").digest();
   }
 
-  /** The value of `Set-Cookie`. The services of a data store share the cookie. */
-  format(store: StoreName, position: WalPosition | null, maxAgeMs: SpanMs): string {
+  /** Alternating names and values of response headers. The services of a data store share the cookies. */
+  format(store: StoreName, position: WalPosition | null, terms: CookieTerms): readonly string[] {
     const text = position && `${position.epoch}.${position.lsn.toString(16)}`;
     const value = text && this.#key ? `${text}.${sign(this.#key, store, text)}` : "unknown";
-    return `${nameOf(store)}=${value}; Path=/; Max-Age=${Math.ceil(maxAgeMs / 1000)}; HttpOnly; SameSite=Lax`;
+    // A stream has its own name, so that a write that finishes meanwhile does not replace its cookie.
+    const name = `${nameOf(store)}${terms.isStreaming ? ".stream" : ""}`;
+    const rest = `${value}; Path=/; Max-Age=${Math.ceil(terms.maxAgeMs / 1000)}; HttpOnly`;
+    const shared =
+      terms.sharedScope === null ? [] : ["set-cookie", `${name}.shared=${rest}; ${terms.sharedScope}`];
+    return ["set-cookie", `${name}=${rest}; SameSite=Lax`, ...shared];
   }
 
-  /** Returns null if the request has no such cookie. Any value without a valid signature is `unknown`. */
+  /** The latest position among the request's cookies, or null if it has none. Any value without a valid signature makes it `unknown`. */
   parse(store: StoreName, headers: readonly string[]): WalPosition | "unknown" | null {
-    const value = affinityKey({ kind: "cookie", name: nameOf(store) }, { headers, client: "" });
-    if (value === null) return null;
+    const name = nameOf(store);
+    const cookies = fieldOf(headers, "cookie");
+    if (!cookies?.includes(name)) return null;
+    let latest: WalPosition | null = null;
+    for (const pair of cookies.split(";")) {
+      const [key = "", value = ""] = pair.trim().split("=");
+      if (key !== name && !key.startsWith(`${name}.`)) continue;
+      const position = this.#verify(store, value);
+      if (position === "unknown") return position;
+      if (latest === null || 0 < (position.epoch - latest.epoch || position.lsn - latest.lsn))
+        latest = position;
+    }
+    return latest;
+  }
+
+  #verify(store: StoreName, value: string): WalPosition | "unknown" {
     const [, epoch, lsn, signature] = format.exec(value) ?? [];
     if (!this.#key || !lsn || !signature) return "unknown";
     const isSigned = timingSafeEqual(

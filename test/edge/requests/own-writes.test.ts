@@ -1,5 +1,6 @@
 /** `readYourWrites` between real edges and gates. The test plays the agents, which report the members' positions. */
 import assert from "node:assert/strict";
+import type { ServerResponse } from "node:http";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { EdgeGate } from "../../../src/adapters/edge/edge-gate.ts";
@@ -21,6 +22,12 @@ const balance = {
 } as const;
 const largeBody = "0123456789".repeat(100_000);
 
+/** The `Cookie` header after these responses. A later cookie replaces one of the same name. */
+function jarOf(...responses: readonly (readonly string[])[]): string {
+  const pairs = responses.flat().map((text) => text.replace(/;.*/, ""));
+  return [...new Map(pairs.map((pair) => [pair.split("=")[0], pair])).values()].join("; ");
+}
+
 async function startRegion(
   stack: AsyncDisposableStack,
   region: string,
@@ -31,11 +38,15 @@ async function startRegion(
   const gates = [{ member, dataStore: "db", listen: anyPort, target: { ...anyPort, port: 1 } }];
   const config = edgeConfig(stack.use(folder()).path, { region, gates, processes, cache: true });
   const edge = stack.use(processes === 1 ? await startHere(config) : await startProcess(config));
+  const streams: ServerResponse[] = [];
   const origin = stack.use(
     await startOrigin(({ url }, response) => {
+      if (url === "/stream" || url === "/chunked") response.write("first ");
+      if (url === "/stream") return streams.push(response);
+      if (url === "/login") response.setHeader("set-cookie", "session=1; domain=.shop.example; Path=/");
       if (url === "/cached") response.setHeader("cache-control", "public, max-age=60");
       if (url === "/error") response.statusCode = 500;
-      response.end(url === "/large" ? largeBody : region);
+      return response.end(url === "/large" ? largeBody : region);
     }),
   );
   const control = new EdgeGate({
@@ -66,6 +77,7 @@ async function startRegion(
     location,
     target: target(region, origin.port),
     setPosition,
+    streams,
     stopAgent: () => agent.stop.abort(),
   };
 }
@@ -92,11 +104,12 @@ async function startRegions(stack: AsyncDisposableStack, processes = 1) {
   await apply();
   const writeOnce = async (path = "/", headers = {}, { http } = west.edge) => {
     const response = await fetch(http + path, { method: "POST", headers });
-    const [setCookie = ""] = response.headers.getSetCookie();
+    const setCookie = response.headers.getSetCookie().find((text) => text.startsWith("holdfast-")) ?? "";
     return {
       status: response.status,
       body: await response.text(),
       setCookie,
+      setCookies: response.headers.getSetCookie(),
       cookie: setCookie.replace(/;.*/, ""),
     };
   };
@@ -159,14 +172,59 @@ test("OWNWRITES-1: errors and streamed responses get the cookie, and keep their 
   for (const { cookie } of [error, large]) assert.match(cookie, /=1\.64\./);
 });
 
+test("OWNWRITES-1: a write that commits while its response streams is not missed, even after another write", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { west, central, write, read } = await startRegions(stack);
+  const response = await fetch(`${west.edge.http}/stream`, { method: "POST" });
+  const other = await write();
+  central.setPosition(500);
+  central.streams[0]?.end("last");
+  assert.equal(await response.text(), "first last");
+  assert.equal(await read({ cookie: jarOf(response.headers.getSetCookie(), other.setCookies) }), "central");
+
+  const { body, cookie } = await write("/chunked");
+  assert.equal(body, "first central");
+  assert.match(cookie, /^holdfast-position-db=1\.1f4\./, "a short response without a length has a position");
+});
+
+test("OWNWRITES-5: a second cookie reaches frames of other sites, and the subdomains of the service's session", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { west, central, write, writeOnce, read } = await startRegions(stack);
+  const older = await write();
+  central.setPosition(500);
+  const secondOf = async (path: string, headers: Record<string, string>) =>
+    (await writeOnce(path, headers)).setCookies.find((text) => text.includes(".shared=")) ?? "";
+  const browser = { "sec-fetch-site": "same-origin", origin: "https://shop.example" };
+  const inFrame = await secondOf("/", browser);
+  assert.match(inFrame, /; SameSite=None; Secure; Partitioned$/);
+  assert.match(await secondOf("/login", {}), /; Domain=\.shop\.example; SameSite=Lax$/);
+  assert.equal(await secondOf("/", { ...browser, origin: "http://localhost" }), "");
+  assert.equal(await secondOf("/", {}), "");
+
+  const cookie = jarOf(older.setCookies, [inFrame]);
+  assert.deepEqual(
+    [await read({ cookie }), await read({ cookie: jarOf([inFrame]) })],
+    ["central", "central"],
+  );
+  west.setPosition(500);
+  await until(async () => (await read({ cookie })) === "west", "the read stays local");
+});
+
 test("OWNWRITES-3: requests that cannot carry the cookie go to the primary's region", async () => {
   await using stack = new AsyncDisposableStack();
   const { write, writeOnce, read } = await startRegions(stack);
   const { cookie } = await write();
   const embedded = { "sec-fetch-site": "cross-site", "sec-fetch-dest": "iframe" };
-  for (const headers of [{ authorization: "Bearer a", cookie }, { "x-api-key": "a" }, embedded])
+  const fromSubdomain = { "sec-fetch-site": "same-site", "sec-fetch-dest": "empty" };
+  for (const headers of [
+    { authorization: "Bearer a", cookie },
+    { "x-api-key": "a" },
+    embedded,
+    fromSubdomain,
+  ])
     assert.equal(await read(headers), "central");
   assert.equal(await read({ ...embedded, "sec-fetch-dest": "document" }), "west");
+  assert.equal(await read({ ...fromSubdomain, cookie: "session=1" }), "west");
   const afterToken = await writeOnce("/", { authorization: "Bearer a" });
   assert.equal(await read({ cookie: afterToken.cookie }), "central");
 });

@@ -2,11 +2,13 @@
  * Decides where a user can read their own writes (`balance.readYourWrites`).
  *
  * - OWNWRITES-1. After an unsafe request, the client gets a position of the primary that was read after the service had responded.
+ *   If the response is still being produced, the position is unknown.
  * - OWNWRITES-2. A later read goes to the primary's region, or to a region all of whose standbys have replayed that position. Replay only
  *   advances, so every query of the request sees the write.
  * - OWNWRITES-3. A read whose position is unknown needs the primary's current one.
  * - OWNWRITES-4. Read-only SQL sessions use the primary, or a standby of their own region if the primary is elsewhere. Otherwise
  *   OWNWRITES-2 would check the wrong members.
+ * - OWNWRITES-5. The position reaches the frames and hosts that the service's own session cookie reaches.
  */
 import type { WalPosition } from "../../model/database/lsn.ts";
 import type { StoreName } from "../../model/id.ts";
@@ -29,13 +31,28 @@ export function hasReplayed(member: WalPosition, write: WalPosition): boolean {
 /** Whether the client can be expected to store a cookie from this request, and to have sent an earlier one with it. */
 export function carriesCookies(headers: readonly string[]): boolean {
   if (fieldOf(headers, "authorization") !== null) return false;
-  // Browsers omit a SameSite=Lax cookie when another site embeds or fetches a page.
-  if (
-    fieldOf(headers, "sec-fetch-site") === "cross-site" &&
-    fieldOf(headers, "sec-fetch-dest") !== "document"
-  )
-    return false;
-  return fieldOf(headers, "cookie") !== null || credentialsOf(headers).length === 0;
+  const [site, destination] = [fieldOf(headers, "sec-fetch-site"), fieldOf(headers, "sec-fetch-dest")];
+  // Browsers omit the cookie when another site embeds or fetches a page.
+  if (site === "cross-site" && destination !== "document") return false;
+  if (fieldOf(headers, "cookie") !== null) return true;
+  // By default, a script's request to another subdomain neither stores nor sends cookies.
+  return !(site === "same-site" && destination === "empty") && credentialsOf(headers).length === 0;
+}
+
+/**
+ * OWNWRITES-5. The attributes of a second cookie, or null if the first reaches far enough. It does not replace the first, because a
+ * client may reject these attributes.
+ */
+export function sharedCookieScope(request: readonly string[], response: readonly string[]): string | null {
+  const [domain] = response
+    .filter((_, at) => at % 2 === 1 && response[at - 1]?.toLowerCase() === "set-cookie")
+    .flatMap((cookie) => /;\s*domain=([\w.-]+)/i.exec(cookie)?.[1] ?? [])
+    .sort((a, b) => a.length - b.length);
+  // A frame's own requests look like those of a top-level page. Browsers send `Sec-Fetch-Site` only over HTTPS, and to localhost.
+  const mayBeFramed =
+    fieldOf(request, "sec-fetch-site") !== null && !fieldOf(request, "origin")?.startsWith("http://");
+  if (domain === undefined && !mayBeFramed) return null;
+  return `${domain ? `Domain=${domain}; ` : ""}SameSite=${mayBeFramed ? "None; Secure; Partitioned" : "Lax"}`;
 }
 
 /** The data stores of the services with `readYourWrites`. */
