@@ -40,7 +40,7 @@ export function carriesCookies(headers: readonly string[]): boolean {
 }
 
 /**
- * OWNWRITES-5. The attributes of a second cookie, or null if the first reaches far enough. It does not replace the first, because a
+ * OWNWRITES-5: the attributes of a second cookie, or null if the first reaches far enough. It does not replace the first, because a
  * client may reject these attributes.
  */
 export function sharedCookieScope(request: readonly string[], response: readonly string[]): string | null {
