@@ -232,6 +232,7 @@ async function moveToZones(site: LayoutSite): Promise<void> {
 /** A planned move after which the former home region can be switched off, and the same move back. */
 async function moveVotes(site: LayoutSite): Promise<void> {
   await site.underWrites("votes move", "east", 0, async () => {
+    await site.host("east").run("holdfast switchover --to east --reason 'planned move'");
     await moveHome(site, "west", "east");
     await cutPowerAtHome(site);
     await sleep(10_000);
@@ -239,13 +240,13 @@ async function moveVotes(site: LayoutSite): Promise<void> {
   await bootHome(site);
   await site.untilProtected();
   await site.underWrites("votes return", "west", 0, () => moveHome(site, "east", "west"));
+  await failBack(site);
 }
 
 async function moveHome(site: LayoutSite, from: string, to: string): Promise<void> {
   const field = ["spec", "store", "etcd", "endpoints"];
   const endpointsOf = (region: string) =>
     site.hostsIn(region).map(({ address }) => `https://${address}:2379`);
-  await site.host(to).run(`holdfast switchover --to ${to} --reason 'planned move'`);
   await apply(site, (named) => named("shop").setIn(field, [...endpointsOf(from), ...endpointsOf(to)]));
   for (const host of site.hostsIn(to)) await host.run("holdfast join");
   await apply(site, (named) => {
