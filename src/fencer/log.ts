@@ -51,7 +51,10 @@ export async function flushLogs(timeoutMs: number): Promise<void> {
 
 function appendIfExists(path: string, chunk: string, done: () => void): void {
   const flag = (constants.O_WRONLY | constants.O_APPEND) as unknown as string;
-  lastAppend = lastAppend
-    .then(() => new Promise((resolve) => appendFile(path, chunk, { flag }, resolve)))
-    .then(done);
+  const previous = lastAppend;
+  lastAppend = (async () => {
+    await previous;
+    await new Promise((resolve) => appendFile(path, chunk, { flag }, resolve));
+    done();
+  })();
 }

@@ -14,7 +14,7 @@ export class Terminal {
 
   constructor(command: string, prefix: readonly string[] = []) {
     const sized = `stty columns 80 rows 24; exec ${command}`;
-    const [program = "", ...args] = [...prefix, "script", "--quiet", "--return", "-c", sized, "/dev/null"];
+    const [program, ...args] = [...prefix, "script", "--quiet", "--return", "-c", sized, "/dev/null"];
     this.#child = spawn(program, args, { stdio: ["pipe", "pipe", "inherit"] });
     this.#child.stdout.setEncoding("utf8").on("data", (text: string) => {
       this.#raw += text;

@@ -47,7 +47,11 @@ export function withNeighbours(
     }
     if (!edge) continue;
     // Only the host of `model` may have its certificates, and serve its DNS zones.
-    const { tls, dns, ...spec } = documents.named("Edge", edge.name).toJS().spec as Record<string, unknown>;
+    const {
+      tls: _tls,
+      dns: _dns,
+      ...spec
+    } = documents.named("Edge", edge.name).toJS().spec as Record<string, unknown>;
     for (const field of edgeListeners) if (field in spec) spec[field] = moved(spec[field]);
     if (edge.tcpTls) spec.tcpTls = { required: edge.tcpTls.required };
     documents.add("Edge", renamed(edge.name), { ...spec, ...placement, stateDir: renamed(edge.stateDir) });

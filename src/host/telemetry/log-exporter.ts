@@ -108,8 +108,9 @@ export class LogExporter {
       return value;
     if (isSecretField(name)) return redacted;
     if (value instanceof Error) return this.#clean(name, value.message, depth);
+    if (typeof value === "bigint") return value.toString();
     if (typeof value !== "object" || depth === depthMax) {
-      const text = withoutSecrets(String(value).slice(0, textCharsMax));
+      const text = withoutSecrets((typeof value === "string" ? value : "[omitted]").slice(0, textCharsMax));
       return this.#settings?.include?.includes("sql") ? text : withoutSqlValues(text);
     }
     if (Array.isArray(value)) return value.map((item) => this.#clean("", item, depth + 1));

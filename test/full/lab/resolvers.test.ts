@@ -33,10 +33,12 @@ test("a resolver that keeps a lost region raises an alert, which clears when its
   stack.defer(() => rmSync(root, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 }));
 
   const alerts = new Map<string, PostedAlert>();
-  const receiver = createServer(async (request, response) => {
-    for (const alert of (await json(request)) as PostedAlert[])
-      if (alert.labels.alertname === "HoldfastResolverStale") alerts.set(alert.labels.subject, alert);
-    response.end();
+  const receiver = createServer((request, response) => {
+    void json(request).then((posted) => {
+      for (const alert of posted as PostedAlert[])
+        if (alert.labels.alertname === "HoldfastResolverStale") alerts.set(alert.labels.subject, alert);
+      return response.end();
+    });
   }).listen(0, "127.0.0.1");
   stack.defer(() => void receiver.close().closeAllConnections());
   await once(receiver, "listening");
