@@ -280,9 +280,12 @@ export class GateSession implements ReportedSession, RespondingSession {
   /** Resets both connections, which discards what is buffered here and in the kernel (SAFE-4). */
   destroy(): void {
     if (this.isClosed) return;
+    // A probe leaves before anything was forwarded, and PostgreSQL would log each reset.
+    const isUnused = this.#phase === "opening";
     this.#markClosed();
     reset(this.#client.tcpSocket);
-    if (this.#server !== null) reset(this.#server);
+    if (isUnused) this.#server?.destroy();
+    else if (this.#server !== null) reset(this.#server);
   }
 
   /** Forwards held bytes as far as that is permitted now. */

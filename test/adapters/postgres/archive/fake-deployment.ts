@@ -81,7 +81,7 @@ export async function promoteOften(
 ): Promise<void> {
   for (let done = 1; done <= count; done++) {
     await store.promote(await store.copy());
-    await store.write((days * day) / count - 60_000, 0.03);
+    await store.write(Math.floor((days * day) / count) - 60_000, 0.03);
     if (done % 10 === 0) await store.backUp();
   }
 }
