@@ -768,10 +768,10 @@ test("the routine check downloads the record of one backup", async (t) => {
   const place = await archiveWith(3, day);
   const get = t.mock.method(place, "get");
   assert.equal(await checkArchive(place, "b2", { timeline: id, position: 4 * segment }, noon, within()), "");
-  assert.deepEqual(
-    get.mock.calls.map((call) => call.arguments[0]),
-    [`timelines/${id}.json`, "backups/b2.json"],
-  );
+  assert.deepEqual(get.mock.calls.map((call) => call.arguments[0]).toSorted(), [
+    "backups/b2.json",
+    `timelines/${id}.json`,
+  ]);
 });
 
 /**
