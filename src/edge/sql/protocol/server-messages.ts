@@ -23,7 +23,7 @@ export interface ScanResult {
   staleErrorOffsets: number[] | null;
 }
 
-const [notice, error, ready, complete, functionResult, idle] = [..."NEZCVI"].map(code);
+const [notice, error, ready, complete, functionResult, copyOut, idle] = [..."NEZCVHI"].map(code);
 /** PostgreSQL may send these at any time. */
 const isAsynchronous = typeSet("NAS");
 /** The first letters of SELECT, SET, SHOW, BEGIN, FETCH, LISTEN and PREPARE. */
@@ -52,6 +52,8 @@ export class ServerMessageScanner implements MessageObserver {
   #result = emptyResult();
   #isIdle = false;
   #hasWriteTag = false;
+  /** The running command is a COPY to the client, which has the same tag as one from it. */
+  #isCopyOut = false;
 
   /** PostgreSQL waits for the client, outside a transaction block. */
   get isIdle(): boolean {
@@ -74,6 +76,7 @@ export class ServerMessageScanner implements MessageObserver {
 
   #begin(type: number): void {
     if (isAsynchronous[type] === 0) this.#isIdle = false;
+    if (type === copyOut || type === error) this.#isCopyOut = type === copyOut;
     if (type !== functionResult) return;
     this.#hasWriteTag = true;
     this.#result.hasChangeTag = true;
@@ -90,7 +93,8 @@ export class ServerMessageScanner implements MessageObserver {
       const isWriteTag = !otherReadTags.includes(tag);
       const isPlainCommit = tag === commitTag && to - from === plainCommitLength;
       this.#hasWriteTag ||= isWriteTag;
-      result.hasChangeTag ||= isWriteTag && !isPlainCommit && !queryTags.includes(tag);
+      result.hasChangeTag ||= isWriteTag && !isPlainCommit && !this.#isCopyOut && !queryTags.includes(tag);
+      this.#isCopyOut = false;
       result.endsTransaction ||= tag === commitTag;
     } else if (type === notice)
       result.hasUnconfirmedCommit ||= isSyncRepWaitCancelled(bytes.subarray(from, to));

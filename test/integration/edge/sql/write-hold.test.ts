@@ -28,6 +28,7 @@ for (const isFrozen of [false, true])
         "fetch c",
         "commit",
         "explain table t",
+        "copy t to stdout",
       ])
         await client.query(sql);
       assert.equal((await client.query("select $1::int as n", [7])).rows[0].n, 7);
@@ -51,6 +52,18 @@ const writes: Readonly<Record<string, readonly [boolean, object, readonly string
   "the COMMIT of an earlier function": [true, {}, ["begin", "select write(WAY)"], "commit"],
   "a function before the freeze": [false, {}, [], "select write(WAY)"],
   "a WITH before the freeze": [false, {}, [], "with w as (insert into t values (WAY)) select 1"],
+  "a COPY TO of an INSERT before the freeze": [
+    false,
+    {},
+    [],
+    "copy (insert into t values (WAY) returning 1) to stdout",
+  ],
+  "an INSERT after a COPY TO": [
+    true,
+    {},
+    ["copy t to stdout"],
+    "copy t to stdout; insert into t values (WAY)",
+  ],
   "an EXPLAIN ANALYZE before the freeze": [false, {}, [], "explain analyze insert into t values (WAY)"],
   "a function with synchronous_commit off": [true, asynchronous, [], "select write(WAY)"],
   "a function after SET LOCAL": [
