@@ -54,7 +54,7 @@ describe("Valkey follows the primary between zones and regions", { skip }, () =>
       () => lease()?.phase === "committed" && candidates.includes(primary()),
     );
     await eventually("the hook of the primary", 30_000, async () =>
-      /^master/.test((await direct(primary(), "ROLE")) ?? ""),
+      ((await direct(primary(), "ROLE")) ?? "").startsWith("master"),
     );
     for (const host of running.keys()) {
       const key = `key-${keys.length}`;
