@@ -63,17 +63,18 @@ test("LEASE-10: a last renewal that arrives late does not restart the lease", ()
 });
 
 test("FIT-5: the usual latency between distant regions does not lengthen the lease", () => {
-  const leaseAt = (roundTripMs: number) => runStalls(1, () => [], undefined, roundTripMs / 2).leaseMs ?? 0;
+  const leaseAt = (roundTripMs: number) => runStalls(1, () => [], { oneWayMs: roundTripMs / 2 }).leaseMs ?? 0;
   assert.equal(leaseAt(70), 1900);
   assert.equal(leaseAt(110), 1900);
   assert.ok(2500 < leaseAt(200), "four renewals must still fit");
 });
 
-test("FIT-6: promises cover an election of etcd at the shortest lease, which stays short", () => {
+test("FIT-6: promises cover an election of etcd at the shortest lease, which then grows for ten minutes", () => {
   for (const seed of [1, 2, 3]) {
     const { hasFailedOver, leaseMs } = runStalls(seed, () => [election]);
-    assert.deepEqual({ hasFailedOver, leaseMs }, { hasFailedOver: false, leaseMs: 1900 });
+    assert.deepEqual({ hasFailedOver, leaseMs }, { hasFailedOver: false, leaseMs: 5000 });
   }
+  assert.equal(runStalls(1, () => [election], { afterSeconds: 610 }).leaseMs, 1900);
 });
 
 test("FIT-5: a write that is late without an election lengthens the lease", () => {

@@ -54,11 +54,16 @@ export const stallScenarios: Readonly<Record<string, FaultsOf>> = {
   ],
 };
 
-/** Version 0.6.0 kept the longest lease for three days after an election, which covered unrelated stalls by chance. */
-export const knownWorse = ["election, then one sudden stall"];
+interface Options {
+  /** By default, agents run this version, and etcd's leader is at a standby. With a release, it is anywhere. */
+  readonly release?: Release | undefined;
+  readonly oneWayMs?: number;
+  /** How long the world runs after the last fault. */
+  readonly afterSeconds?: number;
+}
 
-/** Without `release`, agents run this version, and etcd's leader is at a standby. Otherwise it is anywhere. */
-export function runStalls(seed: number, faultsOf: FaultsOf, release?: Release, oneWayMs = 35) {
+export function runStalls(seed: number, faultsOf: FaultsOf, options: Options = {}) {
+  const { release, oneWayMs = 35, afterSeconds = 8 } = options;
   const world = new World({
     seed,
     shape: { ...plainShape, profile: "fitted" },
@@ -74,7 +79,7 @@ export function runStalls(seed: number, faultsOf: FaultsOf, release?: Release, o
   if (!release) world.store.changeLeader("central");
   const faults = faultsOf(new Random(seed, "stalls"));
   new FaultInjector(world).plan(faults);
-  world.kernel.run(Math.max(settledAt, ...faults.map(({ at, lasts }) => at + lasts)) + seconds(8));
+  world.kernel.run(Math.max(settledAt, ...faults.map(({ at, lasts }) => at + lasts)) + seconds(afterSeconds));
   assert.equal(world.kernel.violation, null);
   const lease = world.store.records.get(recordKeys.lease(storeName))?.record as LeaseRecord;
   return { hasFailedOver: lease.epoch > 1, leaseMs: lease.leaseMs };

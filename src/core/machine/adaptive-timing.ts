@@ -3,8 +3,8 @@
  *
  * FIT-5. A write to the control store is late by what it takes beyond the usual latency, which shifts every renewal alike.
  *     That latency can hide part of a stall of the agent, so less of it is deducted if a timer is late too.
- * FIT-6. Writes that are late because etcd changes its leader say nothing about this host, and promises cover them (LEASE-6).
- *     They count only until a response shows the new leader.
+ * FIT-6. A write that is late because etcd changes its leader counts for ten minutes only. Promises cover the election itself
+ *     (LEASE-6), but its cause, such as an overloaded network, may stall this host next.
  */
 import { type FittedLeaseDuration, fitLeaseDuration, withDelay } from "../lease/fit.ts";
 import { effectiveProfile } from "../lease/lease.ts";
@@ -16,7 +16,12 @@ import { fittedTiming } from "./timing.ts";
 /** The lease that this agent would hold now, or undefined with a fixed profile. */
 export function fittedLeaseOf({ at, state }: TransitionContext): FittedLeaseDuration | undefined {
   const { delays, heartbeat, storeDelayMs = 0 } = state;
-  return delays && fitLeaseDuration(withDelay(delays, at, storeDelayMs), at, heartbeat.usualMs);
+  const transientMs = Math.max(storeDelayMs, electionDelayMs(state, at));
+  return delays && fitLeaseDuration(withDelay(delays, at, transientMs), at, heartbeat.usualMs);
+}
+
+function electionDelayMs({ storeTerm }: AgentState, at: InstantMs): SpanMs {
+  return storeTerm !== undefined && at < storeTerm.since + electionCountsMs ? storeTerm.delayMs : 0;
 }
 
 /**
@@ -36,6 +41,7 @@ export function measureLateness({ at, state }: TransitionContext): void {
 const startupMs: SpanMs = 10_000;
 /** FIT-6. After an election, the agent returns to its nearest member of etcd within 10 s, and the usual latency changes. */
 const afterElectionMs: SpanMs = 15_000;
+const electionCountsMs: SpanMs = 600_000;
 
 /** When the first attempt of the oldest unconfirmed heartbeat or renewal was sent. */
 function oldestWriteAt({ heartbeat, dataStores }: AgentState, at: InstantMs): InstantMs {
@@ -45,10 +51,12 @@ function oldestWriteAt({ heartbeat, dataStores }: AgentState, at: InstantMs): In
   return oldestAt;
 }
 
-/** FIT-6. Keeps or discards the store's delay when a write has succeeded. `term` is undefined for a store without a leader. */
+/** FIT-6. Attributes the store's delay to an election or to this host when a write has succeeded. `term` is undefined for a store without a leader. */
 export function settleStoreDelay({ at, state }: TransitionContext, term: number | undefined): void {
-  if (term !== undefined && term !== state.storeTerm?.term) state.storeTerm = { term, since: at };
-  else if (state.delays) state.delays = withDelay(state.delays, at, state.storeDelayMs ?? 0);
+  const lateMs = state.storeDelayMs ?? 0;
+  if (term !== undefined && term !== state.storeTerm?.term)
+    state.storeTerm = { term, since: at, delayMs: Math.max(lateMs, electionDelayMs(state, at)) };
+  else if (state.delays) state.delays = withDelay(state.delays, at, lateMs);
   if (state.storeDelayMs) state.storeDelayMs = 0;
 }
 

@@ -70,8 +70,11 @@ export interface AgentState {
   readonly delays?: Delays;
   /** How late a write to the store has been since the last one succeeded. An election may still explain it (FIT-6). */
   readonly storeDelayMs?: SpanMs;
-  /** The Raft term of the last successful write, and when this agent first saw it. Absent if the store is not a cluster. */
-  readonly storeTerm?: { readonly term: number; readonly since: InstantMs };
+  /**
+   * The Raft term of the last successful write, when this agent first saw it, and how late its election made a write. Absent if the
+   * store is not a cluster.
+   */
+  readonly storeTerm?: { readonly term: number; readonly since: InstantMs; readonly delayMs: SpanMs };
   /** Absent in recordings of versions that renewed each lease on its own schedule. */
   readonly alignsRenewals?: boolean;
   /** Absent in recordings of versions that applied LEASE-10 only where regions list hosts. */
