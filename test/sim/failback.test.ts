@@ -4,6 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { automaticRequester } from "../../src/core/machine/failback.ts";
 import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
 import type { SignedTable } from "../../src/core/model/routing.ts";
 import { nothingAblated } from "../../src/sim/ablation.ts";
@@ -13,6 +14,7 @@ import { seconds } from "../../src/sim/kernel.ts";
 import { run } from "../../src/sim/run.ts";
 import { plainShape, storeName } from "../../src/sim/shapes.ts";
 import { World } from "../../src/sim/world.ts";
+import { requestFor } from "../core/parts/request.ts";
 
 const fault = (kind: FaultKind, at: number, a: number, lasts = 0): Fault => ({
   kind,
@@ -68,6 +70,24 @@ test("a second failback on the same day waits for an operator", () => {
   assert.equal(leaders[2], "west");
   assert.notEqual(leaders[3], "west");
 });
+
+for (const [hours, holder] of [
+  [23, "another member"],
+  [25, "pg-west"],
+] as const)
+  test(`if agents find a failback of ${hours} hours ago at startup, ${holder} is primary after a failover`, () => {
+    const simulated = new World(world);
+    const at = simulated.site("west").host.wallMs() - hours * 3_600_000;
+    const earlier = requestFor("failback", "west", { by: automaticRequester, status: "succeeded", at });
+    const key = recordKeys.request(earlier.id);
+    // The oracle would take a write for a failback of this run.
+    simulated.store.records.set(key, { key, revision: 1, record: earlier });
+    new FaultInjector(simulated).plan([loss]);
+    simulated.run(seconds(60));
+    const lease = simulated.store.records.get(recordKeys.lease(storeName))?.record as LeaseRecord;
+    assert.equal(simulated.kernel.violation, null);
+    assert.deepEqual([lease.phase, lease.holder === "pg-west"], ["committed", holder === "pg-west"]);
+  });
 
 test("an operator's switchover is not failed back, even if that member crashes and becomes primary again", () => {
   const asked = fault("switchover", 15, 1);

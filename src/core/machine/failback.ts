@@ -7,8 +7,8 @@
  * FAILBACK-2. All of these must hold continuously for `stableFor`: every agent is alive; every standby streams, is intact, reachable and
  *   published; every other data store has a primary; the target region is not drained; and the data store's services are
  *   healthy there, at degradation level 0.
- * FAILBACK-3. At most `perDayMax` failbacks of a data store begin in 24 hours of this agent's clock. Those that an agent
- *   finds in the store at startup count from that moment.
+ * FAILBACK-3. At most `perDayMax` failbacks of a data store begin in 24 hours. An agent that has just started has not seen
+ *   them begin, so one also stops counting when its timestamp is 24 hours old.
  */
 
 import { majoritySees } from "../decide/usability.ts";
@@ -91,13 +91,13 @@ export function dueFailback(
 }
 
 /** Counts the automatic failbacks of the last 24 hours (FAILBACK-3). */
-function countRecentFailbacks({ at, state }: TransitionContext, dataStore: string): number {
+function countRecentFailbacks({ at, wall, state }: TransitionContext, dataStore: string): number {
   return Object.values(state.requests).filter(
     ({ record, seenAt = at }) =>
       record.kind === "failback" &&
       record.by === automaticRequester &&
       record.dataStore === dataStore &&
-      at - seenAt < dayMs,
+      Math.max(at - seenAt, wall - record.at) < dayMs,
   ).length;
 }
 
