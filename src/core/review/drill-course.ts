@@ -2,6 +2,7 @@
  * What an agent does next in a live drill. Every agent evaluates this, so a drill depends on neither the command nor one agent.
  *
  * - DRILL-4. Only the agent process that ran when the drill was ordered injects the fault, once, and only while DRILL-1 holds.
+ *     The other hosts of the region then apply a request fault to their edges too.
  * - DRILL-5. Every drill stops: when Holdfast has reacted, at its time limit (ORDER-2), or at the limit of DRILL-3.
  * - DRILL-6. A fault of requests stops as soon as redundancy is lost, or a brake holds the evacuation.
  */

@@ -25,7 +25,12 @@ import type { SpanMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { affectedServices, refuseDrill } from "../../core/review/drill-admission.ts";
-import { drillOfOrder, nextDrillStep, stopped } from "../../core/review/drill-course.ts";
+import {
+  type DrillProgressFacts,
+  drillOfOrder,
+  nextDrillStep,
+  stopped,
+} from "../../core/review/drill-course.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
 import { BoundedSet } from "../../host/bounded.ts";
 import { readAs } from "../../host/files/read-as.ts";
@@ -96,7 +101,8 @@ type Observed = ObservedRecord<FaultRecord | null> | undefined;
 export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills {
   const { topology, region, boot, parts, view } = options;
   const { clock, log } = parts;
-  const edges = topology.edges.filter((edge) => hostOf(edge) === region).map(({ name }) => name);
+  const ownEdges = topology.edges.filter((edge) => hostOf(edge) === region);
+  const edges = ownEdges.map(({ name }) => name);
   const records = watchRecords(runtime, recordKeys.fault, (text) => readAs<FaultRecord>(faultRecord, text));
   const known = () => records.seen.get(recordKeys.fault);
   /** The order whose fault this agent has injected, until it has removed it. */
@@ -142,7 +148,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
     return await parts.planes.inject(edges, { ...rest, fails: kind === "region-errors", forMs });
   };
 
-  /** The host of the primary, or that of the region's first edge for HTTP. */
+  /** The host of the primary, or that of the region's first edge for HTTP. The region's other hosts `join` it. */
   const injectorOf = ({ fault, region: where }: FaultBody) => {
     const place =
       fault.kind === "primary-crash"
@@ -184,19 +190,31 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
     if (because !== "") verdict = { id: order.id, result: stopped("interrupted", "unproven", because) };
   };
 
+  /** DRILL-4: adds this host's edges to a request fault that another host of the region has injected. */
+  const join = async (facts: DrillProgressFacts) => {
+    const { order } = facts;
+    if (order.injectedAt === null || order.fault.kind === "primary-crash") return;
+    if (!ownEdges.some((edge) => edge.region === order.region)) return;
+    // The fault ends at the injector's time limit, although this agent waits longer for the verdict.
+    if (nextDrillStep({ ...facts, isInjector: true }).kind === "stop") return await remove();
+    if (!injected) note(`inject ${order.fault.kind}`, order, order.why);
+    injected = order;
+    await renew(order);
+  };
+
   const advance = async (observed: Observed, order: FaultOrder) => {
     const elapsedMs = clock.now() - (observed?.seenAt ?? 0);
     const isCrashed = order.fault.kind === "primary-crash" && order.injectedAt !== null;
     const incidents = isCrashed ? await options.incidents() : [];
-    const isInjector = injected?.id === order.id;
+    const hasInjected = injected?.id === order.id;
+    const isInjector = hasInjected && hostOf(order) === region;
+    const facts = { topology, view: view(), order, boot, isInjector, elapsedMs, incidents };
     const step =
-      verdict?.id === order.id
-        ? ({ kind: "stop", result: verdict.result } as const)
-        : nextDrillStep({ topology, view: view(), order, boot, isInjector, elapsedMs, incidents });
+      verdict?.id === order.id ? ({ kind: "stop", result: verdict.result } as const) : nextDrillStep(facts);
     if (step.kind === "inject") return await inject(observed, order);
-    if (step.kind !== "stop") return isInjector ? await renew(order) : undefined;
+    if (step.kind !== "stop") return isInjector ? await renew(order) : await join(facts);
     // An agent that has just started knows too little for its verdict to last.
-    if (isInjector) verdict = { id: order.id, result: step.result };
+    if (hasInjected) verdict = { id: order.id, result: step.result };
     await remove();
     if ((await finish(observed, step.result)) === "succeeded")
       note("stop the drill", order, step.result.because);

@@ -12,13 +12,13 @@ import { edgeFaultMs, type FaultOrder } from "../../../src/core/model/review/fau
 import { createLiveDrills } from "../../../src/features/drills/live-drills.ts";
 import { createDrillRecords } from "../../../src/features/drills/record.ts";
 import type { Store } from "../../../src/ports/store.ts";
-import { crash, errors, regions, topology, view } from "../../core/review/drill/world.ts";
+import { crash, errors, topology as oneHostEach, regions, view } from "../../core/review/drill/world.ts";
 import { manualRuntime } from "../../runtime/runtimes.ts";
 import { openSharedStore } from "../auth/region.ts";
 
 const signal = () => AbortSignal.timeout(20_000);
 
-async function installation(t: TestContext, reads = ["faults"]) {
+async function installation(t: TestContext, reads = ["faults"], topology = oneHostEach) {
   const root = mkdtempSync(join(tmpdir(), "holdfast-live-drills-"));
   const store = await openSharedStore(root);
   t.after(async () => {
@@ -26,6 +26,9 @@ async function installation(t: TestContext, reads = ["faults"]) {
     rmSync(root, { recursive: true, force: true });
   });
   const world = { now: 0, kills: 0, faultUntil: 0, isStoreLost: false };
+  /** Edge -> the time at which its fault expires. */
+  const faults = new Map<string, number>();
+  const failingEdges = () => [...faults].flatMap(([edge, until]) => (world.now < until ? [edge] : []));
   const clock = { ...systemClock, now: () => world.now, wall: () => world.now } as AgentParts["clock"];
   const member = { database: { end: async () => void world.kills++ } } as unknown as MemberParts;
   const agents = Object.fromEntries(
@@ -39,7 +42,8 @@ async function installation(t: TestContext, reads = ["faults"]) {
   } as Store;
   const agentOf = (region: string, boot = "first") => {
     const planes = {
-      inject: async (_: unknown, { forMs }: { readonly forMs: number }) => {
+      inject: async (edges: readonly string[], { forMs }: { readonly forMs: number }) => {
+        for (const edge of edges) faults.set(edge, world.now + forMs);
         world.faultUntil = world.now + forMs;
         return "";
       },
@@ -69,7 +73,7 @@ async function installation(t: TestContext, reads = ["faults"]) {
       },
     };
   };
-  return { world, agentOf, filed: createDrillRecords({ store, clock }).all };
+  return { world, agentOf, failingEdges, filed: createDrillRecords({ store, clock }).all };
 }
 
 test("a primary is killed once, also if the order is sent twice and its agent restarts", async (t) => {
@@ -129,4 +133,41 @@ test("a stop through another agent removes the fault in the next round", async (
   assert.equal((await agentOf("east").stop("ben", signal())).kind, "ordered");
   await west.run(500);
   assert.ok(world.faultUntil < world.now);
+});
+
+/** A drill has started in west, whose second host has an edge too. */
+async function drillOnTwoHosts(t: TestContext, forMs: number) {
+  const edge = oneHostEach.edges.find(({ region }) => region === "west");
+  assert.ok(edge);
+  const edges = [...oneHostEach.edges, { ...edge, name: "second", hostName: "west-2" }];
+  const parts = await installation(t, ["faults"], { ...oneHostEach, edges });
+  const [west, neighbour] = [parts.agentOf("west"), parts.agentOf("west-2")];
+  await west.order({ ...errors, forMs });
+  await neighbour.run(500);
+  assert.deepEqual(parts.failingEdges(), []);
+  for (const agent of [west, neighbour, parts.agentOf("east")]) await agent.run(500);
+  assert.deepEqual(parts.failingEdges(), [edge.name, "second"]);
+  return { ...parts, west, neighbour };
+}
+
+test("every host of the region injects a request fault, and removes it when the drill stops", async (t) => {
+  const { west, neighbour, failingEdges } = await drillOnTwoHosts(t, 60_000);
+  await west.stop("ben", signal());
+  for (const agent of [west, neighbour]) await agent.run(500);
+  assert.deepEqual(failingEdges(), []);
+});
+
+test("a second host removes its fault at the time limit, and leaves the verdict to the first", async (t) => {
+  const { neighbour, failingEdges } = await drillOnTwoHosts(t, 6000);
+  await neighbour.run(5500);
+  assert.deepEqual([failingEdges(), neighbour.all()[0]?.result], [[], null]);
+});
+
+test("a second host does not resume its fault when the control store returns", async (t) => {
+  const { world, neighbour, failingEdges } = await drillOnTwoHosts(t, 60_000);
+  world.isStoreLost = true;
+  await neighbour.run(1000);
+  world.isStoreLost = false;
+  await neighbour.run(1000);
+  assert.deepEqual(failingEdges(), []);
 });
