@@ -2,7 +2,7 @@
 import type { Epoch } from "../id.ts";
 import type { SpanMs } from "../time.ts";
 
-/** The state of the storage probe at one inspection. The probe syncs one block a second on the volumes of the WAL and the data. */
+/** The state of the storage probe at one inspection. The probe syncs one block a second on the volumes of the WAL, the data and the tablespaces. */
 export interface StorageSample {
   /** Duration of the last completed sync on the WAL volume. */
   readonly syncMs: SpanMs;
@@ -10,7 +10,7 @@ export interface StorageSample {
   readonly controlMs: SpanMs;
   /** The age of the sync in progress, or 0 if no sync is in progress. */
   readonly waitingMs: SpanMs;
-  /** The sync in progress waits for a data volume that is separate from the WAL volume. */
+  /** The sync in progress waits for a data or tablespace volume that is separate from the WAL volume. */
   readonly isDataVolume?: true;
   /** The probe is waiting for a CPU. */
   readonly isStarved?: true;

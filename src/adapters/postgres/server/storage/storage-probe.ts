@@ -1,11 +1,11 @@
 /**
- * Measures the storage of a running member: syncs one block a second on the volume of its WAL, and on that of its data if that is a different volume.
+ * Measures the storage of a running member: syncs one block a second on each volume of its WAL, its data and its tablespaces.
  * It writes no WAL, and works on standbys too, so that members can be compared.
  *
  * Only one call is in progress at a time, so that a hung volume blocks only one thread of the agent.
  */
 import { constants, readdirSync, readFileSync } from "node:fs";
-import { access, type FileHandle, open, stat, unlink } from "node:fs/promises";
+import { access, type FileHandle, open, readdir, stat, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import type { Lsn } from "../../../../core/model/database/lsn.ts";
 import { type StorageSample, syncOverdueMs } from "../../../../core/model/database/storage.ts";
@@ -26,10 +26,13 @@ const starvedAfterMs: SpanMs = 100;
 interface Volume {
   readonly file: FileHandle;
   readonly device: bigint;
+  readonly directory: string;
 }
 
 export class StorageProbe {
   readonly #dataDir: string;
+  /** The directories of the WAL and the data, in that order. */
+  readonly #required: readonly string[];
   readonly #task = new BackgroundTask();
   readonly #block = Buffer.alloc(4096, "holdfast");
   /** The WAL volume comes first. */
@@ -49,6 +52,7 @@ export class StorageProbe {
 
   constructor(dataDir: string) {
     this.#dataDir = dataDir;
+    this.#required = [join(dataDir, "pg_wal"), dataDir];
   }
 
   /**
@@ -64,7 +68,7 @@ export class StorageProbe {
     return {
       ...(this.#lastSample ?? { syncMs: 0, controlMs: 0 }),
       waitingMs: Math.round(waitingMs),
-      ...(this.#pendingSync?.volume === 1 && { isDataVolume: true }),
+      ...(0 < (this.#pendingSync?.volume ?? 0) && { isDataVolume: true }),
       ...(starvedAfterMs < waitingMs && isCpuStarved() && { isStarved: true }),
       ...(this.#isBusy && { isBusy: true }),
     };
@@ -103,15 +107,15 @@ export class StorageProbe {
       // A control measurement: this call uses the same thread pool, but needs no disk I/O.
       await access("/");
       const controlMs = performance.now() - startedAt;
-      if (this.#volumes.length === 0) await this.#open(generation);
-      for (const [volume, { file }] of this.#volumes.entries()) {
-        const since = performance.now();
-        if (this.#pendingSync && this.#pendingSync.volume < volume) this.#pendingSync = { since, volume };
-        await file.write(this.#block, 0, this.#block.length, 0);
+      if (this.#volumes.length === 0)
+        for (const directory of this.#required) await this.#open(directory, generation);
+      for (const [index, volume] of this.#volumes.entries()) {
+        if (!this.#required.includes(volume.directory)) break;
+        const syncMs = await this.#sync(volume, index);
         if (generation !== this.#generation) return;
-        if (volume === 0)
-          this.#lastSample = { syncMs: tenths(performance.now() - since), controlMs: tenths(controlMs) };
+        if (index === 0) this.#lastSample = { syncMs: tenths(syncMs), controlMs: tenths(controlMs) };
       }
+      await this.#syncTablespaces(generation);
       this.#pendingSync = null;
     } catch (error) {
       // After an I/O error the sync is still outstanding. A full disk is detected elsewhere (`disk-health.ts`).
@@ -121,23 +125,61 @@ export class StorageProbe {
     }
   }
 
-  /** The files are unlinked at once. Base backups and pg_rewind skip names with this prefix. */
-  async #open(generation: number): Promise<void> {
-    const { O_CREAT, O_DSYNC, O_EXCL, O_WRONLY } = constants;
-    for (const directory of [join(this.#dataDir, "pg_wal"), this.#dataDir]) {
-      const { dev: device } = await stat(directory, { bigint: true });
-      if (this.#volumes.some((volume) => volume.device === device)) continue;
-      const path = join(directory, `pgsql_tmp.holdfast-${process.pid}`);
-      let file: FileHandle;
+  /** Tablespaces are created and dropped while the member runs. */
+  async #syncTablespaces(generation: number): Promise<void> {
+    const links = join(this.#dataDir, "pg_tblspc");
+    const directories = (await readdir(links).catch(() => [])).map((name) => join(links, name));
+    const isUsed = ({ directory }: Volume) => [...this.#required, ...directories].includes(directory);
+    for (const volume of this.#volumes) if (!isUsed(volume)) void volume.file.close().catch(() => undefined);
+    this.#volumes = this.#volumes.filter(isUsed);
+    for (const directory of directories) {
+      if (generation !== this.#generation) return;
       try {
-        file = await open(path, O_WRONLY | O_CREAT | O_EXCL | O_DSYNC, 0o600);
-      } finally {
-        // This also removes a file that an agent with the same process id has left.
-        await unlink(path).catch(() => undefined);
+        const known = this.#volumes.find((volume) => volume.directory === directory);
+        if (!known) this.#waitFor(this.#volumes.length);
+        const volume = known ?? (await this.#open(directory, generation));
+        if (volume) await this.#sync(volume, this.#volumes.indexOf(volume));
+      } catch (error) {
+        // A full or missing tablespace must not stop the measurement of the other volumes.
+        if (isIoError(error)) throw error;
       }
-      if (generation !== this.#generation) return file.close();
-      this.#volumes.push({ file, device });
     }
+  }
+
+  /** Resolves with the duration of the sync. */
+  async #sync({ file }: Volume, index: number): Promise<SpanMs> {
+    const since = performance.now();
+    this.#waitFor(index);
+    await file.write(this.#block, 0, this.#block.length, 0);
+    return performance.now() - since;
+  }
+
+  /** A sync that has failed on a later volume stays the pending one. */
+  #waitFor(volume: number): void {
+    if (this.#pendingSync && this.#pendingSync.volume < volume)
+      this.#pendingSync = { since: performance.now(), volume };
+  }
+
+  /**
+   * Adds the directory's volume, unless it is measured already. The file is unlinked at once. Base backups and pg_rewind skip
+   * names with this prefix.
+   */
+  async #open(directory: string, generation: number): Promise<Volume | null> {
+    const { O_CREAT, O_DSYNC, O_EXCL, O_WRONLY } = constants;
+    const { dev: device } = await stat(directory, { bigint: true });
+    if (this.#volumes.some((volume) => volume.device === device)) return null;
+    const path = join(directory, `pgsql_tmp.holdfast-${process.pid}`);
+    let file: FileHandle;
+    try {
+      file = await open(path, O_WRONLY | O_CREAT | O_EXCL | O_DSYNC, 0o600);
+    } finally {
+      // This also removes a file that an agent with the same process id has left.
+      await unlink(path).catch(() => undefined);
+    }
+    if (generation !== this.#generation) return file.close().then(() => null);
+    const volume = { file, device, directory };
+    this.#volumes.push(volume);
+    return volume;
   }
 
   /** Network file systems have no block device, and there only the WAL shows the load. */

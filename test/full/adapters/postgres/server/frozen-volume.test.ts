@@ -1,7 +1,7 @@
 /** What the inspection of a real member shows while its volume is frozen. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { symlinkSync } from "node:fs";
+import { chownSync, mkdirSync, statSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
@@ -13,7 +13,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 import { isLeftOut } from "../../../../lab/net/place-probe.ts";
 
-test("a frozen volume is detected on an idle primary, and under a standby's data", async (context) => {
+test("a frozen volume is detected on an idle primary, under its tablespace, and under a standby's data", async (context) => {
   if (isLeftOut(context)) return;
   const [installation] = await installations();
   await using lab = await Lab.make(installation?.binDir ?? "", ["pg-a"]);
@@ -34,9 +34,9 @@ test("a frozen volume is detected on an idle primary, and under a standby's data
     );
   const untilHealthy = () =>
     inspectUntil(({ storage }) => storage?.waitingMs === 0 && !storage.isCommitPending);
-  const whileFrozen = async () => {
+  const whileFrozen = async (mountPoint = volume) => {
     await untilHealthy();
-    const frozen = breakDisk(volume, { kind: "disk-hang" }, 70_000);
+    const frozen = breakDisk(mountPoint, { kind: "disk-hang" }, 70_000);
     try {
       return await inspectUntil(() => watch?.report.condition === "stalled");
     } finally {
@@ -50,6 +50,17 @@ test("a frozen volume is detected on an idle primary, and under a standby's data
     const idle = await whileFrozen();
     assert.deepEqual([idle.state, idle.storage?.isCommitPending], ["primary", true]);
     await inspectUntil(({ position }) => idle.position < position && watch?.report.condition === "ok");
+
+    const tablespaceVolume = join(lab.root, "fast");
+    const tablespace = join(tablespaceVolume, "space");
+    makeDisk(tablespaceVolume);
+    mkdirSync(tablespace);
+    const { uid, gid } = statSync(lab.member("pg-a").dataDir);
+    chownSync(tablespace, uid, gid);
+    const admin = await lab.admin("pg-a");
+    await admin.query(`create tablespace fast location '${tablespace}'`);
+    assert.equal((await whileFrozen(tablespaceVolume)).storage?.isDataVolume, true);
+    await admin.query("drop tablespace fast");
 
     ok(await member.stopGracefully(within(60_000)));
     await inspectUntil(({ state, storage }) => state === "stopped" && !storage);
