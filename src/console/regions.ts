@@ -60,10 +60,12 @@ export function Regions({ feed, view }: { readonly feed: Feed; readonly view: St
 }
 
 /** What operators can order for a region. */
-function Orders(props: { readonly view: StatusView; readonly region: RegionView }): VNode {
+function Orders(props: { readonly view: StatusView; readonly region: RegionView }): VNode | null {
   const { view, region } = props;
   const { name, drains = [] } = region;
   const maintenance = maintenanceOf(region);
+  // A container ends its own maintenance.
+  if (maintenance?.isOfHost) return null;
   if (maintenance) {
     const alone = allowAloneAction(view, name, maintenance);
     return html`<${ActionButton} act=${() => endMaintenance(view, name, maintenance)}>End maintenance\u2026<//>

@@ -37,8 +37,8 @@ export function viewRegion(
     ...viewHost(state, region, host, now),
     ...(gone.includes(host.name) && { isGone: true }),
   });
-  const drains = viewDrains(state, region.name);
-  if (!region.hosts) return { ...view(region), ...drains };
+  if (!region.hosts)
+    return { ...view(region), ...viewDrains(state, region.name, scopeOf({ region: region.name })) };
   const hosts = region.hosts.map((host) => ({
     ...view(host),
     region: region.name,
@@ -56,7 +56,7 @@ export function viewRegion(
   const awaits = Object.fromEntries(hosts.flatMap((host) => Object.entries(host.awaits ?? {})));
   return {
     ...best,
-    ...drains,
+    ...viewDrains(state, region.name),
     name: region.name,
     ...(silentPlanes.length > 0 && { silentPlanes }),
     ...(Object.keys(awaits).length > 0 && { awaits }),

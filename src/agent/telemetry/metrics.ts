@@ -139,9 +139,9 @@ export function agentMetrics(
       help: "Share of a region's requests that an operator has drained; without a service label: of all services.",
       type: "gauge",
       rows: view.regions.flatMap(({ name, drains = [] }) =>
-        drains.map(
-          ({ service, percent }) => [{ region: name, service: service ?? "" }, percent / 100] as const,
-        ),
+        drains
+          .filter(({ isOfHost }) => !isOfHost)
+          .map(({ service, percent }) => [{ region: name, service: service ?? "" }, percent / 100] as const),
       ),
     },
     {

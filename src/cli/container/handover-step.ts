@@ -46,13 +46,13 @@ export function nextHandoverStep(view: StatusView, scope: Scope, isUrgent: boole
   return awaited ? wait(awaited.because) : { kind: "stop", because: "the handover is complete" };
 }
 
-/** The same for a host that need not stop, and so skips no wait. `cannotDrain`: its maintenance was refused for lack of capacity. */
-export function nextUpgradeStep(view: StatusView, scope: Scope, cannotDrain: boolean): HandoverStep {
+/** The same for a host that need not stop, and so skips no wait. `isRefused`: the agents are too old to accept its maintenance. */
+export function nextUpgradeStep(view: StatusView, scope: Scope, isRefused: boolean): HandoverStep {
   if (view.isStoreLost) return wait("the control store does not respond");
   // A silent agent would roll the topology back.
   if (view.inForce?.onItsWay) return wait("a topology is being rolled out");
   const step = nextHandoverStep(view, scope, false);
-  return step.kind === "begin" && cannotDrain ? nextHandoverStep(view, scope, true) : step;
+  return step.kind === "begin" && isRefused ? nextHandoverStep(view, scope, true) : step;
 }
 
 /** False for the only member, which cannot restart without an outage. */

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import { hostScope, regionOfScope, type Scope } from "../../core/model/scope.ts";
+import { hostScope, isHostScope, regionOfScope, type Scope, scopeOf } from "../../core/model/scope.ts";
 import { sessionWaitMs } from "../../core/model/session.ts";
 import { maintenanceOf, notReadyReason } from "../../core/model/shutdown-blockers.ts";
 import type { DataStoreView, StatusView } from "../../core/model/status.ts";
@@ -99,6 +99,7 @@ async function leave(
   let servedAt = performance.now();
   let urgentAt = servedAt + 0.8 * withinMs;
   let [drainedAt, waitedAt] = [0, 0];
+  let keepsRequests = false;
   for (; ; await pause(pollMs)) {
     try {
       const status = connection.ask((client) => client.status());
@@ -108,7 +109,7 @@ async function leave(
       if (mustStop && servedAt + outageMs < performance.now())
         return "this host has no primary, no control store, or no status from its agent";
       if (view === null) continue;
-      const scope = scopeFor(view, host);
+      const scope = scopeFor(view, host, keepsRequests);
       const step = (mustStop ? nextHandoverStep : nextUpgradeStep)(view, scope, urgentAt < performance.now());
       switch (step.kind) {
         case "begin": {
@@ -150,23 +151,30 @@ async function leave(
       if (!(error instanceof HoldfastError)) throw error;
       log(`cannot hand over: ${error.message}`);
       await pause(retryMs);
-      // A refusal for lack of capacity lasts. One because another host was quicker does not.
+      // Before 0.7.0, agents know no host in a region that lists none.
+      const isRefused =
+        error.code === "HOLDFAST_DRAIN_REFUSED" ||
+        (keepsRequests && error.code === "HOLDFAST_REQUEST_INVALID");
       const view = await nullWhilePending(connection.ask((client) => client.status()));
-      if (
-        error.code === "HOLDFAST_DRAIN_REFUSED" &&
-        view &&
-        nextHandoverStep(view, scopeFor(view, host), false).kind === "begin"
-      )
-        urgentAt = 0;
+      if (!isRefused || !view) continue;
+      // A refusal for lack of capacity lasts. One because another host was quicker does not.
+      const scope = scopeFor(view, host, keepsRequests);
+      if (nextHandoverStep(view, scope, false).kind !== "begin") continue;
+      if (isHostScope(scope)) urgentAt = 0;
+      else keepsRequests = true;
     }
   }
 }
 
-/** The only host of a region takes the region's edge with it, so the whole region is drained. */
-function scopeFor(view: StatusView, host: string): Scope {
-  const scope = hostScope(view, host);
-  const region = view.regions.find(({ name }) => name === regionOfScope(scope));
-  return region?.hosts?.length === 1 ? region.name : scope;
+/**
+ * The only host of a region takes the region's edge with it, so the whole region is drained. If that is refused, the
+ * maintenance of the host alone reserves its turn, and moves no requests.
+ */
+function scopeFor(view: StatusView, host: string, keepsRequests = false): Scope {
+  const region = regionOfScope(hostScope(view, host));
+  const own = scopeOf({ region, hostName: host });
+  const hasNeighbours = view.regions.some(({ name, hosts = [] }) => name === region && 1 < hosts.length);
+  return hasNeighbours || keepsRequests || isRestarting(view, own) ? own : region;
 }
 
 /** Null once `resume` has ended the host's maintenance. */

@@ -41,16 +41,23 @@ export function isInAnyScope(scopes: ReadonlySet<Scope>, location: HostLocation)
   return scopes.size > 0 && (scopes.has(location.region) || scopes.has(scopeOf(location)));
 }
 
-/** Every region and every listed host, with its scope as its name, and only the drains that were ordered for that scope. */
+/**
+ * Every region and every listed host, with its scope as its name, and only the drains that were ordered for that scope. The host
+ * of a region that lists none appears during its own maintenance.
+ */
 export function scopeViews({ regions }: Pick<StatusView, "regions">): readonly RegionView[] {
-  return regions.flatMap((region) => [
-    region,
-    ...(region.hosts ?? []).map((host) => ({
-      ...host,
-      name: scopeOf({ region: region.name, hostName: host.name }),
-      drains: (host.drains ?? []).filter(({ isOfHost }) => isOfHost),
-    })),
-  ]);
+  return regions.flatMap((region) => {
+    const ofRegion = region.drains?.filter(({ isOfHost }) => !isOfHost);
+    const hosts = region.hosts ?? (ofRegion?.length === region.drains?.length ? [] : [region]);
+    return [
+      ofRegion ? { ...region, drains: ofRegion } : region,
+      ...hosts.map((host) => ({
+        ...host,
+        name: scopeOf({ region: region.name, hostName: host.name }),
+        drains: (host.drains ?? []).filter(({ isOfHost }) => isOfHost),
+      })),
+    ];
+  });
 }
 
 export function scopeView(view: Pick<StatusView, "regions">, scope: Scope): RegionView | undefined {

@@ -3,10 +3,11 @@
 import { decideDrain } from "../../core/machine/drains.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { allAgentsSupport } from "../../core/model/formats.ts";
+import { hostsIn } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { withOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
-import { hostScope, isHostScope, isInScope, regionOfScope } from "../../core/model/scope.ts";
+import { isHostScope, isInScope, regionOfScope, scopeOf } from "../../core/model/scope.ts";
 import type { DrainBody, Problem } from "../../core/model/status.ts";
 import { membersAndWalCopy } from "../../core/model/topology.ts";
 import {
@@ -53,7 +54,9 @@ export function whyNoDrain(state: AgentState, region: RegionName, body: DrainBod
   if (!found)
     return invalid(`no region ${region} in topology ${topology.name}; known regions: ${serving.join(", ")}`);
   if (isHostScope(region)) {
-    const hosts = (found.hosts ?? []).map(({ name }) => hostScope(topology, name));
+    const hosts = hostsIn(topology, found.name).map(({ name }) =>
+      scopeOf({ region: found.name, hostName: name }),
+    );
     if (!hosts.includes(region))
       return invalid(`no host ${region}; known hosts: ${hosts.join(", ") || found.name}`);
     if (!body.maintenance)

@@ -54,7 +54,7 @@ test("while a region is down the others wait, and a primary that runs out of tim
   assert.deepEqual(stepsIn(viewOf({}, ["b"], "c"), true), ["switchover", "wait"]);
 });
 
-test("an upgrade waits for another working member and the control store, even if it cannot drain", () => {
+test("an upgrade waits for another working member and the control store, even if its maintenance was refused", () => {
   const view = viewOf();
   const dataStores = view.dataStores.map((store) => ({
     ...store,
