@@ -15,7 +15,6 @@ import type { DataStoreView, StatusView } from "../model/status.ts";
 import { survivalText } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import type { Topology } from "../model/topology.ts";
-import { regionOf } from "../model/topology.ts";
 import type { StaticEstimates } from "./assumptions.ts";
 import { peakDemand, peakServed } from "./demand.ts";
 import {
@@ -23,7 +22,9 @@ import {
   type IncidentRecord,
   incidentDurations,
   isSilence,
+  plannedMovesIn,
   recoveryWithoutApprovalMs,
+  regionLossesIn,
   silencesIn,
 } from "./incident.ts";
 import { latencyAfterLoss } from "./latency-forecast.ts";
@@ -59,16 +60,8 @@ export function lossOf(
   lost: readonly RegionName[],
 ): GradedForecast {
   const { severity, effects, writesWithinMs, needsApproval } = facts.outlook(lost);
-  // A neighbour that took over proves nothing about the loss of a region.
   const copies = { members: facts.topology.dataStores.flatMap((store) => store.members) };
-  const silences = silencesIn(facts.incidents, facts.topology).filter(
-    ({ from, to }) =>
-      !from ||
-      !to ||
-      from === to ||
-      regionOf(copies, from) === undefined ||
-      regionOf(copies, from) !== regionOf(copies, to),
-  );
+  const silences = regionLossesIn(facts.incidents, facts.topology);
   const isStop = severity === "down" || severity === "gone";
   const affectedStores = facts.view.dataStores.filter(
     (store) => hasPrimary(store) && lost.includes(store.primary?.region ?? ""),
@@ -176,9 +169,7 @@ export function hostAndZoneLossesOf(
 /** Forecasts a crash and a switchover of the primary while its region stays up. */
 export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView): readonly GradedForecast[] {
   const crashes = crashesIn(facts.incidents, facts.topology);
-  const moves = facts.incidents.filter(
-    ({ kind, isRestore }) => !isRestore && (kind === "switchover" || kind === "failback"),
-  );
+  const moves = plannedMovesIn(facts.incidents);
   const toForecast = (key: string, what: string, { medianMs, of }: Pause, proof: Proof) => ({
     ...judgedBy(facts, `${key}/${name}`, proof, `${what}: ${pauseText(medianMs, of)}`),
     pauseMs: medianMs,

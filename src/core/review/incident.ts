@@ -8,7 +8,7 @@
 import type { Epoch, MemberName, RegionName, StoreName } from "../model/id.ts";
 import { leaseProfiles } from "../model/profile.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
-import type { Topology } from "../model/topology.ts";
+import { regionOf, type Topology } from "../model/topology.ts";
 
 export interface IncidentRecord {
   readonly schema: 1;
@@ -101,6 +101,25 @@ export function silencesIn(
   topology: Profile,
 ): readonly IncidentRecord[] {
   return incidents.filter((one) => isFailover(one) && isSilence(one, topology));
+}
+
+/** As `silencesIn`, without the failovers to a neighbour, which prove nothing about the loss of a region. */
+export function regionLossesIn(
+  incidents: readonly IncidentRecord[],
+  topology: Pick<Topology, "profile" | "dataStores">,
+): readonly IncidentRecord[] {
+  const all = { members: topology.dataStores.flatMap((store) => store.members) };
+  return silencesIn(incidents, topology).filter(({ from, to }) => {
+    const left = from ? regionOf(all, from) : undefined;
+    return left === undefined || left !== regionOf(all, to);
+  });
+}
+
+/** Returns the switchovers and failbacks. */
+export function plannedMovesIn(incidents: readonly IncidentRecord[]): readonly IncidentRecord[] {
+  return incidents.filter(
+    ({ kind, isRestore }) => !isRestore && (kind === "switchover" || kind === "failback"),
+  );
 }
 
 /** Returns the failovers in which the primary's agent reported a crash. */

@@ -4,13 +4,21 @@
  * - PAST-1. The store keeps the newest records of each kind, and those that a decision or a forecast still reads.
  * - PAST-2. A record is deleted only once the audit log has its exact text. Lists, reviews and trends read both.
  * - PAST-3. Nothing is deleted while an agent runs a version that reads only the store.
+ * - PAST-4. A copy that is made only now says nothing about the versions, the objectives or the end of its event.
  */
 import { groupBy } from "../model/primitives/group-by.ts";
 import { splitKey } from "../model/record.ts";
 import type { ReviewRecord } from "../model/review/review.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import type { Topology } from "../model/topology.ts";
-import { crashesIn, type IncidentRecord, silencesIn } from "./incident.ts";
+import {
+  crashesIn,
+  type IncidentRecord,
+  plannedMovesIn,
+  recoveryWithoutApprovalMs,
+  regionLossesIn,
+  silencesIn,
+} from "./incident.ts";
 import { recentMax } from "./proofs.ts";
 
 /** PAST-1 */
@@ -52,13 +60,15 @@ function expiredIncidents({ topology, incidents }: RetentionFacts): readonly str
   const all = incidents.map(({ record }) => record).sort((a, b) => b.impactAt - a.impactAt);
   const needed = topology.dataStores.flatMap(({ name }) => {
     const own = all.filter(({ dataStore }) => dataStore === name);
-    const planned = own.filter(({ kind, isRestore }) => !isRestore && kind !== "failover");
-    const samples = [silencesIn(own, topology), crashesIn(own, topology), planned];
-    // Readiness asks when the primary last left and reached each member.
-    const routes = groupBy(own, ({ from, to }) => `${from} ${to}`);
+    const samples = [regionLossesIn(own, topology), crashesIn(own, topology), plannedMovesIn(own)];
+    const isMeasured = (one: IncidentRecord) => recoveryWithoutApprovalMs(one) !== null;
+    // Readiness asks when the primary last left and reached each member, and when each member was last lost.
+    const routes = [own, silencesIn(own, topology)].flatMap((some) => [
+      ...groupBy(some, ({ from, to }) => `${from} ${to}`).values(),
+    ]);
     return [
-      ...samples.flatMap((some) => some.slice(0, recentMax)),
-      ...[...routes.values()].flatMap((some) => some.slice(0, 1)),
+      ...samples.flatMap((some) => some.filter(isMeasured).slice(0, recentMax)),
+      ...[...samples, ...routes].flatMap((some) => some.slice(0, 1)),
       // The status shows the last change, even if its host's clock was far behind.
       ...own.toSorted((a, b) => b.epoch - a.epoch).slice(0, 1),
     ];

@@ -1,6 +1,7 @@
 /** Readiness forecasts: based on measurements where they exist, and graded by their weakest part. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import fc from "fast-check";
 import { readinessResponse } from "../../../src/agent/api/review-routes.ts";
 import { estimatesFor, outlookWithout } from "../../../src/agent/status/outlook.ts";
 import { noUsers, type UsersRecord } from "../../../src/core/model/access/users.ts";
@@ -11,6 +12,7 @@ import type { DemandRecord } from "../../../src/core/model/traffic/demand.ts";
 import { emptyTimeline, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import { type ReadinessFacts, readinessOf } from "../../../src/core/review/readiness.ts";
 import { changesSince } from "../../../src/core/review/readiness-changes.ts";
+import { expiredKeys } from "../../../src/core/review/retention.ts";
 import { shapeWith } from "../../../src/sim/host-plans.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
@@ -551,4 +553,32 @@ test("a missing backup, a missing pager and a spent error budget each lower the 
     view: { ...view, outcomes: { subjects, checks: [], unmeasured: [] } },
   });
   assert.deepEqual([grade, ...keys], ["weak", `no-backup/${storeName}`, "no-pager", "budget-spent/web"]);
+});
+
+test("PAST-1: readiness does not change when old incidents leave the control store", () => {
+  const zones = topologyOf(shapeWith(["ab", "a", "a"], "zone"));
+  const member = fc.constantFrom(...(zones.dataStores[0]?.members ?? []).map(({ name }) => name));
+  const change = fc.record({
+    kind: fc.constantFrom("failover", "switchover"),
+    from: member,
+    to: member,
+    isSilent: fc.boolean(),
+    writableMs: fc.option(fc.integer({ min: 6000, max: 9000 }), { freq: 3 }),
+  });
+  const property = fc.property(fc.array(change, { minLength: 60, maxLength: 80 }), (changes) => {
+    const all = changes.map(({ isSilent, writableMs, ...route }, day): IncidentRecord => {
+      const one = failover(day, isSilent ? leaseMs : 90, 0);
+      return { ...one, ...route, epoch: 100 - day, chronicle: { ...one.chronicle, t5Writable: writableMs } };
+    });
+    const incidents = all.map((record) => ({ key: record.id, record }));
+    const others = { evidence: [], reviews: [], requests: [], leaseRequests: [] };
+    const expired = expiredKeys({ topology: zones, incidents, now, ...others });
+    assert.ok(0 < expired.length);
+    const kept = all.filter(({ id }) => !expired.includes(id));
+    assert.deepEqual(
+      readiness({ topology: zones, incidents: kept }).forecasts,
+      readiness({ topology: zones, incidents: all }).forecasts,
+    );
+  });
+  fc.assert(property, { seed: 1, numRuns: 40, endOnFailure: true });
 });
