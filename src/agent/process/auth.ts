@@ -8,6 +8,7 @@ import type { UsersRecord } from "../../core/model/access/users.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
 import { accessStatusOf, createAccess } from "../../features/auth/access.ts";
 import { Audit, type AuditParts } from "../../features/auth/audit.ts";
+import { fetchEarliest } from "../../features/auth/audit-peers.ts";
 import { automaticActions } from "../../features/auth/automatic.ts";
 import { createEvidence } from "../../features/auth/evidence.ts";
 import type { AccessStatus } from "../../features/auth/handlers.ts";
@@ -42,19 +43,17 @@ export async function startAuth(setup: AgentSetup, store: AgentParts["store"]): 
   const connector = setup.trust.toAgents;
   const clock = systemClock;
   const others = hostsOf(topology).filter(({ name }) => name !== region);
-  const askOthers = async (after: number, signal: AbortSignal): Promise<readonly string[]> => {
-    for (const { agent } of others) {
-      if (signal.aborted) break;
+  const askOthers = (after: number, signal: AbortSignal) =>
+    fetchEarliest(others, after, async ({ agent }) => {
+      if (signal.aborted) return [];
       const client = new AgentClient({ address: agent, token: secrets.token, timeoutMs: askMs, connector });
       const leave = () => void client.close();
       signal.addEventListener("abort", leave, { once: true });
       const found = await client.audit(after).catch(() => null);
       signal.removeEventListener("abort", leave);
       await client.close();
-      if (found && found.lines.length > 0) return found.lines;
-    }
-    return [];
-  };
+      return found?.lines ?? [];
+    });
   const copy = openCopy(join(stateDir, "audit", "audit.jsonl"), log);
   const audit = new Audit({ region, store, clock, copy, log, fetchFromPeers: askOthers });
   await audit.open();

@@ -8,6 +8,7 @@
  *   region has the missed entries, the pending entry is written, because a duplicate is better than a loss.
  * - TRAIL-3. The control store retains only the newest entries. After a long outage, a region fetches older
  *   ones from another region.
+ * - TRAIL-4. A full copy drops its oldest entries, so a new copy begins at the oldest one that a region still has.
  */
 
 import { randomBytes } from "node:crypto";
@@ -249,6 +250,8 @@ export class Audit {
         this.#received.set(entry.n, line);
         this.#removePending(entry.id);
       }
+      // TRAIL-4
+      if (before === 0 && lines.length > 0) this.#skipToReceived();
       await this.#flushReceived();
       if (this.#received.size === 0 || this.#lastOnDisk.n === before) break;
     }
@@ -261,8 +264,13 @@ export class Audit {
         `audit entries ${this.#lastOnDisk.n + 1} to ${first - 1} are missing from every reachable region`,
       );
     if (this.#roundsWithGap < pageLines) return;
-    this.#lastOnDisk = { n: first - 1, hash: "" };
+    this.#skipToReceived();
     await this.#flushReceived();
+  }
+
+  /** Gives up the entries between the local copy and the oldest received one. */
+  #skipToReceived(): void {
+    this.#lastOnDisk = { n: Math.min(...this.#received.keys()) - 1, hash: "" };
   }
 
   async #commitPending(): Promise<void> {

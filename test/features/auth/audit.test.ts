@@ -329,3 +329,41 @@ test("TRAIL-3: large entries leave the control store sooner, and a new region st
   assert.equal((await store.list("audit/", AbortSignal.timeout(5000))).records.length, 4);
   assert.deepEqual((await copyOf(await start("central"), "central", 10)).lines, lines);
 });
+
+/** Two regions with 60 entries, of which the control store has the last 20. */
+async function withHistory(t: TestContext) {
+  const { start } = await scene(t);
+  const west = await start("west");
+  for (let n = 0; n < 60; n++) await west.audit.note(act(`db-${n}`));
+  const { lines } = await copyOf(west, "west", 60);
+  const central = await start("central");
+  await copyOf(central, "central", 60);
+  return {
+    west,
+    central,
+    lines,
+    /** As the rotation of a full log does. */
+    dropOldest: ({ folder }: OpenRegion, count: number) =>
+      writeFileSync(join(folder, "audit.jsonl"), `${lines.slice(count).join("\n")}\n`),
+    async join() {
+      const north = await start("north");
+      for (let round = 0; round < 50 && north.audit.end < 60; round++) {
+        await north.audit.reconcile();
+        await new Promise((done) => setTimeout(done, 20));
+      }
+      return { lines: await north.audit.read(0, 100), log: north.log };
+    },
+  };
+}
+
+test("TRAIL-4: a new host gets a full log from its oldest entry on, without an alert", async (t) => {
+  const { west, central, lines, dropOldest, join } = await withHistory(t);
+  for (const region of [west, central]) dropOldest(region, 10);
+  assert.deepEqual(await join(), { lines: lines.slice(10), log: [] });
+});
+
+test("TRAIL-4: a region that lacks the oldest entries does not hide one that has them", async (t) => {
+  const { west, lines, dropOldest, join } = await withHistory(t);
+  dropOldest(west, 10);
+  assert.deepEqual(await join(), { lines, log: [] });
+});

@@ -17,6 +17,7 @@ import { createApi } from "../../../src/agent/api/api.ts";
 import type { Account, Grant, Role, UsersChange } from "../../../src/core/model/access/users.ts";
 import { accessStatusOf, createAccess } from "../../../src/features/auth/access.ts";
 import { Audit } from "../../../src/features/auth/audit.ts";
+import { fetchEarliest } from "../../../src/features/auth/audit-peers.ts";
 import { Users } from "../../../src/features/auth/users.ts";
 import { readFileIfAny, replaceFileAsync } from "../../../src/host/files/atomic-file.ts";
 import type { Store } from "../../../src/ports/store.ts";
@@ -56,13 +57,7 @@ export async function openRegion(root: string, name: string, store: Store, guard
     log: say,
     storedMax: 20,
     copy: new FileAuditCopy(join(folder, "audit.jsonl")),
-    async fetchFromPeers(after) {
-      for (const other of others) {
-        const lines = await other.read(after, 1000);
-        if (lines.length > 0) return lines;
-      }
-      return [];
-    },
+    fetchFromPeers: (after) => fetchEarliest(others, after, (other) => other.read(after, 1000)),
   });
   await audit.open();
   const people = new Users({
