@@ -11,7 +11,7 @@ import { parseAuditEntry } from "../../src/core/auth/chain.ts";
 import { initialState } from "../../src/core/machine/state.ts";
 import type { AgentRecord, RequestRecord } from "../../src/core/model/record.ts";
 import { votersOf } from "../../src/core/model/voters.ts";
-import { evidenceOf } from "../../src/core/review/evidence.ts";
+import { copyOf, evidenceOf, keepsEvidence } from "../../src/core/review/evidence.ts";
 import { emptyTimeline, type IncidentRecord } from "../../src/core/review/incident.ts";
 import { expiredKeys, type RetentionFacts, retained } from "../../src/core/review/retention.ts";
 import { createEvidence } from "../../src/features/auth/evidence.ts";
@@ -115,6 +115,7 @@ async function aged(t: TestContext, reads = ["retention"]) {
   const count = async (prefix: string) => (await store.list(prefix, signal)).records.length;
   return {
     audit,
+    kept,
     reviews,
     counts: () => Promise.all(["incident/", "evidence/", "review/", "request/"].map(count)),
     async prune() {
@@ -157,6 +158,41 @@ test("PAST-2: old records leave the store only after the audit log has them, and
   assert.equal(await reviews.change(oldest.id, { add: "note", text: "second" }, "ben", signal), "");
   const notes = (await reviews.review(oldest.id))?.notes.map(({ text }) => text);
   assert.deepEqual(notes, ["first", "second"]);
+});
+
+test("PAST-4: a record that is copied long after its event is not judged by the day of the copy", async (t) => {
+  const { audit, kept } = await aged(t);
+  const restoreOn = (day: number) => ({ ...requestOn(day), kind: "restore" });
+  const stored = (key: string, record: object) => ({ key, value: JSON.stringify(record), revision: 1 });
+  const items = async () => {
+    await audit.reconcile();
+    const entries = (await audit.read(0, 1000)).flatMap((line) => parseAuditEntry(line) ?? []);
+    return evidenceOf(entries, { from: 0, until: Date.now() });
+  };
+  await kept.keep(stored("incident/a", incidentOn(0)));
+  await kept.keep(stored("request/r1", restoreOn(1)));
+  const [change, restore] = await items();
+  assert.equal(restore?.lastedMs, null);
+  assert.equal(change?.versions, "Holdfast unknown, topology unknown");
+  assert.deepEqual(
+    change?.objectives.map(({ unit }) => unit),
+    ["count"],
+  );
+
+  // A new host copies a record again, before it has fetched the first copy.
+  const recent = stored("request/r2", restoreOn(2));
+  kept.receive(recent);
+  const before = await items();
+  const again = {
+    who: "agent east",
+    how: "rule",
+    act: keepsEvidence,
+    on: "",
+    outcome: "done",
+    epoch: 0,
+  } as const;
+  await audit.note({ ...again, ...copyOf(recent.key, recent.value) });
+  assert.deepEqual(await items(), before);
 });
 
 test("PAST-3: nothing leaves the store while an agent of 0.6.0 runs", async (t) => {

@@ -7,7 +7,7 @@ import { join } from "node:path";
 import type { Command } from "commander";
 import { parseAuditEntry, verifyAuditCopies } from "../../core/auth/chain.ts";
 import type { AuditEntry } from "../../core/model/access/audit.ts";
-import { evidenceOf } from "../../core/review/evidence.ts";
+import { evidenceOf, incompleteBefore } from "../../core/review/evidence.ts";
 import { userName } from "../../host/accounts.ts";
 import { digest } from "../../host/digest.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
@@ -49,14 +49,20 @@ async function run(directory: string, options: Options): Promise<void> {
   }
   const connection = connect(options);
   const period = { from: Date.parse(from), until: Date.parse(to) + dayMs };
-  const { lines, entries } = await auditSince(connection, period.from);
+  const { lines, entries, oldest } = await auditSince(connection, period.from);
   const end = entries.at(-1);
   if (end === undefined)
     return reportError(`the audit log has no entry since ${from}: nothing was saved`, exit.refused);
   const { topology } = await connection.ask((client) => client.status());
   const items = evidenceOf(entries, period);
   const { evidencePage } = await import("../output/evidence-page.ts");
-  const evidence = { topology, from, to, madeAt: new Date().toISOString(), items };
+  const beganAt = incompleteBefore(oldest ?? end, period.from);
+  const gap = beganAt === undefined ? undefined : { incompleteBefore: new Date(beganAt).toISOString() };
+  if (gap)
+    process.stderr.write(
+      `warning: the audit log has dropped its entries before ${gap.incompleteBefore}, so earlier records are missing\n`,
+    );
+  const evidence = { topology, from, to, ...gap, madeAt: new Date().toISOString(), items };
   const files = {
     "audit.jsonl": `${lines.join("\n")}\n`,
     "evidence.json": `${JSON.stringify(evidence, null, 2)}\n`,
@@ -81,16 +87,18 @@ async function run(directory: string, options: Options): Promise<void> {
 async function auditSince(connection: Connection, from: number) {
   const lines: string[] = [];
   const entries: AuditEntry[] = [];
+  let oldest: AuditEntry | null = null;
   for (let after = 0; ; ) {
     const { lines: page } = await connection.ask((client) => client.audit(after));
     for (const line of page) {
       const entry = parseAuditEntry(line);
       if (entry) after = entry.n;
+      oldest ??= entry;
       if (entries.length === 0 && (entry === null || entry.at < from)) continue;
       lines.push(line);
       if (entry) entries.push(entry);
     }
-    if (page.every((line) => parseAuditEntry(line) === null)) return { lines, entries };
+    if (page.every((line) => parseAuditEntry(line) === null)) return { lines, entries, oldest };
   }
 }
 

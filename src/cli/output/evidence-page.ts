@@ -11,6 +11,8 @@ export interface Evidence {
   /** The first and last day, both inclusive. */
   readonly from: string;
   readonly to: string;
+  /** Set if the audit log no longer has the beginning of the period: the time of its oldest entry. */
+  readonly incompleteBefore?: string;
   readonly madeAt: string;
   readonly items: readonly EvidenceItem[];
 }
@@ -23,7 +25,7 @@ const kinds = {
   restore: "Restores",
 } as const satisfies Readonly<Record<EvidenceItem["kind"], string>>;
 
-export function evidencePage({ topology, from, to, madeAt, items }: Evidence): string {
+export function evidencePage({ topology, from, to, incompleteBefore, madeAt, items }: Evidence): string {
   const of = (kind: EvidenceItem["kind"]) => items.filter((item) => item.kind === kind);
   const open = items.flatMap(({ findings }) => findings).filter(({ done }) => done === null).length;
   const missed = items.filter(({ objectives }) => objectives.some(({ met }) => !met)).length;
@@ -39,7 +41,7 @@ export function evidencePage({ topology, from, to, madeAt, items }: Evidence): s
 </head>
 <body><main>
 <p class="kicker">Holdfast \u00b7 evidence of recovery \u00b7 made ${madeAt}</p>
-<h1>${topology}, ${from} to ${to}</h1>
+<h1>${topology}, ${from} to ${to}</h1>${incompleteBefore === undefined ? "" : html`<p><strong>Incomplete: the audit log has dropped its entries before ${incompleteBefore}.</strong></p>`}
 <p>${all.map(([kind, name]) => `${name}: ${of(kind).length}`).join(". ")}. ${missed === 0 ? "Every objective was met." : `${missed} missed an objective.`} ${open === 0 ? "No finding is open." : `${open} findings are open.`}</p>
 <h2>Which record answers which article</h2>
 <table><thead><tr><th>Article</th><th>It asks, in our words</th><th>Records</th><th>Look at</th></tr></thead><tbody>

@@ -80,10 +80,14 @@ export function evidenceIn(key: string, value: string): Pick<AuditDraft, "why" |
 /** Marks the copy of a record that is no evidence. Versions before 0.7.0 take every copied request for a restore. */
 const retiredPrefix = "retired/";
 
+/** PAST-4 */
+const unknown = "unknown";
+
 /** Converts a record that is about to leave the control store (PAST-2). */
 export function copyOf(key: string, value: string): Pick<AuditDraft, "why" | "evidence"> {
-  const why = splitKey(key)[0] === "request" ? `${retiredPrefix}${key}` : key;
-  return evidenceIn(key, value) ?? { why, evidence: { record: value } };
+  const retired = splitKey(key)[0] === "request" ? `${retiredPrefix}${key}` : key;
+  const { why, evidence } = evidenceIn(key, value) ?? { why: retired, evidence: { record: value } };
+  return { why, evidence: { ...evidence, version: unknown, topology: unknown } };
 }
 
 /** Returns the record that an audit entry preserves, or null. */
@@ -121,7 +125,9 @@ export function evidenceOf(
   const newest = new Map<string, Kept<unknown>>();
   for (const entry of entries) {
     const record = entry.act === keepsEvidence ? read(String(entry.evidence.record)) : null;
-    if (record !== null) newest.set(entry.why, { key: entry.why, record, entry });
+    // PAST-4. Of equal copies, the first is closest to the event.
+    const isRepeated = newest.get(entry.why)?.entry.evidence.record === entry.evidence.record;
+    if (record !== null && !isRepeated) newest.set(entry.why, { key: entry.why, record, entry });
   }
   const byKind = groupBy([...newest.values()], ({ key }) => splitKey(key)[0]);
   const of = <T>(kind: string) => (byKind.get(kind) ?? []) as readonly Kept<T>[];
@@ -157,6 +163,11 @@ export function evidenceOf(
   ]
     .filter(({ at }) => from <= at && at < until)
     .toSorted((a, b) => a.at - b.at);
+}
+
+/** If the log has dropped entries of a period that begins at `from`, returns the time of its `oldest` entry. */
+export function incompleteBefore(oldest: Pick<AuditEntry, "n" | "at">, from: WallMs): WallMs | undefined {
+  return 1 < oldest.n && from < oldest.at ? oldest.at : undefined;
 }
 
 /** Operator actions this long before an outage are included in it. */
@@ -310,7 +321,7 @@ function restoredInPlace(kept: Kept<RequestRecord>): EvidenceItem {
     id,
     kind: "restore",
     at,
-    lastedMs: Math.max(0, kept.entry.at - at),
+    lastedMs: kept.entry.evidence.version === unknown ? null : Math.max(0, kept.entry.at - at),
     reason: why,
     scenario: `restore of ${dataStore} in place`,
     scope: [dataStore ?? ""],

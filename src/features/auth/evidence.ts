@@ -45,6 +45,7 @@ export function createEvidence({ topology, region, audit, clock, isLoaded }: Opt
   /** The ID of the last audit entry for each record that is in the store. */
   const recordedIds = new Map<string, string>();
   const rtoMs = Math.min(...topology.services.map(({ objectives }) => objectives.rtoMs));
+  const inForce = { version, topology: topology.digest.slice(0, 12), rtoMs };
   const note = (copy: Pick<AuditDraft, "why" | "evidence">) =>
     audit.note({
       id: idOf(copy),
@@ -54,8 +55,7 @@ export function createEvidence({ topology, region, audit, clock, isLoaded }: Opt
       on: "",
       outcome: "done",
       epoch: 0,
-      why: copy.why,
-      evidence: { ...copy.evidence, version, topology: topology.digest.slice(0, 12), rtoMs },
+      ...copy,
     });
 
   let cached: { readonly at: InstantMs; readonly index: Index; last: number; done: Promise<void> } | null =
@@ -102,7 +102,8 @@ export function createEvidence({ topology, region, audit, clock, isLoaded }: Opt
     receive({ key, value }) {
       const found = evidenceIn(key, value);
       if (found === null) return;
-      if (recordedIds.get(key) !== idOf(found) && isLoaded()) void note(found);
+      if (recordedIds.get(key) !== idOf(found) && isLoaded())
+        void note({ ...found, evidence: { ...found.evidence, ...inForce } });
       recordedIds.set(key, idOf(found));
     },
     forget: (key) => void recordedIds.delete(key),

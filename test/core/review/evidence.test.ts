@@ -4,7 +4,12 @@ import { test } from "node:test";
 import type { AuditEntry } from "../../../src/core/model/access/audit.ts";
 import type { ReviewRecord } from "../../../src/core/model/review/review.ts";
 import { articles } from "../../../src/core/review/articles.ts";
-import { evidenceIn, evidenceOf, keepsEvidence } from "../../../src/core/review/evidence.ts";
+import {
+  evidenceIn,
+  evidenceOf,
+  incompleteBefore,
+  keepsEvidence,
+} from "../../../src/core/review/evidence.ts";
 import { emptyTimeline, type IncidentRecord } from "../../../src/core/review/incident.ts";
 
 const march = Date.parse("2026-03-10T09:00:00Z");
@@ -160,4 +165,14 @@ test("a drill is labelled as simulated unless its record says that it ran here",
 test("each kind of record maps to a regulation article", () => {
   const answered = new Set(articles.flatMap(({ kinds }) => kinds));
   assert.deepEqual([...answered].toSorted(), ["drill", "incident", "plan", "restore", "switchover"]);
+});
+
+test("a period is incomplete if the log has dropped entries since its beginning", () => {
+  assert.equal(incompleteBefore({ n: 900, at: 2000 }, 1000), 2000);
+  assert.equal(incompleteBefore({ n: 900, at: 2000 }, 3000), undefined);
+  assert.equal(
+    incompleteBefore({ n: 1, at: 2000 }, 1000),
+    undefined,
+    "a young installation has lost nothing",
+  );
 });
