@@ -225,6 +225,23 @@ test("an isolated region without the control store keeps accepting writes, which
   await eventually("another system has all steps", 60_000, async () => followed.get("alone") === added);
 });
 
+test("after an agent restarts without the control store, its region serves again only with the store, and has every row", {
+  timeout: 120_000,
+}, async () => {
+  const store = await inject(world, "store-loss", "eu-west", 100_000);
+  await add("eu-west", "restart");
+  const rows = await ask("eu-west", cart);
+  world.one("eu-west", "agent").stop()();
+  const servedBy = async () => (await ask("eu-west", where).catch(() => []))[0]?.name;
+  await eventually("eu-west is fenced", 30_000, async () => (await servedBy()) === undefined);
+  // The edge holds this client for several leases.
+  await assert.rejects(add("eu-west", "restart"));
+  await add("eu-central", "restart");
+  await store.end(AbortSignal.timeout(10_000));
+  await eventually("eu-west serves again", 60_000, async () => (await servedBy()) === "pg-west");
+  await sameEverywhere(rows.map((row) => (row.product === "restart" ? { ...row, quantity: 2 } : row)));
+});
+
 test("a region that lost its data is rebuilt, and its clients write to another region meanwhile", {
   timeout: 120_000,
 }, async () => {
