@@ -32,7 +32,6 @@ const values = benchFlags(import.meta.url, {
   logs: { type: "string" },
 });
 const runMs = 60_000 * numberFlag("minutes", values.minutes);
-/** Each sample forces a garbage collection, which the agents measure as a delay. */
 const sampleEveryMs = Math.max(60_000, runMs / 40);
 const lossMs = 30_000;
 const stop = new AbortController();
@@ -80,10 +79,10 @@ function standbyUrlOf(lab: Lab): string {
 async function endure(lab: Lab) {
   const [resources, startedAt, url] = [new Resources(), performance.now(), standbyUrlOf(lab)];
   const samples = [];
-  await resources.sample(lab);
+  await resources.sampleWithGarbage(lab);
   while (performance.now() < startedAt + runMs) {
     const { requests, failed } = await load(url, 500, sampleEveryMs);
-    await resources.sample(lab);
+    await resources.sampleWithGarbage(lab);
     const minute = Math.round((performance.now() - startedAt) / 60_000);
     const etcds = lab.world.processes().filter(({ spec }) => spec.role === "etcd");
     const etcdBytes = Math.max(...etcds.map(({ pid }) => residentBytes(pid ?? 0)));

@@ -24,6 +24,11 @@ export class Resources {
     for (const one of lab.world.processes())
       if (["agent", "edge"].includes(one.spec.role)) one.signal(collectSignal);
     await sleep(collectMs);
+    await this.sampleWithGarbage(lab);
+  }
+
+  /** Forces no garbage collection, which an agent would measure as a delay and answer with a longer lease. */
+  async sampleWithGarbage(lab: Lab): Promise<void> {
     const atMs = Math.round(performance.now() - this.#startedAt);
     const readings = [...readProcesses(lab), ...readDisks(lab)];
     for (const [of, value] of await etcdBytesInUse(lab.world.layout))
