@@ -69,21 +69,34 @@ export function buildHistory(
   backups: readonly ArchivedBackup[],
   served: string | undefined,
 ): History {
-  const owners = new Map(backups.map((backup) => [backup, ownerOf(backup, facts)]));
+  const owners = backups.map((backup) => ownerOf(backup, facts));
   const records = new Map(facts.map(({ id, record }) => [id, record]));
+  const forks = firstForksOf(facts);
+  const restarts = new Set(facts.flatMap(({ id, record }) => (restartsEpochs(record, records) ? id : [])));
+  const late = new Set(
+    facts.flatMap(({ record: { parent, epoch } }) =>
+      parent !== null && records.get(parent)?.epoch === epoch ? parent : [],
+    ),
+  );
+  const createdAt = new Map<string, WallMs>();
+  for (const { systemId, startedAt } of records.values())
+    createdAt.set(systemId, Math.min(startedAt, createdAt.get(systemId) ?? startedAt));
   const all = facts.map(
     (one): Branch => ({
       ...one,
-      backups: backups.filter((backup) =>
-        one.lineage.some(({ id, end }) => id === owners.get(backup) && backup.end <= end),
+      backups: backups.filter((backup, index) =>
+        one.lineage.some(({ id, end }) => backup.end <= end && id === owners[index]),
       ),
       writtenAt: writtenAt(one),
-      bootstrappedAt: bootstrappedAt(one, records),
-      epochMin: epochMinOf(one.id, records),
+      bootstrappedAt:
+        records.get(one.lineage.findLast(({ id }) => restarts.has(id))?.id ?? "")?.startedAt ??
+        createdAt.get(one.record.systemId) ??
+        0,
+      epochMin: epochMinOf(one.id, records, late),
     }),
   );
   const branches = new Map(all.map((one) => [one.id, one]));
-  const leaves = all.filter(({ id }) => firstForkOf(id, facts) === null);
+  const leaves = all.filter(({ id }) => !forks.has(id));
   const known = branches.get(served ?? "");
   // During a split, the agent that has responded may be on the side that a recovery has replaced.
   const successors = leaves.filter(
@@ -95,18 +108,20 @@ export function buildHistory(
   );
   const [latest, ...rivals] = known ? [known, ...successors] : survivorsOf(leaves);
   const abandoned = all.filter((one) => {
-    const fork = firstForkOf(one.id, facts);
-    return one !== latest && (fork === null || fork < (one.extent?.end ?? 0));
+    const fork = forks.get(one.id);
+    return one !== latest && (fork === undefined || fork < (one.extent?.end ?? 0));
   });
   return { branches, backups, latest, rivals, abandoned };
 }
 
-/** Where the first child left the branch `id`, or null if it has no child. */
-export function firstForkOf(id: string, facts: readonly BranchFacts[]): Lsn | null {
-  const children = facts.filter(({ record }) => record.parent === id);
-  return children.length === 0
-    ? null
-    : Math.min(...children.map(({ lineage }) => lineage.at(-1)?.begin ?? 0));
+/** ID of each branch that has a child -> where the first child left it. */
+export function firstForksOf(facts: readonly BranchFacts[]): ReadonlyMap<string, Lsn> {
+  const forks = new Map<string, Lsn>();
+  for (const { record, lineage } of facts) {
+    const begin = lineage.at(-1)?.begin ?? 0;
+    if (record.parent !== null) forks.set(record.parent, Math.min(begin, forks.get(record.parent) ?? begin));
+  }
+  return forks;
 }
 
 /** The branches that a backup without `branch` may belong to. */
@@ -138,26 +153,23 @@ function ownerOf(backup: ArchivedBackup, facts: readonly BranchFacts[]): string 
 
 const writtenAt = ({ record, extent }: BranchFacts) => Math.max(record.startedAt, extent?.storedAt ?? 0);
 
-/** Epochs begin again with a new cluster, and with a restore after the loss of every member. */
-function bootstrappedAt(
-  { record, lineage }: BranchFacts,
+/** Besides with a new cluster, epochs begin again with a restore after the loss of every member. */
+function restartsEpochs(
+  { history, epoch, parent }: ArchivedTimeline,
   all: ReadonlyMap<string, ArchivedTimeline>,
-): WallMs {
-  const restarted = lineage
-    .flatMap(({ id }) => all.get(id) ?? [])
-    // PostgreSQL writes the target of a recovery into the last line of the history.
-    .findLast(
-      ({ history, epoch, parent }) =>
-        epoch < Math.max(2, all.get(parent ?? "")?.epoch ?? 0) && /LSN \S+\s*$/.test(history),
-    );
-  const cluster = [...all.values()].filter(({ systemId }) => systemId === record.systemId);
-  return restarted?.startedAt ?? Math.min(...cluster.map(({ startedAt }) => startedAt));
+): boolean {
+  // PostgreSQL writes the target of a recovery into the last line of the history.
+  return epoch < Math.max(2, all.get(parent ?? "")?.epoch ?? 0) && /LSN \S+\s*$/.test(history);
 }
 
-function epochMinOf(id: string, all: ReadonlyMap<string, ArchivedTimeline>): Epoch {
+/** `late`: the branches that have a child with the same epoch. */
+function epochMinOf(
+  id: string,
+  all: ReadonlyMap<string, ArchivedTimeline>,
+  late: ReadonlySet<string>,
+): Epoch {
   const { epoch = 0, parent = null } = all.get(id) ?? {};
-  const isLate = [...all.values()].some((child) => child.parent === id && child.epoch === epoch);
-  return isLate && parent !== null ? Math.min(epoch, epochMinOf(parent, all) + 1) : epoch;
+  return late.has(id) && parent !== null ? Math.min(epoch, epochMinOf(parent, all, late) + 1) : epoch;
 }
 
 /** Whether `a` may have taken over after `b`. A recovery continues above every epoch that the lost side can reach (RECOVERY-4). */

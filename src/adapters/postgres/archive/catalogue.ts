@@ -4,7 +4,7 @@ import {
   type BranchRange,
   buildHistory,
   type Extent,
-  firstForkOf,
+  firstForksOf,
   type History,
   namesakesOf,
 } from "../../../core/archive/history.ts";
@@ -32,12 +32,14 @@ export interface Catalogue {
 /** `served`: the ID of the branch that the deployment serves, if it is known (HISTORY-2). */
 export async function readHistory(place: Objects, signal: AbortSignal, served?: string): Promise<History> {
   const catalogue = await readCatalogue(place, signal);
-  const all = [...catalogue.timelines].map(([id, record]) => ({
-    id,
-    record,
-    lineage: lineageOf(catalogue, id),
-  }));
-  const leaves = all.filter(({ id }) => firstForkOf(id, all) === null);
+  const lineages = new Map<string, readonly BranchRange[]>();
+  const all = [...catalogue.timelines].map(([id, record]) => {
+    const lineage = extendLineage(catalogue, id, record, lineages) ?? lineageOf(catalogue, id);
+    lineages.set(id, lineage);
+    return { id, record, lineage };
+  });
+  const forks = firstForksOf(all);
+  const leaves = all.filter(({ id }) => !forks.has(id));
   const latest = all.find(({ id }) => id === served) ?? (leaves.length === 1 ? leaves[0] : undefined);
   const contested = catalogue.backups
     .map((backup) => (backup.branch === undefined ? namesakesOf(backup, all) : []))
@@ -45,7 +47,7 @@ export async function readHistory(place: Objects, signal: AbortSignal, served?: 
   const extents = new Map<string, Extent | undefined>();
   // Most WAL leads to the latest branch, and need not be listed.
   await forEachConcurrently(all, readsAtATime, signal, async (one) => {
-    const from = contested.includes(one) ? 0 : one === latest ? null : (firstForkOf(one.id, all) ?? 0);
+    const from = contested.includes(one) ? 0 : one === latest ? null : (forks.get(one.id) ?? 0);
     if (from !== null) extents.set(one.id, await readExtent(place, one, from, signal));
   });
   const facts = all.map((one) => ({ ...one, extent: extents.get(one.id) }));
@@ -157,6 +159,24 @@ export function lineageOf({ timelines }: Pick<Catalogue, "timelines">, id: strin
     at = timelines.get(at)?.parent ?? null;
   }
   return found;
+}
+
+/**
+ * `lineageOf` for a timeline whose history file adds one line to that of a `known` parent. Every file repeats all earlier lines, so
+ * parsing each in full would take quadratic time.
+ */
+function extendLineage(
+  { timelines }: Catalogue,
+  id: string,
+  { parent, timeline, history }: ArchivedTimeline,
+  known: ReadonlyMap<string, readonly BranchRange[]>,
+): readonly BranchRange[] | undefined {
+  const [inherited, earlier = []] = [timelines.get(parent ?? "")?.history, known.get(parent ?? "")];
+  if (!inherited?.endsWith("\n") || !history.startsWith(inherited)) return undefined;
+  const [added, own, ...more] = parseHistory(timeline, history.slice(inherited.length));
+  const last = earlier.at(-1);
+  if (!last || !added || !own || more.length > 0 || added.timeline !== last.timeline) return undefined;
+  return [...earlier.with(-1, { ...last, end: added.end }), { ...own, id }];
 }
 
 /**
