@@ -2,9 +2,11 @@
  * `npm run bench -- idle-traffic`: the bytes between three idle regions that are 70 ms apart, including IP headers.
  *
  * Needs root and etcd. There is one synchronous data store and one service. Agents begin after an hour without delays, so the
- * lease is the shortest, which costs most. A stall of the machine lengthens it: the result states its length.
+ * lease is the shortest, which costs most. A stall of the machine lengthens it: the result states its length. With
+ * `--profile fast` the lease is fixed, and heartbeats never pause.
  */
 import { setTimeout as sleep } from "node:timers/promises";
+import type { ProfileName } from "../src/core/model/profile.ts";
 import { dataStoreName } from "../src/lab/layout.ts";
 import type { NetworkSite } from "../src/lab/net/site.ts";
 import { runTool } from "../src/lab/net/tool.ts";
@@ -13,6 +15,7 @@ import { startBenchLab } from "./parts/lab.ts";
 import { writeResults } from "./parts/results.ts";
 
 const values = benchFlags(import.meta.url, {
+  profile: { type: "string", default: "fitted" },
   seconds: { type: "string", default: "60" },
   settle: { type: "string", default: "70" },
   json: { type: "string" },
@@ -24,7 +27,7 @@ const table = "inet traffic";
 const nft = ({ prefix }: NetworkSite, command: string) =>
   runTool("nsenter", [...prefix.slice(1), "nft", command]);
 
-const { lab, signal } = await startBenchLab("fitted", 35);
+const { lab, signal } = await startBenchLab(values.profile as ProfileName, 35);
 try {
   // PostgreSQL's first autovacuum, after a minute, writes WAL.
   await sleep(1000 * numberFlag("settle", values.settle), undefined, { signal });
