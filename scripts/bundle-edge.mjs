@@ -5,12 +5,6 @@ import { build, stop } from "esbuild";
 
 const programs = ["main", "processes/worker", "table/reading-thread", "dns/dns-thread"];
 
-/** Omits zod's 60 translations, which cost an edge 4 MB of memory. zod imports its English messages directly. */
-const withoutTranslations = {
-  name: "without-translations",
-  setup: (bundler) => bundler.onLoad({ filter: /zod\/v4\/locales\/index\.js$/ }, () => ({ contents: "" })),
-};
-
 /** `root`: the checkout, with a compiled `dist`. */
 export async function bundleEdge(root) {
   const directory = join(root, "dist", "src", "edge");
@@ -27,7 +21,6 @@ export async function bundleEdge(root) {
     packages: "external",
     // The only library that every edge loads, in 95 modules.
     alias: { zod: "./node_modules/zod/index.js" },
-    plugins: [withoutTranslations],
   });
   await stop();
   cpSync(join(root, "node_modules", "zod", "LICENSE"), join(directory, "zod", "LICENSE"));
