@@ -63,8 +63,11 @@ export async function recoveryRun(
     }
   }
   const createAgent = (options: AgentOptions) => {
-    const get = (target: object, key: string) =>
-      key === "store" ? storeOf(options.site.region) : Reflect.get(target, key);
+    const get = (target: object, key: string) => {
+      const value = key === "store" ? storeOf(options.site.region) : Reflect.get(target, key);
+      // A proxy has none of its target's private members.
+      return typeof value === "function" ? value.bind(target) : value;
+    };
     return new GuardedAgent({ ...options, world: new Proxy<AgentOptions["world"]>(options.world, { get }) });
   };
   const world: World = new World({
