@@ -2,7 +2,7 @@
 import { parseAuditEntry } from "../../core/auth/chain.ts";
 
 /**
- * TRAIL-4. Asks the peers in turn until one has the entry that follows `after`. If none has it, returns the lines
+ * Asks the peers in turn until one has the entry that follows `after` (TRAIL-4). If none has it, returns the lines
  * that begin earliest. `read` returns no lines for an unreachable peer.
  */
 export async function fetchEarliest<Peer>(
