@@ -1,4 +1,4 @@
-/** What agents prepare for a failover: the place of etcd's leader, and logins at the likely successor. */
+/** What agents prepare for a failover: where etcd's leader runs, and which standby the edges log in to in advance. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { systemClock } from "../../src/adapters/system/clock.ts";
@@ -36,29 +36,41 @@ function stateOf({ shape, lease, roundTripMs = { central: 70, east: 40 } }: Situ
 
 const pair = { members: 2, witnesses: 1 };
 const cases: readonly (readonly [title: string, Situation, host: string | undefined])[] = [
-  ["LEADER-1: at the likely successor", {}, "central"],
-  ["LEADER-1: at the synchronous standby, not at a nearer witness", { shape: pair }, "central"],
+  ["LEADER-1: etcd's leader moves to the standby that would be promoted", {}, "central"],
   [
-    "LEADER-2: at the witness of an asynchronous pair",
+    "LEADER-1: etcd's leader moves to the synchronous standby, not to a nearer witness",
+    { shape: pair },
+    "central",
+  ],
+  [
+    "LEADER-2: etcd's leader moves to the witness of an asynchronous pair",
     { shape: { ...pair, replication: "asynchronous" } },
     "east",
   ],
   [
-    "LEADER-3: at a witness if the successor is far",
+    "LEADER-3: etcd's leader moves to a witness if the standby is far from the primary",
     { shape: pair, roundTripMs: { central: 200, east: 40 } },
     "east",
   ],
-  ["LEADER-3: nowhere if all regions are far", { roundTripMs: { central: 200, east: 200 } }, undefined],
-  ["nowhere while an agent is silent", { roundTripMs: { central: 70 } }, undefined],
-  ["nowhere during a failover", { lease: { phase: "claimed" } }, undefined],
+  [
+    "LEADER-3: etcd's leader is not moved if all other regions are far from the primary",
+    { roundTripMs: { central: 200, east: 200 } },
+    undefined,
+  ],
+  [
+    "etcd's leader is not moved while an agent sends no heartbeats",
+    { roundTripMs: { central: 70 } },
+    undefined,
+  ],
+  ["etcd's leader is not moved during a failover", { lease: { phase: "claimed" } }, undefined],
 ];
 
 for (const [title, situation, host] of cases)
-  test(`etcd's leader is placed ${title}`, () => {
+  test(title, () => {
     assert.equal(placeStoreLeader(stateOf(situation), 1100)?.host, host);
   });
 
-test("an agent takes a leader that keeps leaving ever more rarely, but soon after each change of primary", async () => {
+test("transfers of etcd's leadership back off exponentially if it keeps moving away, and a new primary resets the backoff", async () => {
   let now = 0;
   let state = stateOf();
   const transfersAt: number[] = [];
@@ -85,7 +97,7 @@ test("an agent takes a leader that keeps leaving ever more rarely, but soon afte
   assert.deepEqual(transfersAt.slice(3), [2003]);
 });
 
-test("PRELOGIN-4: a successor is named once a third of the lease has passed, and then the member that claimed it", () => {
+test("PRELOGIN-4: edges are told the likely next primary after a third of the lease without renewal, and the claimant once the lease is claimed", () => {
   const successorAfter = (ms: number, lease: Partial<LeaseRecord> = {}) => {
     const state = stateOf({ lease });
     const current = state.dataStores[storeName];

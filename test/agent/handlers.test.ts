@@ -16,7 +16,7 @@ import { committedLease } from "../core/parts/lease.ts";
 import { threeRegions } from "./three-regions.ts";
 
 const topology = threeRegions();
-const wish: RequestBody = {
+const switchover: RequestBody = {
   kind: "switchover",
   dataStore: topology.dataStores[0]?.name ?? "",
   toRegion: null,
@@ -62,18 +62,18 @@ function handlersWith(
 
 test("a write without a response is retried unchanged, and creates one request", async () => {
   const { handlers, writes } = handlersWith(2);
-  const outcome = await handlers.submit("r1", wish, AbortSignal.timeout(5000));
+  const outcome = await handlers.submit("r1", switchover, AbortSignal.timeout(5000));
   assert.equal(outcome.kind, "accepted");
   assert.equal(writes.length, 3);
   assert.equal(new Set(writes).size, 1);
 });
 
-test("a request or degradation order that times out reports an unknown outcome", async () => {
+test("an operator request or a change of degradation level that times out reports an unknown outcome", async () => {
   const { handlers } = handlersWith(Number.POSITIVE_INFINITY);
   const level = { level: 0, forMs: 0, by: "lead", why: "" };
   const service = topology.services[0]?.name ?? "";
   for (const outcome of [
-    await handlers.submit("r1", wish, AbortSignal.abort()),
+    await handlers.submit("r1", switchover, AbortSignal.abort()),
     await handlers.degrade(service, level, AbortSignal.abort()),
   ]) {
     assert.ok(outcome.kind === "refused");
@@ -85,14 +85,14 @@ test("a retried request is not rejected because of the epoch change that it caus
   const record: RequestRecord = {
     schema: 1,
     id: "r1",
-    ...wish,
+    ...switchover,
     ifEpoch: 7,
     at: 0,
     status: "succeeded",
     detail: "epoch 8",
   };
   const { handlers } = handlersWith(0, { r1: record });
-  const outcome = await handlers.submit("r1", { ...wish, ifEpoch: 7 }, AbortSignal.timeout(5000));
+  const outcome = await handlers.submit("r1", { ...switchover, ifEpoch: 7 }, AbortSignal.timeout(5000));
   assert.deepEqual(outcome, { kind: "accepted", record, repeated: true });
 });
 
@@ -103,14 +103,14 @@ test("approving a failover or allowing data loss acknowledges the alert", async 
     ["allow-data-loss", ["ann"]],
   ] as const) {
     const { handlers, acknowledged } = handlersWith(0);
-    await handlers.submit("r1", { ...wish, kind, by: "ann" }, AbortSignal.timeout(5000));
+    await handlers.submit("r1", { ...switchover, kind, by: "ann" }, AbortSignal.timeout(5000));
     assert.deepEqual(acknowledged, who, kind);
   }
 });
 
 test("a restart is rejected while an agent's version may not support it", async () => {
   const { handlers, writes } = handlersWith(0);
-  const outcome = await handlers.submit("r1", { ...wish, kind: "restart" }, AbortSignal.timeout(5000));
+  const outcome = await handlers.submit("r1", { ...switchover, kind: "restart" }, AbortSignal.timeout(5000));
   assert.ok(outcome.kind === "refused");
   assert.match(outcome.problem.detail, /its version cannot restart members/);
   assert.equal(writes.length, 0);
@@ -118,7 +118,7 @@ test("a restart is rejected while an agent's version may not support it", async 
 
 test("an approval applies only to the current epoch", async () => {
   const { handlers } = handlersWith(0, {}, { record: committedLease, revision: 9, seenAt: 0 });
-  const outcome = await handlers.submit("r1", { ...wish, kind: "approve" }, AbortSignal.timeout(5000));
+  const outcome = await handlers.submit("r1", { ...switchover, kind: "approve" }, AbortSignal.timeout(5000));
   assert.ok(outcome.kind === "accepted");
   assert.equal(outcome.record.ifEpoch, committedLease.epoch);
 });

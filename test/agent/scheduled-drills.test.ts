@@ -43,7 +43,7 @@ test("a scheduled drill starts after a healthy minute, and only in the hour that
   await store.compareAndSwap(`incident/${first.id}`, 0, JSON.stringify(first), AbortSignal.timeout(5000));
 
   /** The seconds until the drill begins, or null if it does not within five minutes. */
-  const beginsAfter = async (wanted: Topology, sightAt: (seconds: number) => Seen) => {
+  const beginsAfter = async (wanted: Topology, observationAt: (seconds: number) => Seen) => {
     let seconds = 0;
     let begun: number | null = null;
     const look = createScheduledDrills({
@@ -53,7 +53,7 @@ test("a scheduled drill starts after a healthy minute, and only in the hour that
         store,
         log: (level, text) => assert.equal(level, "info", text),
       },
-      view: () => seen(sightAt(seconds)),
+      view: () => seen(observationAt(seconds)),
       runs: {
         all: () => [],
         async start() {

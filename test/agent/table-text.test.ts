@@ -50,7 +50,7 @@ test("an oversized table is reported with its size and a remedy", () => {
   );
 });
 
-test("a table with corrupt compressed services is decoded as poisoned", () => {
+test("a table with corrupt compressed services is rejected as invalid", () => {
   const text = encodeTable(tableOf(2000));
   const torn = JSON.stringify({ ...(JSON.parse(text) as object), packed: "bm90IGRlZmxhdGVk" });
   assert.equal(decodeRecord("routing", torn).kind, "poisoned");

@@ -1,5 +1,5 @@
 /**
- * Turning control store changes into events: order, deletions, poisoned records and the end of the initial
+ * Turning control store changes into events: order, deletions, invalid records and the end of the initial
  * load.
  */
 import assert from "node:assert/strict";
@@ -78,7 +78,7 @@ test("a record missing from a later snapshot is emitted as deleted", async () =>
   assert.deepEqual(lines, ["request/a@2", "store-loaded", "request/a@6 gone", "request/b@5"]);
 });
 
-test("a poisoned record is only logged, and the previous value is kept", async () => {
+test("an invalid record is only logged, and the previous value is kept", async () => {
   const { lines, log } = await reportOf([
     { kind: "snapshot", records: [record("lease/db", lease, 1)], revision: 1 },
     {
@@ -108,7 +108,7 @@ test("a store outage and its recovery are each logged once", async () => {
   ]);
 });
 
-test("decoding returns decoded, foreign or poisoned, and never throws", () => {
+test("decoding distinguishes valid records, unknown keys and invalid records, and never throws", () => {
   assert.equal(decodeRecord("request/a", request("a")).kind, "decoded");
   assert.equal(decodeRecord("lease/db", lease).kind, "decoded");
   assert.equal(decodeRecord("future/a", "{}").kind, "foreign");

@@ -30,12 +30,12 @@ const load = (offeredRps: number, capacityShareRps: number | null, rejected = 0)
 /** Takes one sample a second, and returns the level after each. */
 function run(
   seconds: number,
-  sightAt: (second: number, level: number) => LoadSample,
+  sampleAt: (second: number, level: number) => LoadSample,
   automatic = 3,
 ): number[] {
   let state: AutomaticLevel = initialAutomaticLevel;
   return Array.from({ length: seconds }, (_, second) => {
-    state = nextAutomaticLevel(state, levels(automatic), sightAt(second, state.level), second * 1000);
+    state = nextAutomaticLevel(state, levels(automatic), sampleAt(second, state.level), second * 1000);
     return state.level;
   });
 }
@@ -96,14 +96,14 @@ test("the level does not fall if the load would barely fit the level below", () 
 });
 
 test("DEGRADE-1: the level stays within its limit, and falls one step at a time", () => {
-  const sightArb = fc.record({
+  const sampleArb = fc.record({
     offeredRps: fc.nat(2000),
     capacityShareRps: fc.option(fc.nat(2000)),
     requests: fc.nat(2000),
     rejected: fc.nat(200),
   });
   fc.assert(
-    fc.property(fc.array(sightArb, { maxLength: 400 }), fc.nat(3), (observations, automatic) => {
+    fc.property(fc.array(sampleArb, { maxLength: 400 }), fc.nat(3), (observations, automatic) => {
       let before = 0;
       for (const level of run(
         observations.length,
@@ -125,7 +125,7 @@ test("DEGRADE-3: under steady load the level settles, even with wrong capacity e
       const taken = run(7200, (_second, level) => load(100, null, level < helps ? rejected : 0));
       const changesIn = (from: number, to: number) =>
         taken.slice(from, to).filter((level, at, all) => at > 0 && level !== all[at - 1]).length;
-      // At most one oscillation per longest calm period, plus the sample that detects it.
+      // At most one oscillation per maximum cooldown, plus the sample that detects it.
       assert.ok(
         changesIn(3600, 7200) <= 2 * Math.ceil(3_600_000 / automaticRules.cooldownMaxMs),
         `${changesIn(3600, 7200)}`,

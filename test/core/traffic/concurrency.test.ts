@@ -12,22 +12,22 @@ import {
 import { serve } from "./pool.ts";
 
 const twentyMs = { workers: 16, serviceMs: () => 20 };
-/** Its capacity without queueing: 800 a second. */
-const easy = { fromMs: 0, forMs: 5000, perSecond: 200, priority: "standard" } as const;
+/** A quarter of that upstream's capacity without queueing, which is 800 requests a second. */
+const lightLoad = { fromMs: 0, forMs: 5000, perSecond: 200, priority: "standard" } as const;
 
 test("an idle upstream's limit is unchanged, and a fast, busy upstream's limit grows with demand", () => {
-  assert.equal(serve(initialLimit, twentyMs, easy).limit.limit, initialLimit.limit);
+  assert.equal(serve(initialLimit, twentyMs, lightLoad).limit.limit, initialLimit.limit);
   const busy = serve(
     initialLimit,
     { workers: 1000, serviceMs: () => 20 },
-    { ...easy, perSecond: 10_000, forMs: 10_000 },
+    { ...lightLoad, perSecond: 10_000, forMs: 10_000 },
   );
   assert.ok(200 < busy.limit.limit && busy.limit.limit < 500, `${busy.limit.limit}`);
   assert.equal(busy.longestMs, 20);
 });
 
 test("ten minutes of overload do not raise the baseline: responses stay fast, and the upstream stays busy", () => {
-  const before = serve(initialLimit, twentyMs, easy);
+  const before = serve(initialLimit, twentyMs, lightLoad);
   for (const priority of ["sheddable", "critical"] as const) {
     const load = { fromMs: 5000, forMs: 600_000, perSecond: 2400, priority };
     const after = serve(before.limit, twentyMs, load);
@@ -37,7 +37,7 @@ test("ten minutes of overload do not raise the baseline: responses stay fast, an
 });
 
 test("at three times the capacity, higher priorities are admitted and the upstream stays busy", () => {
-  const before = serve(initialLimit, twentyMs, easy);
+  const before = serve(initialLimit, twentyMs, lightLoad);
   // 0.4 of the capacity critical, 0.4 standard, and 2.2 sheddable.
   const priority = (n: number) => (n % 15 < 2 ? "critical" : n % 15 < 4 ? "standard" : "sheddable");
   const after = serve(before.limit, twentyMs, { fromMs: 5000, forMs: 120_000, perSecond: 2400, priority });
@@ -48,7 +48,7 @@ test("at three times the capacity, higher priorities are admitted and the upstre
   assert.ok(after.longestMs <= 80, `${after.longestMs} ms`);
 });
 
-test("trials correct a baseline that was learned during an overload", () => {
+test("briefly lowering the limit corrects a baseline latency that was learned during an overload", () => {
   const load = { fromMs: 0, forMs: 60_000, perSecond: 2400, priority: "critical" as const };
   assert.ok(serve(initialLimit, twentyMs, load).longestMs <= 80);
   const jammed = { ...initialLimit, limit: 512, baselineMs: 640, baselineWindows: 100 };
@@ -56,25 +56,25 @@ test("trials correct a baseline that was learned during an overload", () => {
   assert.ok(after.longestMs <= 80, `${after.longestMs} ms, usual ${after.limit.baselineMs}`);
 });
 
-test("a few slow workers keep responding, because no queue outlasts the clients' timeout", () => {
+test("an upstream with a few slow workers keeps responding, because requests do not queue past the clients' timeout", () => {
   // Two sessions to a database whose commits slow down from 5 ms to 300 ms.
   const quick = { workers: 2, serviceMs: () => 5 };
-  const before = serve(initialLimit, quick, { ...easy, perSecond: 40 });
+  const before = serve(initialLimit, quick, { ...lightLoad, perSecond: 40 });
   const slow = { workers: 2, serviceMs: () => 300 };
-  const load = { ...easy, fromMs: 5000, perSecond: 40, patienceMs: 1000 };
+  const load = { ...lightLoad, fromMs: 5000, perSecond: 40, patienceMs: 1000 };
   const first = serve(before.limit, slow, { ...load, forMs: 5000 });
   const after = serve(first.limit, slow, { ...load, fromMs: 10_000, forMs: 20_000 });
   const capacity = (20 * 2) / 0.3;
   assert.ok(0.8 * capacity <= after.answered, `${after.answered} of ${capacity}`);
-  const again = serve(after.limit, quick, { ...easy, fromMs: 30_000, perSecond: 300, forMs: 4000 });
+  const again = serve(after.limit, quick, { ...lightLoad, fromMs: 30_000, perSecond: 300, forMs: 4000 });
   assert.ok(again.refused <= 0.25 * 1200, `quick again: ${again.refused} of 1200 refused`);
 });
 
 test("the limit recovers for a service that became slower without losing concurrency", () => {
-  const before = serve(initialLimit, { workers: 1000, serviceMs: () => 20 }, easy);
+  const before = serve(initialLimit, { workers: 1000, serviceMs: () => 20 }, lightLoad);
   const slower = { workers: 1000, serviceMs: () => 200 };
   // 200 requests are always in flight.
-  const load = { ...easy, fromMs: 5000, perSecond: 1000 };
+  const load = { ...lightLoad, fromMs: 5000, perSecond: 1000 };
   const after = serve(before.limit, slower, { ...load, forMs: 30_000 });
   const later = serve(after.limit, slower, { ...load, fromMs: 35_000, forMs: 10_000 });
   assert.equal(later.refused, 0, `limit ${after.limit.limit}`);
@@ -82,7 +82,7 @@ test("the limit recovers for a service that became slower without losing concurr
 
 test("response times that naturally vary a hundredfold are not mistaken for queueing", () => {
   const mixed = { workers: 1000, serviceMs: (n: number) => (n % 2 === 0 ? 1 : 100) };
-  const load = { ...easy, perSecond: 2000 };
+  const load = { ...lightLoad, perSecond: 2000 };
   const before = serve(initialLimit, mixed, load);
   const grown = serve(before.limit, mixed, { ...load, fromMs: 5000, forMs: 10_000 });
   const after = serve(grown.limit, mixed, { ...load, fromMs: 15_000, forMs: 20_000 });
@@ -107,7 +107,7 @@ test("the limit stays within its bounds for any responses", () => {
 });
 
 test("the baseline latency recovers after an overload", () => {
-  const after = serve({ ...initialLimit, baselineMs: 2000, baselineWindows: 100 }, twentyMs, easy);
+  const after = serve({ ...initialLimit, baselineMs: 2000, baselineWindows: 100 }, twentyMs, lightLoad);
   assert.ok(after.limit.baselineMs < 25, `${after.limit.baselineMs}`);
 });
 

@@ -1,4 +1,4 @@
-/** Degradation orders in a real store: the newest applies, and any agent can expire it. */
+/** Degradation levels set by operators, in a real store: the newest applies, and any agent can expire it. */
 
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -183,8 +183,8 @@ test("ORDER-2: an order in a restored store gets its full duration, although its
 
 test("an order without a duration never expires, and an unreadable record is replaced", async () => {
   await using place = await open();
-  const poisoned = await place.store.compareAndSwap("level/orders", 0, "{}", soon());
-  assert.equal(poisoned.kind, "succeeded");
+  const invalidWrite = await place.store.compareAndSwap("level/orders", 0, "{}", soon());
+  assert.equal(invalidWrite.kind, "succeeded");
   assert.equal(
     (await orderLevel(place, "orders", { level: 1, forMs: 0, by: "lead", why: "" }, soon())).kind,
     "succeeded",

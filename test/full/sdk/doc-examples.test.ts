@@ -1,6 +1,6 @@
 /**
- * Runs the code examples in the docs. The two pages for services have their own tests: `service-page` and
- * `package-users`.
+ * Runs the code examples in the docs. Those in `application-requirements.md` and `sdk.md` have their own
+ * tests: `service-page` and `package-users`.
  */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -39,7 +39,7 @@ after(async () => {
   await postgres?.[Symbol.asyncDispose]();
 });
 
-test("no page has a program that no test runs", () => {
+test("every TypeScript or JavaScript example in the docs is run by a test", () => {
   const programs = examples.filter(({ language }) => !/^(sh|yaml|json|ini|text|sql)$/.test(language));
   assert.deepEqual(
     programs.map(({ page, language }) => [page, language]),
@@ -82,7 +82,7 @@ test("PostgreSQL accepts each SQL example, and the subscriptions deliver rows", 
   assert.deepEqual(await arrived(), [{ id: 7 }, { id: 8 }]);
 });
 
-test("the example of the history checker compiles, and finds one PostgreSQL valid", async (t) => {
+test("the history checker's example compiles, and finds no anomaly on a single PostgreSQL server", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-example-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));

@@ -49,11 +49,11 @@ test("clients see no change while the control plane is down", async () => {
   const before = kept();
   const pool = new Pool(edge.http, { connections: 8 });
   const answers = new Map<string, number>();
-  const until_ = performance.now() + 3000;
+  const deadline = performance.now() + 3000;
   try {
     await Promise.all(
       Array.from({ length: 8 }, async (_, n) => {
-        while (performance.now() < until_) {
+        while (performance.now() < deadline) {
           const answer = await pool.request({ path: "/", method: n % 2 === 0 ? "GET" : "PUT" });
           const { "x-holdfast-region": region, "x-holdfast-generation": generation } = answer.headers;
           const seen = `${answer.statusCode} ${await answer.body.text()} ${region} ${generation}`;

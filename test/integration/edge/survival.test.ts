@@ -56,7 +56,7 @@ function startLoad(base: string, clients: number): { readonly total: () => numbe
   };
 }
 
-async function runThrough(hurt: (west: OriginProcess) => void): Promise<Load> {
+async function runThrough(injectFault: (west: OriginProcess) => void): Promise<Load> {
   using state = folder();
   await using west = await startOriginProcess("west");
   await using central = await startOriginProcess("central");
@@ -65,7 +65,7 @@ async function runThrough(hurt: (west: OriginProcess) => void): Promise<Load> {
   await edge.apply(signed(table(1, { services: { orders: route } })));
   const load = startLoad(edge.http, 16);
   await until(() => load.total() > 300, "the load flows");
-  hurt(west);
+  injectFault(west);
   const atFault = load.total();
   await until(() => load.total() > atFault + 1000, "the load flows on", 10_000);
   return await load.stop();
@@ -159,7 +159,7 @@ test("writes wait during a change of primary, and one without an idempotency key
   assert.equal(new Set(seen.slice(1)).size, 1);
 });
 
-test("a nothing-done response is retried, even for a write without an idempotency key", async () => {
+test("a 503 with `x-holdfast-retry: nothing-done` is retried, even for a write without an idempotency key", async () => {
   using state = folder();
   let refusals = 3;
   await using west = await startOrigin((_request, response) => {
@@ -268,7 +268,7 @@ test("writes first go to the new primary's region, and reads stay local", async 
   assert.equal(await ask("POST"), "west");
 });
 
-test("a write is not retried at the only instance that cannot reach a healthy primary", async (t) => {
+test("if one instance cannot reach a healthy primary, a write is retried at another instance", async (t) => {
   using state = folder();
   const gate = createServer((socket) => {
     socket.on("error", () => undefined).on("data", () => socket.write("N"));
@@ -323,7 +323,7 @@ test("a recovered primary gets the writes of waiting clients, not of those that 
   // Two database sessions at 20 ms a commit serve 100 a second. A queued request is executed even if its client has left.
   const free = [1, 2];
   const waiting: (() => void)[] = [];
-  let inVain = 0;
+  let abandonedWrites = 0;
   await using west = await startOrigin(async (request, response) => {
     await readAll(request);
     if (free.pop() === undefined) await new Promise<void>((turn) => waiting.push(turn));
@@ -331,11 +331,11 @@ test("a recovered primary gets the writes of waiting clients, not of those that 
     const next = waiting.shift();
     if (next) next();
     else free.push(1);
-    if (response.destroyed) inVain++;
+    if (response.destroyed) abandonedWrites++;
     response.end("written");
   });
   await using edge = await startHere(edgeConfig(state.path));
-  // They take 4 s, and longer on a busy machine.
+  // The 400 writes take 4 s, and longer on a busy machine.
   const more = { dataStores: ["orders-db"], rules: { ...rules, holdMaxMs: 60_000 } };
   const services = { orders: service([target("west", west.port)], more) };
   const writer = { member: "pg-west", region: "west", gate: { host: "127.0.0.1", port: west.port } };
@@ -348,10 +348,10 @@ test("a recovered primary gets the writes of waiting clients, not of those that 
   await until(async () => ((await edge.state()) as { held: number }).held === 400, "all are held");
   await edge.apply(signed(table(2, { epoch: 2, services, stores: stores(2, false) })));
   assert.deepEqual(new Set(await Promise.all(writes)), new Set(["written"]));
-  assert.ok(inVain < 40, `${inVain} writes were done for nobody`);
+  assert.ok(abandonedWrites < 40, `${abandonedWrites} writes were done for nobody`);
 });
 
-test("a write without an idempotency key or a response has an unknown outcome, and is not retried", async () => {
+test("a write without an idempotency key that gets no response has an unknown outcome, and is not retried", async () => {
   using state = folder();
   let seen = 0;
   await using west = await startOrigin((request) => {

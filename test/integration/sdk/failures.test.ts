@@ -308,7 +308,7 @@ test("a stored response is replayed only after its own commit, which also waits 
   await until("commits are free", async () => (await aProcess().ask(key, name)).status === 201);
 });
 
-test("a session that dies mid-handler gives 503 with nothing-done", async () => {
+test("a session that dies mid-handler gives 503 with `x-holdfast-retry: nothing-done`", async () => {
   const [key, name] = [randomUUID(), randomUUID()];
   const dying = inserting(name, async (session) => {
     const { rows } = await session.query("SELECT pg_backend_pid() AS pid");

@@ -60,7 +60,7 @@ async function insert(session: pg.PoolClient, text: string) {
   };
 }
 
-async function namesOf(name: string): Promise<number> {
+async function countRowsNamed(name: string): Promise<number> {
   const [row] = await postgres.sql("SELECT count(*)::int AS rows FROM things WHERE name = $1", [name]);
   return Number(row?.rows);
 }
@@ -94,7 +94,7 @@ for (const [framework, start] of Object.entries(frameworks)) {
     }
     assert.equal(first.headers.get("idempotency-replayed"), null);
     assert.equal(second.headers.get("idempotency-replayed"), "true");
-    assert.equal(await namesOf(name), 1);
+    assert.equal(await countRowsNamed(name), 1);
   });
 
   test(`${framework}: 200 concurrent retries have one effect and one response`, async (t) => {
@@ -111,7 +111,7 @@ for (const [framework, start] of Object.entries(frameworks)) {
     );
     assert.equal(new Set(answers).size, 1, [...new Set(answers)].join("\n"));
     assert.match(answers[0] as string, /^201 /);
-    assert.equal(await namesOf(name), 1);
+    assert.equal(await countRowsNamed(name), 1);
   });
 
   test(`${framework}: a different request under the same key is refused, and keys are separate per account`, async (t) => {
@@ -131,9 +131,9 @@ for (const [framework, start] of Object.entries(frameworks)) {
       const problem = (await refused.json()) as { status: number; code: string };
       assert.deepEqual([problem.status, problem.code], [422, "HOLDFAST_IDEMPOTENCY_KEY_REUSED"]);
     }
-    assert.equal(await namesOf(other), 0);
+    assert.equal(await countRowsNamed(other), 0);
     assert.equal((await post(service, { name: other }, { ...key, "x-account": "second" })).status, 201);
-    assert.deepEqual([await namesOf(name), await namesOf(other)], [1, 1]);
+    assert.deepEqual([await countRowsNamed(name), await countRowsNamed(other)], [1, 1]);
   });
 
   test(`${framework}: a missing or unreadable key is refused before anything is done`, async (t) => {
@@ -153,7 +153,7 @@ for (const [framework, start] of Object.entries(frameworks)) {
       assert.equal(refused.status, 400, JSON.stringify(headers));
       assert.equal(refused.headers.get("content-type"), "application/problem+json");
     }
-    assert.equal(await namesOf(name), 0);
+    assert.equal(await countRowsNamed(name), 0);
   });
 
   test(`${framework}: a multipart form is identified by its content, not by its boundary`, async (t) => {
@@ -174,7 +174,7 @@ for (const [framework, start] of Object.entries(frameworks)) {
     assert.deepEqual(await upload("one"), [201, null]);
     assert.deepEqual(await upload("one"), [201, "true"]);
     assert.deepEqual(await upload("two"), [422, null]);
-    assert.equal(await namesOf(name), 1);
+    assert.equal(await countRowsNamed(name), 1);
   });
 
   test(`${framework}: binary and empty responses are replayed unchanged`, async (t) => {
@@ -207,7 +207,7 @@ for (const [framework, start] of Object.entries(frameworks)) {
       const key = randomUUID();
       for (const _ of ["first", "again", "and again", "more often than there are sessions", "once more"])
         assert.equal((await post(service, { name, how }, { "idempotency-key": key })).status, status);
-      assert.equal(await namesOf(name), 0);
+      assert.equal(await countRowsNamed(name), 0);
       const kept = await postgres.sql("SELECT 1 FROM idempotency_keys WHERE key = $1", [key]);
       assert.equal(kept.length, 0);
       // The key is still unused, and available for the next request.
@@ -226,7 +226,7 @@ test("a handler's own refusal is stored and replayed", async (t) => {
   const second = await post(service, { name, how: "402" }, key);
   assert.deepEqual([first.status, second.status], [402, 402]);
   assert.equal(await second.text(), await first.text());
-  assert.equal(await namesOf(name), 1);
+  assert.equal(await countRowsNamed(name), 1);
 });
 
 test("if keys are optional, a request without one runs every time", async (t) => {
@@ -237,7 +237,7 @@ test("if keys are optional, a request without one runs every time", async (t) =>
   assert.equal((await post(service, { name }, {})).status, 201);
   assert.equal((await post(service, { name }, {})).status, 201);
   assert.equal((await post(service, { name, how: "throw" }, {})).status, 500);
-  assert.equal(await namesOf(name), 2);
+  assert.equal(await countRowsNamed(name), 2);
 });
 
 test("a body over the limit is refused before a session is requested", async (t) => {

@@ -1,6 +1,6 @@
 /**
- * One direction of a hub link: packets keep their order, never leave early, and are dropped when the buffer
- * is full.
+ * One direction of an emulated network link: packets keep their order, never leave early, and are dropped
+ * when the buffer is full.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -36,7 +36,7 @@ test("packets leave in arrival order, and never before their delay has passed", 
   );
 });
 
-test("a line of 1 Mbit/s takes 12 ms for a packet of 1500 bytes, one after the other", () => {
+test("a link of 1 Mbit/s takes 12 ms for a packet of 1500 bytes, one after the other", () => {
   const line = newLine();
   const quality = { ...plain, rateMbit: 1, delayMs: 10 };
   assert.equal(enter(line, quality, { bytes: 1500, now: 0 }, never), 22);

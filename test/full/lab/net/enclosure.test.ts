@@ -1,4 +1,4 @@
-/** A lab of a non-root user: it can be broken and inspected from another shell, and leaves nothing behind. */
+/** A lab that a non-root user runs in a user namespace: another shell can inject faults and read its status, and it leaves nothing behind. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { chmodSync, existsSync, readdirSync, readFileSync } from "node:fs";
@@ -24,13 +24,17 @@ function isLeftOutFor(person: Person, context: TestContext): boolean {
 }
 
 for (const [what, settings, advice] of [
-  ["a limit of 0", { "user.max_user_namespaces": "0" }, /"sudo sysctl -w user\.max_user_namespaces=10000"/],
   [
-    "Debian's switch and AppArmor's",
+    "a namespace limit of 0",
+    { "user.max_user_namespaces": "0" },
+    /"sudo sysctl -w user\.max_user_namespaces=10000"/,
+  ],
+  [
+    "the sysctl restrictions of Debian and AppArmor",
     { "kernel.unprivileged_userns_clone": "0", "kernel.apparmor_restrict_unprivileged_userns": "1" },
     /unprivileged_userns_clone=1" and "sudo sysctl -w kernel\.apparmor_restrict_unprivileged_userns=0"/,
   ],
-  ["nothing that a setting tells", { "user.max_user_namespaces": "9000" }, /container/],
+  ["a restriction that no sysctl shows", { "user.max_user_namespaces": "9000" }, /container/],
 ] as const)
   test(`a user who cannot create namespaces because of ${what} is told what to do`, () => {
     const reported = adviceOn((name) => (settings as Record<string, string>)[name] ?? null);
@@ -39,7 +43,7 @@ for (const [what, settings, advice] of [
     assert.equal(reported.includes("9000"), false);
   });
 
-test("a labs directory that others can write to is not trusted, and a slot is claimed only once", {
+test("a labs directory that others can write to is not trusted, and two labs cannot claim the same number", {
   timeout: 60_000,
 }, (context) => {
   using person = new Person();
@@ -75,8 +79,8 @@ test("if user namespaces are disabled, the lab reports that with a remedy", {
 });
 
 for (const [who, isReaperKilled] of [
-  ["its reaper removes all of it", false],
-  ["and its reaper too, `lab down` removes all of it", true],
+  ["its cleanup process removes all of it", false],
+  ["`lab down` removes all of it if its cleanup process was killed too", true],
 ] as const)
   test(`when a non-root user's lab is killed with SIGKILL, ${who}`, {
     timeout: 300_000,
@@ -92,7 +96,7 @@ for (const [who, isReaperKilled] of [
       assert.ok(isInUserNamespace(enclosure, state.pid));
       assert.equal(existsSync("/run/holdfast-enclosure.json"), false, "this process is in no enclosure");
       await eventually("everything in regions runs as the person, without any power", 60_000, () =>
-        state.processes.every(({ pid }) => mayNothing(pid, person.uid)),
+        state.processes.every(({ pid }) => isUnprivileged(pid, person.uid)),
       );
       const fault = person.holdfast("lab", "fault", "blackhole", "--region", "eu-west");
       assert.equal(fault.status, 0, fault.stderr);
@@ -112,7 +116,7 @@ for (const [who, isReaperKilled] of [
         const down = person.holdfast("lab", "down");
         assert.equal(down.status, 0, down.stderr);
       }
-      // The reaper is one of them, and exits last.
+      // The cleanup process is among these processes, and exits last.
       await eventually("everything is gone", 120_000, () => !inside.some(isAlive));
       assert.deepEqual(processesOf(enclosure), []);
       assert.equal(existsSync(dirname(state.topologyFile)), false);
@@ -123,7 +127,7 @@ for (const [who, isReaperKilled] of [
     }
   });
 
-function mayNothing(pid: number, uid: number): boolean {
+function isUnprivileged(pid: number, uid: number): boolean {
   const status = readFileSync(`/proc/${pid}/status`, "utf8");
   return new RegExp(`^Uid:\\s+${uid}\\s`, "m").test(status) && /^CapEff:\s+0+$/m.test(status);
 }

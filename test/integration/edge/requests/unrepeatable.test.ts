@@ -69,7 +69,7 @@ test("EXCHANGE-5: the edge waits for a late response instead of reporting an unk
   assert.deepEqual([answer.status, await answer.text(), seen], [200, "written", 1]);
 });
 
-test("EXCHANGE-5: a request is retried after a late nothing-done response", async () => {
+test("EXCHANGE-5: a request is retried after a late 503 with `x-holdfast-retry: nothing-done`", async () => {
   using state = folder();
   let seen = 0;
   await using west = await startOrigin(async (request, response) => {

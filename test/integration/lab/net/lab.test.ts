@@ -100,8 +100,8 @@ thoroughTest(
 );
 
 for (const [who, isReaperKilled] of [
-  ["its reaper removes all of it", false],
-  ["and its reaper too, `lab down` removes all of it", true],
+  ["its cleanup process removes all of it", false],
+  ["`lab down` removes all of it if its cleanup process was killed too", true],
 ] as const)
   thoroughTest(`when the lab is killed with SIGKILL, ${who}`, { timeout: 300_000 }, async (context) => {
     if (isLeftOut(context)) return;
