@@ -13,7 +13,7 @@ const cli = join(import.meta.dirname, "../../../src/cli/cli.ts");
 const configDir = join(home, "config");
 const init = `${process.execPath} ${cli} init --no-start --config-dir ${configDir} --state-dir ${home}/state`;
 
-test("init shows the costs of the answers, and changes nothing if they are declined", async () => {
+test("init shows the possible data loss of the chosen layout, and changes nothing if the user declines", async () => {
   using terminal = new Terminal(init);
   await terminal.answer([
     [/Name of your service/, "shop"],

@@ -52,7 +52,7 @@ const cutOff: Partial<ApiHandlers> = {
   request: () => null,
 };
 
-test("an accepted request is followed despite responses that do not know it yet", async (t) => {
+test("the CLI keeps polling an accepted request although the agent first reports it as unknown or fails", async (t) => {
   let asked = 0;
   const slow: Partial<ApiHandlers> = {
     request(id) {
@@ -122,7 +122,7 @@ test("0 and an empty string are rejected as --if-epoch, because they would match
   }
 });
 
-test("approve takes no region, because the best candidate claims", async () => {
+test("approve rejects --to, because the best candidate is chosen automatically", async () => {
   const run = await holdfast(["approve", "orders-db", "--to", "eu-west"]);
   assert.equal(run.code, exit.usage);
   assert.match(run.stderr, /unknown option '--to'/);

@@ -44,7 +44,7 @@ function assertInTime(aliveAt: number, deadline: number): void {
   assert.ok(aliveAt < deadline + 50, `seen alive ${(aliveAt - deadline).toFixed(1)} ms after the deadline`);
 }
 
-test("a member with keepalives lives past its first deadline, and is gone within 50 ms of the last one", async (t) => {
+test("keepalives keep a member running past its first deadline, and it is killed within 50 ms of the final deadline", async (t) => {
   const { member, client } = await scene(t);
   const start = now();
   for (let last = 0; last < 600; last = now() - start) {
@@ -59,7 +59,7 @@ test("a member with keepalives lives past its first deadline, and is gone within
   t.diagnostic(`last seen ${(at - deadline).toFixed(1)} ms after the deadline`);
 });
 
-test("a suspended agent loses its member before deadline + 50 ms, and cannot renew when it resumes", async (t) => {
+test("the member of a suspended agent is killed within 50 ms of the deadline, and the agent's later keepalives are refused", async (t) => {
   const { member, fencer, client } = await scene(t);
   const script = join(member.folder, "agent.mjs");
   const module = new URL("../../../src/adapters/fencer/fencer-client.ts", import.meta.url).href;

@@ -63,7 +63,9 @@ test("the chart passes lint with the values of every region, and has the version
   assert.deepEqual([metadata.version, metadata.appVersion], [version, version]);
 });
 
-test("the only pod of a region is reached while it is not ready, and no probe restarts it", { skip }, () => {
+test("a region's only pod stays in its Services while it is not ready, and has no probe that restarts it", {
+  skip,
+}, () => {
   const { "Service/db-west": peers, "Service/db": clients, ...others } = render(shop, "west");
   assert.deepEqual(portsOf(peers), [2379, 2380, 7400, 7401, 7432, 7433, 7434, 7480]);
   assert.deepEqual([peers.spec.loadBalancerIP, peers.spec.publishNotReadyAddresses], ["10.200.0.1", true]);

@@ -70,7 +70,7 @@ test("a command for another epoch or an unknown region is refused, and changes n
   assert.equal(lease().epoch, epoch);
 });
 
-test("while commits of a role wait for no standby, status says so and promises nothing", async () => {
+test("while a role has synchronous_commit off, status warns of it and does not claim that standbys have every acknowledged write", async () => {
   const setup = await client(gateOf(lease().holder));
   await setup.query("alter role app set synchronous_commit = off");
   await eventually("status says so", 30_000, async () => {

@@ -27,7 +27,7 @@ test("every test file is in one tier, and the full tier runs each once", () => {
   assert.deepEqual(select(root, null, ["runner/runner."]).files.map(tierOf), ["integration"]);
 });
 
-test("shards hold every remaining file once", () => {
+test("each remaining test file is in exactly one shard", () => {
   const files = remainder(root);
   for (const count of [1, 4, 12]) assert.deepEqual(shardsOf(files, count).flat().sort(), files);
 });
@@ -46,7 +46,7 @@ test("a commit's shard has the tests of its changes, and stays short however muc
   }
 });
 
-test("every declared need matches a file", () => {
+test("every path in declaredNeeds matches a test file", () => {
   const { files } = select(root, "full", []);
   const matches = (start: string) => files.some((file) => file.startsWith(`test/${start}`));
   assert.deepEqual(

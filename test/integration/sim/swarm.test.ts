@@ -73,7 +73,7 @@ test(`one in ${pairsEvery} pairs of faults around a failover breaks no invariant
 
 const kept = new URL("../../sim/seeds/", import.meta.url);
 for (const file of readdirSync(kept).filter((name) => name.endsWith(".json"))) {
-  test(`kept: ${file}`, () => {
+  test(`the regression seed ${file} breaks no invariant`, () => {
     const { plan } = JSON.parse(readFileSync(new URL(file, kept), "utf8")) as { readonly plan: Plan };
     const { violation } = run(plan);
     assert.equal(violation, null);

@@ -11,7 +11,7 @@ import {
 } from "../../../../src/adapters/etcd/leader.ts";
 import { hasEtcd, leaveOut, startCluster } from "../../../adapters/etcd/cluster.ts";
 
-test("a leader behind a slow or lossy link hands over, and does not as a follower", async (t) => {
+test("an etcd leader behind a slow link transfers its leadership, and no transfer happens once that member is a follower", async (t) => {
   if (!hasEtcd) return leaveOut(t);
   await using cluster = await startCluster({ size: 3 });
   const { url } = await cluster.leader();

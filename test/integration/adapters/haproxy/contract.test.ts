@@ -138,7 +138,9 @@ test("requests in flight in a drained region may finish", { skip }, async () => 
   }
 });
 
-test("a table with an endpoint that has no slot is refused", { skip }, async () => {
+test("a routing table is refused if HAProxy's configuration has no server for one of its endpoints", {
+  skip,
+}, async () => {
   const place = await newPlace({ origins: { west: 1 } });
   try {
     const router = await place.open();

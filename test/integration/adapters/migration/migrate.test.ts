@@ -113,7 +113,7 @@ test("a migration killed before the leases are transferred can be undone, even i
   }
 });
 
-test("a migration that an undo has overtaken fails without completing", async () => {
+test("a migration that is undone just before its last write fails, and leaves all records in the old store", async () => {
   await using folder = newFolder();
   const [from, to] = [await folder.open("old.db"), await folder.open("new.db")];
   await put(from, usual);

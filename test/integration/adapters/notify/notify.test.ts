@@ -86,7 +86,7 @@ test("a webhook gets the notification as JSON, with an ID and a verifiable signa
   assert.equal(signature, createHmac("sha256", "a secret").update(`${time}.${taken?.body}`).digest("hex"));
 });
 
-test("a redirect is reported with its target, and a file without a URL by its name", async () => {
+test("the error for a redirect names its target, and the error for a URL file without a URL names the file", async () => {
   using hook = await receiver(301);
   const moved = JSON.stringify(await send({ kind: "slack", urlFile: fileWith("moved", hook.url) }));
   assert.match(moved, /answered 301: it redirects to https:\/\/hooks\.example\.com, /);

@@ -71,7 +71,7 @@ void test("a data directory of another topology, member or origin is refused", a
   await assert.rejects(lab.open("pg-a", { runAs: "no-such-user" }), refused("HOLDFAST_PG_USER"));
 });
 
-void test("a publication number is persisted, never decreases, and belongs to its epoch", {
+void test("the replication quorum's version is persisted, never decreases, and is ignored if it is from an older epoch", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -503,7 +503,7 @@ void test("a server that misses an inspection responds to the next one on the sa
   assert.deepEqual(sessions(), before);
 });
 
-void test("a primary finds out whether a standby that still counts as streaming flushes WAL", {
+void test("a primary's flush check fails while a standby's WAL receiver is suspended, and succeeds for a working standby", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir);
@@ -522,7 +522,7 @@ void test("a primary finds out whether a standby that still counts as streaming 
   ok(await a.confirmFlush!("pg-b", 3000, within(10_000)));
 });
 
-void test("a planned stop skips the shutdown if all standbys have all WAL, and performs it if a consumer waits for it", {
+void test("a planned stop skips PostgreSQL's fast shutdown if all standbys have all WAL, but not if another consumer has a replication slot", {
   timeout: 60_000,
 }, async () => {
   await using lab = await Lab.make(binDir);

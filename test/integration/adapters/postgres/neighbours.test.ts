@@ -7,7 +7,7 @@ import { installations, Lab } from "../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../contract/database.ts";
 
 for (const { name, binDir } of await installations())
-  test(`${name}: a standby copies a neighbour, and later fetches the commits that it missed from it`, {
+  test(`${name}: a standby is seeded from another standby, and fetches missing commits from it before promotion`, {
     timeout: 180_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b", "pg-c"]);

@@ -104,7 +104,7 @@ test("a witness joins with the replicator's password only, and a region with a m
   assert.throws(() => readOwnPasswords(north.directory).admin, { code: "HOLDFAST_SECRET_INVALID" });
 });
 
-test("no rotation brings a witness another password", async () => {
+test("no rotation gives a witness any password other than the replicator's", async () => {
   const { west, east, north } = installation("rotations");
   for (const name of [
     "app",
@@ -123,7 +123,7 @@ test("no rotation brings a witness another password", async () => {
   }
 });
 
-test("a witness changes other secrets, and its change carries the passwords to a region that was away", async () => {
+test("a witness can rotate the token but not the admin password, and its change also delivers a password rotation that a region missed", async () => {
   const { west, east, north } = installation("away");
   const first = west.postgres;
   await rotate(north, "token", west, east);
@@ -151,7 +151,7 @@ test("a witness's change does not undo passwords that were edited by hand", asyn
   assert.equal(west.postgres.app, "by hand");
 });
 
-test("an earlier installation shares all passwords until its database hosts get the key; a host without it loses nothing", async () => {
+test("an older installation shares all passwords until passwords.key exists, and a database host without that key refuses a rotation and keeps its secrets", async () => {
   const { west, east, north } = installation("earlier", false);
   north.isWitness = () => true;
   await rotate(west, "holdfast", east, north);
@@ -200,7 +200,7 @@ test("in a restricted installation, witnesses and edges get only their allow lis
     assert.ok(!JSON.stringify(seen).includes(secret));
 });
 
-test("a restricted installation takes no rotation that was made with a witness's files", async () => {
+test("a restricted installation rejects a rotation that was made with a witness's secrets", async () => {
   const { west, north } = await restrictedInstallation("unsigned");
   await assert.rejects(rotate(north, "token"), { code: "HOLDFAST_REQUEST_NO_KEY" });
   rmSync(join(north.directory, "admin.pub"));
@@ -244,7 +244,7 @@ test("an edge pod keeps the CA's key only while its installation has no renewal 
   }
 });
 
-test("a witness reports the CA's key until it is deleted, which an unreadable certificate does not prevent", async () => {
+test("a witness reports that it holds the CA's key until the key is deleted, and an unreadable certificate does not block the deletion", async () => {
   const { north } = await restrictedInstallation("unreadable");
   north.isWitness = () => true;
   const keys = { "trust/authority.key": "key of the CA" };

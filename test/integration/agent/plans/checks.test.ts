@@ -45,7 +45,7 @@ function hostOf(topology: Topology, region: string) {
   return { measurements, check: () => checkPlans(options) };
 }
 
-test("a Prometheus value out of bounds is only awaited, and only a query without a single result fails the check", {
+test("the daily check fails for a Prometheus query that is invalid or does not return exactly one value, but not for a value out of bounds", {
   timeout: 120_000,
 }, async (t) => {
   const [port] = await findFreePorts(1);
@@ -87,7 +87,7 @@ test("a Prometheus value out of bounds is only awaited, and only a query without
   assert.deepEqual(failing, ["several", "empty", "wrong"]);
 });
 
-test("the daily check tells every agent of a command that the required host does not allow", async (t) => {
+test("the daily check reports to other agents that a plan's command is missing from a host's allow list", async (t) => {
   const store = await openSharedStore(root);
   t.after(() => store.close());
   const command = (run: string, region: string | null): UserAction => ({

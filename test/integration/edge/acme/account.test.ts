@@ -28,7 +28,7 @@ const common = { certificates: [], minVersion: "TLSv1.2", reloadEveryMs: 1000 } 
 const tls = { ...common, acme, listen: { host: "127.0.0.1", port: 443 } };
 const token = "DGyRejmCefe7v4NfDGDKfA";
 
-test("a challenge gets its token and the account's thumbprint, and all else goes to the service", async () => {
+test("only a well-formed HTTP-01 challenge for a configured name gets the key authorization", async () => {
   const challenges = Challenges.of({ tls, acmeAccount });
   const thumbprint = await calculateJwkThumbprint(await exportJWK(createPublicKey(acmeAccount)));
   const path = "/.well-known/acme-challenge/";
@@ -61,7 +61,7 @@ test("a certificate is renewed between 60 % and two thirds of its lifetime, with
   assert.notEqual(at("0412345678"), at("0487654321"));
 });
 
-test("listeners with the same order have one certificate", () => {
+test("HTTP and SQL listeners with the same ACME settings share one certificate file", () => {
   const tcpTls = { ...common, acme, required: true };
   const config = { stateDir: "/state", tls, tcpTls };
   assert.equal(managedCertificateFile(config, "tcpTls"), managedCertificateFile(config, "tls"));

@@ -88,7 +88,7 @@ test("a request whose response does not begin in time is not retried elsewhere",
   assert.equal(seen.length, 2);
 });
 
-test("PACE-3: requests leave a normally fast service that responds only to its health check", async () => {
+test("PACE-3: requests move to another region if a normally fast service responds only to its health check", async () => {
   let hangs = false;
   await using it = await startTwo(
     ({ url }, response) => {
@@ -104,7 +104,7 @@ test("PACE-3: requests leave a normally fast service that responds only to its h
   assert.deepEqual([...new Set(answers)], ["central"]);
 });
 
-test("PACE-1: long polls displace no other request, with or without other traffic", async () => {
+test("PACE-1: 600 open long polls delay no other request, and do not lower the concurrency limit", async () => {
   const polls: ServerResponse[] = [];
   const listener: Listener = ({ url }, response) => {
     if (url?.startsWith("/news")) polls.push(response);

@@ -23,7 +23,7 @@ async function startGrpc() {
   return { child, route, [Symbol.dispose]: () => void child.kill("SIGKILL") };
 }
 
-test("events, WebSockets and gRPC streams close with a frozen instance, and survive silence and a short absence from the table", async (t) => {
+test("event, WebSocket and gRPC streams close if their instance freezes, but not if it is idle or briefly missing from the routing table", async (t) => {
   using state = folder();
   await using frozen = await startOriginProcess("frozen");
   await using quiet = await startOriginProcess("quiet");

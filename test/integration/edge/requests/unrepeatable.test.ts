@@ -123,7 +123,7 @@ test("EXCHANGE-5: a stall of the edge does not make a healthy target count as do
   assert.equal((await fetch(edge.http, { method: "POST", body: "no key" })).status, 200);
 });
 
-test("in a long pause, a request outlasts the drain time of a target that has left the table", async () => {
+test("during a long write pause, a request in flight may outlast the drain timeout of a target that was removed from the routing table", async () => {
   using state = folder();
   const waiting: ServerResponse[] = [];
   await using west = await startOrigin((_request, response) => waiting.push(response));
@@ -140,7 +140,7 @@ test("in a long pause, a request outlasts the drain time of a target that has le
   assert.equal((await write).status, 200);
 });
 
-test("a request from a long pause keeps its hold time when the table returns to the usual one", async () => {
+test("a held request keeps its long hold time when a new routing table shortens the hold time", async () => {
   using state = folder();
   let [tries, isBack] = [0, false];
   await using west = await startOrigin((_request, response) => {

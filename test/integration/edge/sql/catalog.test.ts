@@ -1,4 +1,4 @@
-/** What the analysis of a real catalog finds behind the names in a statement. */
+/** The gate's catalog analysis: which side effects each name in a statement can cause, on a real PostgreSQL. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type IdentifiersByEffect, insertInto } from "../../../../src/edge/sql/catalog/call-graph.ts";
@@ -78,7 +78,7 @@ async function connect(port: number) {
   return { query, [Symbol.asyncDispose]: () => client.end() };
 }
 
-test("effects are found through views, partitions, defaults, triggers and functions, and only there", async () => {
+test("side effects are traced through views, partitions, defaults, triggers and functions, and harmless names have none", async () => {
   await using postgres = await startPostgres();
   const client = clientOf(postgres.port);
   await client.connect();

@@ -149,7 +149,7 @@ for (const [what, sql] of Object.entries(cancelledByClient))
     );
   });
 
-test("a trigger that hides warnings is noticed by a session that is older than it", async () => {
+test("a cancelled commit is not acknowledged if a trigger that hides warnings was created after the session began", async () => {
   const [client, migration] = [await world.connect(), await world.connect()];
   await client.query("create table audited (n int)");
   await migration.query(`
@@ -163,7 +163,7 @@ test("a trigger that hides warnings is noticed by a session that is older than i
   }
 });
 
-test("PROOFSQL-2: a role's default is noticed at the first write of a pipeline", async (t) => {
+test("PROOFSQL-2: a pipeline's first cancelled commit is not acknowledged if the role hides warnings by default", async (t) => {
   await world.observer.query("alter role app set client_min_messages = error");
   t.after(() => world.observer.query("alter role app reset client_min_messages"));
   const client = await world.connect();
@@ -199,7 +199,7 @@ test("reads of a session that hides warnings do not wait for standbys", async (t
   await client.end();
 });
 
-test("revoked functions fail no statement, and one function is enough for a proof", async (t) => {
+test("revoking the functions that the gate uses to verify commits fails no statement, and a cancelled commit is still not acknowledged", async (t) => {
   await revoke(t, "current_setting", "set_config", "query_to_xml", "pg_logical_emit_message");
   const proven = await world.connect(hidden);
   assert.equal((await proven.query(insert("proven"))).rowCount, 1);

@@ -172,7 +172,7 @@ const cases: Readonly<Record<string, Case>> = {
     before: ["begin", "set local search_path = tenant", ["delete from stock where n = $1", [1]]],
     after: [["commit", "40001"], isUsable],
   },
-  "a session that set_limit has changed is closed": {
+  "a session that has called pg_trgm's set_limit() is closed": {
     before: ["begin", "select set_limit(0.9)"],
     after: [isClosed],
   },
@@ -290,7 +290,7 @@ const cases: Readonly<Record<string, Case>> = {
     inFlight: ["lost", note("lost"), "INSERT"],
     rows: ["lost", 1],
   },
-  "a lost commit with a reused ID, in the extended protocol": {
+  "a lost commit whose ID another transaction has taken runs again, in the extended protocol": {
     inFlight: [
       "lost",
       ["insert into notes (tag) values ($1) returning tag", ["lost too"], "add"],
@@ -324,7 +324,7 @@ const cases: Readonly<Record<string, Case>> = {
     ],
     rows: ["ignored", 0],
   },
-  "CONTINUITY-10, in the extended protocol": {
+  "CONTINUITY-10: the COMMIT of a lost transaction fails in the extended protocol too": {
     before: ["begin", "select now()::text"],
     after: [[prepared, "40001"], [["end", [], "end"], "40001"], isUsable],
   },
@@ -352,7 +352,7 @@ const cases: Readonly<Record<string, Case>> = {
     before: ["begin", "select now()::text"],
     after: [["rollback", "ROLLBACK"], isUsable],
   },
-  "a commit is lost though its ticket reached the standby": {
+  "a transaction whose COMMIT was lost commits once, although its earlier WAL reached the standby": {
     before: ["begin", note("ticket")],
     inFlight: ["lost", "commit", "COMMIT"],
     rows: ["ticket", 1],
@@ -371,7 +371,7 @@ const cases: Readonly<Record<string, Case>> = {
     inFlight: ["replicated", ["commit", [], "commit"], "COMMIT"],
     rows: ["in block", 1],
   },
-  "a transaction that only notifies has no ticket, and is not repeated": {
+  "a transaction that only notifies is not replayed if its COMMIT was in flight, and its session closes": {
     before: ["begin", "select pg_notify('news', '')"],
     inFlight: ["blocked", "table locked; commit", "closed"],
   },
@@ -390,7 +390,7 @@ const cases: Readonly<Record<string, Case>> = {
     ],
     rows: ["answer", 1],
   },
-  "a replicated autocommit write, with a result that is too long to hold": {
+  "an autocommit write that reached the standby runs once, even if its result is too long to buffer": {
     inFlight: [
       "replicated",
       "insert into notes (tag) select 'many' from generate_series(1, 3000) returning tag, repeat('x', 100)",
@@ -406,7 +406,7 @@ const cases: Readonly<Record<string, Case>> = {
     inFlight: ["replicated", "select claim('once')", "closed"],
     rows: ["once", 1],
   },
-  "a SELECT that writes, behind a view": {
+  "a SELECT that writes through a view is not repeated": {
     inFlight: ["replicated", "table claiming", "closed"],
     rows: ["view", 1],
   },
@@ -457,14 +457,14 @@ const cases: Readonly<Record<string, Case>> = {
     after: [["rollback", "ROLLBACK"]],
     rows: ["skipped", 0],
   },
-  "a result that was delivered in part goes on": {
+  "a partly delivered result continues after the failover": {
     inFlight: [
       "blocked",
       "select repeat('x', 1000) from generate_series(1, 100); select count(*) from locked",
       "0",
     ],
   },
-  "a text that writes and commits is not repeated": {
+  "a multi-statement query that writes and commits is not repeated": {
     inFlight: ["replicated", `begin; ${note("text")}; commit`, "closed"],
     rows: ["text", 1],
   },
@@ -518,14 +518,15 @@ describe("without a failover", () => {
       [["insert into late values ($1), ($1)", [1]], "23505"],
       ["select count(*) from late", "0"],
     ],
-    "statements that need a transaction of their own, or a block, behave as ever": [
-      ["vacuum late", "VACUUM"],
-      ["discard all", "DISCARD"],
-      ["lock table late", "25P01"],
-      ["do $$ begin commit; end $$", "DO"],
-      ["create index concurrently on late (n)", "CREATE"],
-      ["call commits()", "CALL"],
-    ],
+    "statements that need a transaction of their own, or a transaction block, behave as on a direct connection":
+      [
+        ["vacuum late", "VACUUM"],
+        ["discard all", "DISCARD"],
+        ["lock table late", "25P01"],
+        ["do $$ begin commit; end $$", "DO"],
+        ["create index concurrently on late (n)", "CREATE"],
+        ["call commits()", "CALL"],
+      ],
     "a simple query receives the rows of a rule": [["insert into ruled values (1)", "7"]],
     "SET TRANSACTION follows BEGIN, and the COMMIT of a failed transaction ends it": [
       ["begin", "BEGIN"],
@@ -587,7 +588,7 @@ describe("without a failover", () => {
     await Promise.all([simple.end(), extended.end()]);
   });
 
-  test("the client's unnamed statement survives the ticket query", async () => {
+  test("the client's unnamed statement survives the query that the edge inserts to learn the transaction ID", async () => {
     const client = await world.connect();
     const run = bind("", "") + execute("") + sync;
     await sendRaw(client, parse("", note("unnamed")) + run);

@@ -17,14 +17,14 @@ for (const [seed, fault] of [
   [11, "failover"],
   [4, "two-failovers"],
 ] as const)
-  test(`generated sessions get the results of a direct connection or an honest error (fault: ${fault})`, async () => {
+  test(`generated sessions get the results of a direct connection or an error that matches the real outcome (fault: ${fault})`, async () => {
     const results = await differential.run(generateScripts(seed, batchSize), fault);
     assert.deepEqual(results.filter(({ violation }) => violation !== null).map(describeFailure), []);
     const unaffected = results.filter(({ outcome }) => outcome === "unaffected").length;
     assert.ok(batchSize / 4 <= unaffected, `only ${unaffected} sessions were unaffected`);
   });
 
-test("the next session gets the unnamed statement that PostgreSQL had, and not the last one sent", async () => {
+test("after a switchover, a session has the unnamed statement that PostgreSQL last accepted, not the last one sent", async () => {
   const [first, last] = [parse("", "select 1"), parse("", "insert into notes values (1)")];
   const failing = parse("s", "invalid");
   const scripts = [
@@ -58,7 +58,7 @@ test("a transaction that cannot be replayed repeats no part of a response", asyn
   assert.equal((await differential.run([script], "failover"))[0]?.violation, null);
 });
 
-test("a session loses no setting of a function that was just created without the gate", async () => {
+test("a failover does not silently lose a setting made by a function that is newer than the gate's cached catalog", async () => {
   const send = (sql: string) => [{ kind: "send", requests: [query(sql)] } as const];
   const idle = {
     ...generateScripts(1, 1)[0]!,

@@ -180,7 +180,7 @@ test("a region's sessions stay while its heartbeat reaches any worker", async ()
   assert.equal(received.isClosed, false);
 });
 
-test("a frozen worker delays no renewal; a hold is confirmed only once it is dead, and its successor holds too", async () => {
+test("a frozen worker delays no renewal, a hold is confirmed only after that worker is killed, and its replacement also holds clients", async () => {
   const [frozen, other] = await openNextEpoch();
   const client = await connectAvoiding(other);
   const server = await sendCommit(client);
@@ -225,7 +225,7 @@ test("a statement that waits at one worker for the next primary is cancelled thr
   await client.end();
 });
 
-test("a worker that starts later proves the first commit of a pipeline whose role hides warnings", async (t) => {
+test("a replacement worker does not acknowledge a pipeline's first cancelled commit if the role hides warnings", async (t) => {
   const world = new SqlWorld();
   t.after(() => world.end());
   await world.start({ processes: 2 });
@@ -262,7 +262,7 @@ test("a worker that starts later proves the first commit of a pipeline whose rol
 });
 
 // The last test: it kills the edge.
-test("readers do not count as gone while a frozen worker outlives the main process", async (t) => {
+test("closing read sessions is not confirmed while a frozen worker outlives the main process", async (t) => {
   const [frozen, other] = await openNextEpoch();
   await order("closed");
   const admin = { ...anyPort, port: Number(new URL(edge.admin).port) };

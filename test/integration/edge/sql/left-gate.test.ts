@@ -126,7 +126,7 @@ test("a request in transit is sent again after the old gate has closed without a
   await until(() => one.client.received().includes("INSERT"), "it gets a response");
 });
 
-test("a request that a gate has executed after its offer is not executed again", async () => {
+test("a request that the old gate executed after offering to move the session is not executed again", async () => {
   using gate = await startGate();
   await using one = await startLeaving(gate);
   await until(() => gate.sessions.length === 2, "it goes elsewhere");
@@ -144,7 +144,7 @@ test("a request in transit goes to the next primary even if the old gate never c
   await until(() => next.sessions[0]?.queries.length === 1, "it is said there");
 });
 
-test("a partial offer from a lost gate does not consume the responses of the next gate", async () => {
+test("a truncated offer to move the session, from a gate that is then lost, does not corrupt the next gate's responses", async () => {
   using gate = await startGate();
   using next = await startGate();
   await using one = await startSession(gate);

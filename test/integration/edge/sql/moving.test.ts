@@ -178,7 +178,7 @@ for (const major of isThorough ? [15, 18] : [15]) {
       await world.observer.query("alter database postgres reset all; alter role app reset all");
     });
 
-    test("after a switchover, only sessions that request a lost sequence value are closed", async () => {
+    test("after a switchover, a session is closed only if it asks for a lastval() or currval() from before it", async () => {
       await world.observer.query(`
         create table bills (id serial, n int); grant all on bills, bills_id_seq to app;
         create function next_bill() returns bigint language sql as $$ select nextval('bills_id_seq') $$;
@@ -229,7 +229,7 @@ for (const major of isThorough ? [15, 18] : [15]) {
       await client.end();
     });
 
-    test("PROOFSQL-1: the gate proves the writes of a session that hides warnings", async () => {
+    test("PROOFSQL-1: a session that hides warnings can write and read through the gate", async () => {
       const client = await world.connect({ options: "-c client_min_messages=error" });
       await client.query("create table proven (n int); drop table proven");
       assert.deepEqual((await client.query("select 1 as it")).rows, [{ it: 1 }]);

@@ -19,7 +19,7 @@ test("a paused reader stays connected, and a peer that disappears during a respo
   assert.deepEqual(JSON.parse(stdout || "null"), { livesWhilePaused: true, endedWhenGone: true }, stderr);
 });
 
-test("an edge and its gate close the sessions that a firewall forgot, and keep those of a link that returns", {
+test("an edge and its gate close sessions whose state a firewall has dropped, and keep sessions through a temporary link outage", {
   skip: !canHaveOne && "network namespaces are not available",
 }, () => {
   const firewall = fileURLToPath(new URL("../../../edge/parts/forgetful-firewall.ts", import.meta.url));
@@ -35,7 +35,7 @@ test("an edge and its gate close the sessions that a firewall forgot, and keep t
   assert.deepEqual(JSON.parse(stdout.trimEnd().split("\n").at(-1) || "null"), expected, stderr);
 });
 
-test("only unacknowledged retries of established connections count", () => {
+test("only unacknowledged retransmissions and probes of established connections are counted in /proc/net/tcp", () => {
   const line = (state: string, timer: string, tries: string, probes: number) =>
     `   0: 0100007F:1538 0302010A:C350 ${state} 00000010:00000000 ${timer}:00000014 ${tries}     0        ${probes} 4711 4`;
   const found = [

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { until } from "../../../edge/parts/edges.ts";
 import { FailoverWorld } from "../../../edge/parts/failover-world.ts";
 
-test("PRELOGIN-4: a failover uses the early logins, and a false alarm closes them", {
+test("PRELOGIN-4: sessions log in at the standby before an expected failover and then use those logins, which close if no failover follows", {
   timeout: 240_000,
 }, async () => {
   await using world = new FailoverWorld();

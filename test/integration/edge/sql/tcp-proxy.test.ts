@@ -98,7 +98,7 @@ test("a session is closed when its primary gets a new epoch", async () => {
   await until(() => client.isClosed, "the session of the old epoch ended");
 });
 
-test("a session that began after an in-place change survives the routing table that announces the change", async () => {
+test("a session opened during a change that keeps the same primary stays open when the routing table with the new epoch arrives", async () => {
   using state = folder();
   await using one = await startWireServer("one");
   await using edge = await startHere(tcpConfig(state.path));

@@ -16,7 +16,7 @@ afterEach(() => world.cancel());
 after(() => world.end());
 
 for (const isFrozen of [false, true])
-  test(`logins and reads pass ${isFrozen ? "after" : "before"} PostgreSQL is frozen`, async () => {
+  test(`during a write hold, logins and reads succeed ${isFrozen ? "after" : "before"} the gate is told that PostgreSQL blocks commits`, async () => {
     const earlier = await world.connect();
     await earlier.query("insert into t values ('before the hold')");
     await world.holdWrites({ isFrozen });
@@ -36,7 +36,7 @@ for (const isFrozen of [false, true])
     }
   });
 
-test("a read that calls a volatile function passes once PostgreSQL is frozen (PROOFSQL-4)", async () => {
+test("during a write hold, a read that calls a volatile function succeeds once the gate is told that PostgreSQL blocks commits (PROOFSQL-4)", async () => {
   const client = await world.connect();
   await world.holdWrites({ isFrozen: true });
   assert.equal((await client.query({ name: "read", text: "select volatile_read() as n" })).rows[0].n, 1);

@@ -69,7 +69,7 @@ async function promoteAndCount(lab: Lab, b: Database): Promise<number> {
   return fill(lab, "pg-b", 0);
 }
 
-test("REPLAY-2: the standby gets every archived row across segments and timelines, and a silent destination is named", async () => {
+test("REPLAY-2: the standby gets every archived row across segments and timelines, and an unresponsive archive destination is reported", async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
   const { b, place, sealedAt, archive, beginEpoch } = await withLaggingStandby(lab, [silent]);
   await fill(lab, "pg-a", 6000);
@@ -89,7 +89,7 @@ test("REPLAY-2: the standby gets every archived row across segments and timeline
   assert.equal(await promoteAndCount(lab, b), rows);
 });
 
-test("REPLAY-1: WAL that a later epoch has given up does not come back", async () => {
+test("REPLAY-1: archived WAL that an earlier failover discarded is not replayed", async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b", "pg-c"]);
   const { a, b, place, archive } = await withLaggingStandby(lab);
   const c = await lab.open("pg-c");

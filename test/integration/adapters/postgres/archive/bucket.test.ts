@@ -44,15 +44,18 @@ test("an encrypted archive in a bucket with Object Lock", {
   const rows = await fill(lab, "pg-a", 10);
   await shipAll(a, member, begun, signal);
 
-  await t.test("neither an unreachable bucket nor a missing key is damage", async () => {
-    for (const folder of ["/base/", "/wal/"]) {
-      s3.disturb((_, path) => (path.includes(folder) ? 503 : "pass"));
-      await assert.rejects(verify(operator, 1), { code: "HOLDFAST_ARCHIVE_PLACE" });
-    }
-    s3.disturb(() => "pass");
-    const { damages, keyless } = await verify(member, 1);
-    assert.deepEqual([damages, keyless.length], [[], 2]);
-  });
+  await t.test(
+    "verification reports neither an unreachable bucket nor a missing decryption key as corruption",
+    async () => {
+      for (const folder of ["/base/", "/wal/"]) {
+        s3.disturb((_, path) => (path.includes(folder) ? 503 : "pass"));
+        await assert.rejects(verify(operator, 1), { code: "HOLDFAST_ARCHIVE_PLACE" });
+      }
+      s3.disturb(() => "pass");
+      const { damages, keyless } = await verify(member, 1);
+      assert.deepEqual([damages, keyless.length], [[], 2]);
+    },
+  );
 
   await t.test(
     "routine verification downloads only its sample, and still finds a missing piece",

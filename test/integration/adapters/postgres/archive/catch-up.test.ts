@@ -81,7 +81,7 @@ test("a standby catches up from the archive, across a change of timeline", async
 });
 
 thoroughTest(
-  "after a gap in the archive a standby is cloned, and the clone outlasts the WAL limit",
+  "a standby is reseeded if the archive has a gap, and catches up even if the primary exceeds its WAL retention meanwhile",
   { timeout: 300_000 },
   async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

@@ -102,7 +102,7 @@ test("a database dropped just after the target time is restored, although Postgr
   await client.end();
 });
 
-test("a restore to just before a failover descends from the first timeline, gets a new number, and names no member", async () => {
+test("a restore to just before a failover forks timeline 3 from timeline 1, and has no member identity file", async () => {
   const plan = await planRestore(place, beforeFailover, signal);
   const folder = join(lab.root, "early");
   assert.equal(await restoredRows(lab, place, plan, signal, folder), 5020);

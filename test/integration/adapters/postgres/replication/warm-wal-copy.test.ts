@@ -17,8 +17,16 @@ const walCopy: WalCopy = { name: "orders-db-wal", region: "witness", host: "127.
 const basis = 7;
 
 const cases = [
-  ["has the same WAL as the standby streams without connecting", "level", { isWarm: true, resumes: true }],
-  ["gave the standby its last WAL streams without connecting", "fetched", { isWarm: true, resumes: true }],
+  [
+    "has the same WAL as the promoted standby streams on the connection that it opened in advance",
+    "level",
+    { isWarm: true, resumes: true },
+  ],
+  [
+    "gave the promoted standby its last WAL streams on the connection that it opened in advance",
+    "fetched",
+    { isWarm: true, resumes: true },
+  ],
   ["has WAL beyond the promotion compares histories first", "ahead", { isWarm: false, resumes: true }],
   ["has other WAL before the promotion starts over", "different", { isWarm: false, resumes: false }],
 ] as const;

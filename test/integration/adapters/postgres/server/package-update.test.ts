@@ -10,7 +10,7 @@ import { updateStateOf } from "../../../../../src/core/model/package-update.ts";
 import { Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 
-test("a new cluster on a private installation", async (t) => {
+test("text search defaults and package updates of a new cluster with its own copy of PostgreSQL", async (t) => {
   const { found } = await discover({ account: findOsUser(undefined), onlyEmbedded: true }, {});
   assert.ok(found);
   await using lab = await Lab.make(found.binDir, ["pg-a"]);
@@ -34,7 +34,7 @@ test("a new cluster on a private installation", async (t) => {
   };
 
   await t.test(
-    "searches text as a stock server does, while an older cluster keeps its configuration",
+    "a new cluster stems words in text search as stock PostgreSQL does, and an older cluster keeps its configuration",
     async () => {
       const stems = "select to_tsvector('red shoes') @@ to_tsquery('shoe') as found";
       assert.deepEqual(await query(stems), { found: true });
@@ -48,31 +48,34 @@ test("a new cluster on a private installation", async (t) => {
     },
   );
 
-  await t.test("is promoted after an update, and reports the update until it restarts", async () => {
-    const state = async () => {
-      skippedMs += 5000;
-      return updateStateOf(await a.inspect(5000));
-    };
-    const untilState = (expected: string) =>
-      until(async () => (await state()) === expected || undefined, 20, within(20_000));
-    const install = (file: string) => {
-      copyFileSync(join(dirname(found.binDir), file), join(prefix, "new"));
-      renameSync(join(prefix, "new"), join(prefix, file));
-    };
-    assert.equal(await state(), undefined);
-    const library = readdirSync(prefix, { recursive: true, encoding: "utf8" }).find((name) =>
-      name.endsWith("plpgsql.so"),
-    );
-    assert.ok(library);
-    for (const file of [library, "bin/postgres"]) rmSync(join(prefix, file));
-    writeFileSync(join(prefix, library), "a library that the running server cannot load");
-    ok(await a.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(20_000)));
-    await query("do 'begin end'");
-    await untilState("unusable");
-    for (const file of [library, "bin/postgres"]) install(file);
-    await untilState("installing");
-    await untilState("installed");
-    await restart();
-    assert.equal(await state(), undefined);
-  });
+  await t.test(
+    "a standby can be promoted while its binaries are being replaced, and reports the update until it restarts",
+    async () => {
+      const state = async () => {
+        skippedMs += 5000;
+        return updateStateOf(await a.inspect(5000));
+      };
+      const untilState = (expected: string) =>
+        until(async () => (await state()) === expected || undefined, 20, within(20_000));
+      const install = (file: string) => {
+        copyFileSync(join(dirname(found.binDir), file), join(prefix, "new"));
+        renameSync(join(prefix, "new"), join(prefix, file));
+      };
+      assert.equal(await state(), undefined);
+      const library = readdirSync(prefix, { recursive: true, encoding: "utf8" }).find((name) =>
+        name.endsWith("plpgsql.so"),
+      );
+      assert.ok(library);
+      for (const file of [library, "bin/postgres"]) rmSync(join(prefix, file));
+      writeFileSync(join(prefix, library), "a library that the running server cannot load");
+      ok(await a.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(20_000)));
+      await query("do 'begin end'");
+      await untilState("unusable");
+      for (const file of [library, "bin/postgres"]) install(file);
+      await untilState("installing");
+      await untilState("installed");
+      await restart();
+      assert.equal(await state(), undefined);
+    },
+  );
 });

@@ -73,7 +73,7 @@ async function ask(server: typeof from, text: string, database = "orders"): Prom
   }
 }
 
-test("a partitioned table has its partitions, and a partition comes with the statement that attaches it", async () => {
+test("a partitioned table is restored with its partitions, and restoring one partition prints the statement that attaches it", async () => {
   await ask(
     from,
     `create table sales (id serial primary key, item text) partition by range (id);
@@ -123,7 +123,7 @@ test("a mixed-case name is found without the quotes that a shell removes", async
   assert.equal((await copy("public.User")).table, '"public"."User"');
 });
 
-test("foreign keys that other tables lost with the table are listed, with the statement that restores them", async () => {
+test("foreign keys that referenced the dropped table are listed, with the statement that restores them", async () => {
   await ask(from, "create table shops (id int primary key); create table stock (shop int references shops)");
   await ask(to, "create table stock (shop int)");
   const { remark } = await copy("public.shops");
@@ -354,7 +354,7 @@ test("revoked privileges, disabled rules and partition settings are restored", a
   assert.deepEqual(await ask(to, facts), [false, true, true, "D", "u", true]);
 });
 
-test("after a rename, a restarted sequence and a view on the old table are named", async () => {
+test("restoring a table that was truncated and renamed reports its restarted sequence, and the view that still uses the old table", async () => {
   await askBoth(
     "create table slips (id serial primary key); insert into slips default values; create view all_slips as table slips",
   );
@@ -365,7 +365,7 @@ test("after a rename, a restarted sequence and a view on the old table are named
   assert.deepEqual(await ask(to, "insert into slips default values returning id"), [2]);
 });
 
-test("a schema gains no default privileges, and names its partitions and views in other schemas", {
+test("a restored schema does not get the target's default privileges, and its partitions and views in other schemas are reported", {
   skip: !existsSync(join(binDir, "pg_dump")) && "needs pg_dump",
 }, async (t) => {
   await askBoth("create role vault_reader");
