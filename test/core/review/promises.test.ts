@@ -145,7 +145,7 @@ const elsewhere: Readonly<Record<string, string>> = {
   "customers would not notice": "with etcd, losing a second region of three stops writes",
   "agent alive": "an agent's report is shown as stale once its next heartbeat is overdue",
   "Resolved: the alert":
-    "the console loads in three files, offers data loss only if advised, and no action at an unresponsive agent",
+    "the console loads as three files, offers to accept data loss only when the agent advises it, and offers no action while the agent is unresponsive",
   "Existing rows are not changed": "a rejoined member reports its diverged transactions and their tables",
 };
 

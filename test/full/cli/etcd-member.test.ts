@@ -23,7 +23,7 @@ function newHost() {
   return { ...host, [Symbol.dispose]: () => rmSync(home, { recursive: true, force: true }) };
 }
 
-test("the first member starts again with its data, and never as an empty control store", async (context) => {
+test("the first etcd member restarts with its data, and refuses to start once that data is gone", async (context) => {
   if (!hasEtcd) return leaveOut(context);
   using host = newHost();
   const [client, peer] = (await findFreePorts(2)).map((port) => `http://127.0.0.1:${port}`);
@@ -62,7 +62,7 @@ test("the first member starts again with its data, and never as an empty control
   assert.equal(await starts(), false);
 });
 
-test("a host whose member left with its region moves its data aside, and joins again", async (context) => {
+test("a host whose etcd member was removed from the cluster moves the old data aside, and joins again", async (context) => {
   if (!hasEtcd) return leaveOut(context);
   using host = newHost();
   await using etcd = await startCluster({ size: 1 });

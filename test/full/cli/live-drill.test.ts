@@ -108,54 +108,71 @@ after(async () => {
   for (const service of services) service.close().closeAllConnections();
 });
 
-test("a drill needs a confirmation, and a fault that the topology has", options, async () => {
-  const [unconfirmed, unknown, nothing] = await Promise.all([
-    command("drill", "inject", "primary-crash", "--reason", "a test"),
-    command(...inject, "region-errors", "--region", "north"),
-    command("drill", "stop"),
-  ]);
-  assert.deepEqual([unconfirmed.code, unknown.code, nothing.code], [2, 3, 5]);
-  assert.deepEqual(await drills(), []);
-});
+test(
+  "a drill is refused without confirmation or for an unknown region, and drill stop is refused if none is running",
+  options,
+  async () => {
+    const [unconfirmed, unknown, nothing] = await Promise.all([
+      command("drill", "inject", "primary-crash", "--reason", "a test"),
+      command(...inject, "region-errors", "--region", "north"),
+      command("drill", "stop"),
+    ]);
+    assert.deepEqual([unconfirmed.code, unknown.code, nothing.code], [2, 3, 5]);
+    assert.deepEqual(await drills(), []);
+  },
+);
 
-test("a killed primary is replaced without the command, and readiness shows the drill", options, async () => {
-  const lacks = ({ findings }: ReadinessView) => findings.some(({ key }) => key === "rehearse/database");
-  assert.ok(lacks(await json("readiness")));
-  await injectAndKill("primary-crash");
-  const drill = await untilFiled(1);
-  assert.deepEqual([drill.failure, drill.isSimulated], ["primary-crash", false]);
-  assert.notEqual(drill.recoveredMs, null, JSON.stringify(drill));
-  const [status, readiness] = await Promise.all([
-    json<StatusView>("status"),
-    json<ReadinessView>("readiness"),
-  ]);
-  assert.equal(status.drill, undefined);
-  assert.ok(1 < (status.dataStores[0]?.epoch ?? 0));
-  const crash = readiness.forecasts.find(({ key }) => key === "crash/shop-db");
-  assert.deepEqual(crash?.drill, { id: drill.id, at: drill.at, isSimulated: false });
-  assert.equal(lacks(readiness), drill.outcome === "missed");
-});
+test(
+  "a primary-crash drill fails over even if the command that started it is killed, and readiness shows the drill",
+  options,
+  async () => {
+    const lacks = ({ findings }: ReadinessView) => findings.some(({ key }) => key === "rehearse/database");
+    assert.ok(lacks(await json("readiness")));
+    await injectAndKill("primary-crash");
+    const drill = await untilFiled(1);
+    assert.deepEqual([drill.failure, drill.isSimulated], ["primary-crash", false]);
+    assert.notEqual(drill.recoveredMs, null, JSON.stringify(drill));
+    const [status, readiness] = await Promise.all([
+      json<StatusView>("status"),
+      json<ReadinessView>("readiness"),
+    ]);
+    assert.equal(status.drill, undefined);
+    assert.ok(1 < (status.dataStores[0]?.epoch ?? 0));
+    const crash = readiness.forecasts.find(({ key }) => key === "crash/shop-db");
+    assert.deepEqual(crash?.drill, { id: drill.id, at: drill.at, isSimulated: false });
+    assert.equal(lacks(readiness), drill.outcome === "missed");
+  },
+);
 
-test("the fault of an edge expires without the command and without its agent", options, async () => {
-  const agent = execFileSync("ps", ["-o", "pid=,args=", "--ppid", String(runningIn(hosts.stateDir("west")))])
-    .toString()
-    .split("\n")
-    .find((line) => / agent /.test(line));
-  const pid = Number.parseInt(agent ?? "", 10);
-  assert.ok(pid > 0, "the agent of west is a child of its supervisor");
-  await injectAndKill("region-errors", "--region", "west", "--for", "30m");
-  await eventually("requests fail", 30_000, async () => users.injected > 0);
-  // Frozen instead of killed, because a restarted agent would take part again.
-  process.kill(pid, "SIGSTOP");
-  try {
-    await eventually("requests succeed again", 60_000, async () => users.servedSince > 80);
-    assert.equal((await untilFiled(2)).outcome, "unproven");
-    const alone = await command(...inject, "region-errors", "--region", "east");
-    assert.equal(alone.code, 5, alone.stderr);
-  } finally {
-    process.kill(pid, "SIGKILL");
-  }
-});
+test(
+  "a fault injected into an edge expires even if the command is killed and the region's agent is frozen",
+  options,
+  async () => {
+    const agent = execFileSync("ps", [
+      "-o",
+      "pid=,args=",
+      "--ppid",
+      String(runningIn(hosts.stateDir("west"))),
+    ])
+      .toString()
+      .split("\n")
+      .find((line) => / agent /.test(line));
+    const pid = Number.parseInt(agent ?? "", 10);
+    assert.ok(pid > 0, "the agent of west is a child of its supervisor");
+    await injectAndKill("region-errors", "--region", "west", "--for", "30m");
+    await eventually("requests fail", 30_000, async () => users.injected > 0);
+    // Frozen instead of killed, because a restarted agent would take part again.
+    process.kill(pid, "SIGSTOP");
+    try {
+      await eventually("requests succeed again", 60_000, async () => users.servedSince > 80);
+      assert.equal((await untilFiled(2)).outcome, "unproven");
+      const alone = await command(...inject, "region-errors", "--region", "east");
+      assert.equal(alone.code, 5, alone.stderr);
+    } finally {
+      process.kill(pid, "SIGKILL");
+    }
+  },
+);
 
 test("an operator stops a drill", options, async () => {
   await injectAndKill("region-slow", "--region", "east");
@@ -177,17 +194,21 @@ test("traffic leaves a region whose edge fails requests, which stops the drill",
   assert.equal(forecasts.find(({ key }) => key === "gray-failure")?.drill?.id, drill.id);
 });
 
-test("the audit has who ordered each drill, and the evidence has the drills as real", options, async () => {
-  const { stdout } = await command("audit", "list", "--json", "--last", "200");
-  for (const rule of ["inject-fault", "stop-drill"]) assert.ok(stdout.includes(`"rule":"${rule}"`), rule);
-  let attempt = 0;
-  await eventually("the evidence has every drill", 60_000, async () => {
-    const folder = join(hosts.home, `evidence-${attempt++}`);
-    const made = await command("evidence", folder);
-    assert.equal(made.code, 0, made.stderr);
-    const { items } = JSON.parse(readFileSync(join(folder, "evidence.json"), "utf8")) as {
-      readonly items: readonly EvidenceItem[];
-    };
-    return items.filter(({ kind, isSimulated }) => kind === "drill" && isSimulated === false).length === 4;
-  });
-});
+test(
+  "the audit log records the injection and the stop of drills, and the evidence export lists the drills as not simulated",
+  options,
+  async () => {
+    const { stdout } = await command("audit", "list", "--json", "--last", "200");
+    for (const rule of ["inject-fault", "stop-drill"]) assert.ok(stdout.includes(`"rule":"${rule}"`), rule);
+    let attempt = 0;
+    await eventually("the evidence has every drill", 60_000, async () => {
+      const folder = join(hosts.home, `evidence-${attempt++}`);
+      const made = await command("evidence", folder);
+      assert.equal(made.code, 0, made.stderr);
+      const { items } = JSON.parse(readFileSync(join(folder, "evidence.json"), "utf8")) as {
+        readonly items: readonly EvidenceItem[];
+      };
+      return items.filter(({ kind, isSimulated }) => kind === "drill" && isSimulated === false).length === 4;
+    });
+  },
+);

@@ -100,7 +100,7 @@ test("probe tries every entry point, and its exit code shows whether all of them
   );
 });
 
-test("probe measures the round trip to each region, and prints the rule for a network", async () => {
+test("probe --near measures the round trip to each region, and prints a routing rule for the given network", async () => {
   const near = (network: string) => holdfast(["probe", file, "--near", network]);
   const { code, stdout } = await near("198.51.100.0/24");
   const [distance, , ...rule] = stdout.trimEnd().split("\n");

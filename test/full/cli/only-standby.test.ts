@@ -80,7 +80,7 @@ test("the only remote standby is rebooted, maintained, reseeded and restarted wi
   });
 
   await setStrict(true);
-  await step("a strict hold that the operator ends", async () => {
+  await step("ending a strict RPO write hold by starting maintenance", async () => {
     await machines.powerOff(["east"]);
     await untilRpo("held");
     await site.run("west", ...begin);

@@ -1,4 +1,4 @@
-/** Hosts that `init` and `join` have set up: what the files of a witness or an edge allow, and what works without them having a CA key. */
+/** What the secrets on a witness or an edge permit, and what still works when they have no CA key, on hosts set up by `init` and `join`. */
 import assert from "node:assert/strict";
 import { generateKeyPairSync, X509Certificate } from "node:crypto";
 import { once } from "node:events";
@@ -56,7 +56,9 @@ function accessTo(site: Installation, secretsDir: string) {
   return { address, token: readToken(file) ?? "", connector: operatorConnector([file]) };
 }
 
-test("a witness and an edge cannot administer, and either database host serves them", { skip }, async (t) => {
+test("a witness's or an edge's secrets permit no administration, and certificate renewal and join work with either database host down", {
+  skip,
+}, async (t) => {
   using site = new Installation(["west", "east", "north", "north-b", "north-c"]);
   await site.machines.connect(site.home);
   await site.init();
@@ -139,7 +141,9 @@ test("a witness and an edge cannot administer, and either database host serves t
   site.hasPassed = true;
 });
 
-test("an earlier installation is restricted while it runs, and keeps its users", { skip }, async () => {
+test("secrets restrict removes the CA keys from the witness of a running older installation, and keeps its users", {
+  skip,
+}, async () => {
   using site = new Installation(["west", "east", "north"]);
   await site.machines.connect(site.home);
   await site.init("--no-start");
@@ -170,7 +174,9 @@ test("an earlier installation is restricted while it runs, and keeps its users",
   site.hasPassed = true;
 });
 
-test("a witness that ran init gives up its keys, and can replicate only with walCopy", { skip }, async () => {
+test("a witness that ran init deletes its CA keys, and keeps replication credentials only while walCopy is configured", {
+  skip,
+}, async () => {
   using site = new Installation(["west", "east", "north"]);
   await site.machines.connect(site.home);
   const at = (name: string) => `${name}=${site.machines.address(name)}`;

@@ -26,7 +26,7 @@ spec:
   members: [{ name: pg-west, region: west, address: "127.0.0.1:${address}", gate: "127.0.0.1:${gate}", dataDir: ./pg/data }]
 `;
 
-test("holdfast security secrets gives a role of the topology a second login until the first is retired, and fetch brings the changes", {
+test("rotating a role's password adds a second login until the first is retired, and secrets fetch copies the changes to another directory", {
   timeout: 240_000,
 }, async () => {
   const cwd = realpathSync(mkdtempSync(join(tmpdir(), "holdfast-secrets-")));

@@ -22,7 +22,7 @@ const lease = recordKeys.lease(threeRegions().dataStores[0]?.name ?? "");
 const own = { name: "south", client: "http://127.0.77.5:2379", peer: "http://127.0.77.5:2380" };
 const scratch = () => mkdtempDisposableSync(join(tmpdir(), "holdfast-recovery-"));
 
-test("records come from etcd's data, from the agent's snapshot if that is damaged, or from a file of etcdctl", async (context) => {
+test("recovery reads records from etcd's data, from the agent's snapshot if that data is corrupt, or from a given etcdctl snapshot", async (context) => {
   if (!hasEtcd) return leaveOut(context);
   using directory = scratch();
   const host = { topology: at([own.client]), own, configDir: directory.path, stateDir: directory.path };
@@ -48,7 +48,7 @@ test("records come from etcd's data, from the agent's snapshot if that is damage
   await assert.rejects(salvage(host, null, file), { exitCode: 3 });
 });
 
-test("among the endpoints of two clusters, a client uses only those of its own recovery", async (context) => {
+test("given endpoints of the old and the recovered etcd cluster, a client uses only the cluster with its own recovery ID", async (context) => {
   if (!hasEtcd) return leaveOut(context);
   using secrets = scratch();
   await using old = await startCluster({ size: 1 });

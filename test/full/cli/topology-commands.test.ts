@@ -62,7 +62,7 @@ broken.yaml is not valid: 2 problems
   );
 });
 
-test("a file in another encoding names the place, and how to save it", async () => {
+test("a file that is not UTF-8 is rejected with the line and column, and advice on how to convert it", async () => {
   const latin = write(
     "latin.yaml",
     Buffer.from("kind: Region\nmetadata: { name: m\u00fcnchen }\n", "latin1"),

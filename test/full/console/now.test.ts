@@ -88,7 +88,7 @@ after(async () => {
   await api.close();
 });
 
-test("the console loads in three files, offers data loss only if advised, and no action at an unresponsive agent", {
+test("the console loads as three files, offers to accept data loss only when the agent advises it, and offers no action while the agent is unresponsive", {
   timeout: 60_000,
 }, async () => {
   const { port } = await api.listen({ host: "127.0.0.1", port: 0 });

@@ -95,7 +95,7 @@ test("when a region stops responding under load, no request fails and attempts s
   assert.ok(lost.central.most <= limit, `${lost.central.most} at once`);
 });
 
-test("regions that refuse at once get at most 1.2 attempts per request, even with closed circuit breakers", async () => {
+test("regions that fail two of three requests get at most 1.2 attempts per request, although no circuit breaker opens", async () => {
   using state = folder();
   // Two errors, then a success, so there are never three consecutive failures.
   const grey = (): ReturnType<typeof counted> => {
@@ -115,7 +115,7 @@ test("regions that refuse at once get at most 1.2 attempts per request, even wit
   const { statuses } = await load(edge.http, 8, total);
   const offered = one.seen.all + other.seen.all;
   assert.ok(offered <= 1.2 * total + floor, `${offered} offered for ${total} requests`);
-  assert.ok(offered > 1.1 * total, `${offered}: what may be repeated is`);
+  assert.ok(offered > 1.1 * total, `${offered} attempts: the retry budget was not used`);
   assert.deepEqual([...statuses.keys()].sort(), [200, 502]);
 });
 

@@ -33,7 +33,7 @@ async function isServedBy({ host, port }: Address, name: string): Promise<boolea
 }
 
 for (const processes of [1, 2])
-  test(`an edge of ${processes} opens and closes SQL ports without affecting clients on its other ports`, async (t) => {
+  test(`an edge with ${processes} process(es) opens and closes SQL ports without affecting clients on its other ports`, async (t) => {
     using state = folder();
     await using one = await startWireServer("one");
     await using two = await startWireServer("two");
@@ -91,7 +91,7 @@ for (const processes of [1, 2])
   });
 
 for (const processes of [1, 2])
-  test(`an edge of ${processes} ignores an invalid file, and reports changes that need a restart or another port`, async () => {
+  test(`an edge with ${processes} process(es) ignores an invalid file, and reports changes that need a restart or another port`, async () => {
     using state = folder();
     const [orders, billing] = [await here(), await here()];
     const first = edgeConfig(state.path, { processes, tcp: { "orders-db": orders } });

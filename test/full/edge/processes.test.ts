@@ -107,7 +107,7 @@ test("several workers serve one address, and their metrics and state are aggrega
   assert.equal((mark as { generation: number }).generation, 1);
 });
 
-test("every worker routes by a table once it is confirmed", async () => {
+test("once the edge confirms a routing table, every worker uses it", async () => {
   await using origin = await startOrigin((_request, response) => response.end("west"));
   await using state = await startedWith({});
   for (let generation = 1; generation <= 20; generation++) {

@@ -148,12 +148,12 @@ describe("Valkey follows the primary between zones and regions", { skip }, () =>
     { timeout: 60_000 },
   );
 
-  test("every Valkey copies from the one beside the first primary", async (t) => {
+  test("all Valkey servers replicate from the one on the first PostgreSQL primary's host", async (t) => {
     t.diagnostic(await serverVersion());
     await expectPrimaryOn([first]);
   });
 
-  test("a switchover to the other zone takes Valkey along, with its data", async () => {
+  test("a switchover to the other zone also moves the Valkey primary, with its data", async () => {
     await observer.submit({
       id: "switchover-1",
       kind: "switchover",

@@ -29,7 +29,7 @@ test("the image builds from the Debian package and a base image of the operator'
   await buildImage(root, context, "1");
 });
 
-test("a release of 0.4.0 is upgraded, refuses a bad upgrade, follows its mounts, and is recovered", {
+test("a Helm release of 0.4.0 is upgraded, survives a failed upgrade, applies changes to mounted files, and recovers from a total loss", {
   skip,
 }, async () => {
   const [sources, released] = [join(directory, "sources"), join(directory, "released")];
@@ -43,8 +43,10 @@ test("a release of 0.4.0 is upgraded, refuses a bad upgrade, follows its mounts,
   await runScenario("operations.ts", join(released, "usr/lib/holdfast"));
 });
 
-test("three releases lose no write when pods are deleted, cut off, upgraded and killed", { skip }, () =>
-  runScenario("three-regions.ts"),
+test(
+  "three Helm releases lose no write when pods are deleted, partitioned, upgraded and killed",
+  { skip },
+  () => runScenario("three-regions.ts"),
 );
 
 test("edges on plain hosts find the pods of a headless Service", { skip }, () =>

@@ -159,7 +159,7 @@ test("another lease profile, a setting, a weight, a service and a SQL port are a
   assert.ok(400 < requests.total, `${requests.total} requests`);
 });
 
-test("a topology is in force although a host lacks an extension of it, and a warning names it", {
+test("a topology is applied although a host lacks one of its PostgreSQL extensions, and a warning names the extension", {
   timeout: 180_000,
 }, async () => {
   const [now] = await views();

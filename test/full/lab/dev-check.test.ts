@@ -21,7 +21,7 @@ const service = `
     }).listen(process.env.PORT, "127.0.0.1");
   });`;
 
-test("the check names files and duplicated jobs, vouches for no login, and moves the primary", {
+test("dev --check runs a switchover, and reports the service's local files, session cookies and duplicated background job", {
   timeout: 600_000,
 }, async (t) => {
   const directory = mkdtempSync(join(tmpdir(), "holdfast-service-"));

@@ -60,7 +60,7 @@ async function letTimePass(): Promise<void> {
 const primary = async () =>
   (JSON.parse(await done("status", "--json")) as StatusView).dataStores[0]?.primary?.region;
 
-test("a month after the last change, the primary moves away and back in the quiet hour, and a drill is recorded", async () => {
+test("a month after the last change of primary, a scheduled drill switches over and back in the configured hour, and is recorded", async () => {
   await done("switchover", "orders-db", "--to", "eu-central");
   await letTimePass();
   const text = await done("apply", "--print");

@@ -190,7 +190,7 @@ test(
 );
 
 test(
-  "a cancellation, the limit of the pause and an error of pg_upgrade each resume the old version, and fail no client",
+  "an upgrade that is cancelled, exceeds --max-pause or fails in pg_upgrade resumes the old version without a client error",
   options,
   async ({ signal }) => {
     await using site = await startOldDeployment({ from: 15, to: 18, megabytes: 1, witness: true, signal });

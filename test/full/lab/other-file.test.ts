@@ -1,5 +1,5 @@
 /**
- * Agents of running regions restart with another file: with settings that need a restart, and with features
+ * Agents of running regions restart with another topology file: with settings that need a restart, and with features
  * that the demo omits.
  */
 import assert from "node:assert/strict";
@@ -39,7 +39,7 @@ before(
 );
 after(async () => demo?.end(), { timeout: 60_000 });
 
-test("the file reaches the primary and one standby first, and all have the new setting after one restart", {
+test("one rolling restart raises max_connections on all members, although one standby's agent still has the old topology file", {
   timeout: 300_000,
 }, async () => {
   const { topologyFile, members } = demo.state;

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { PagedRegions, pageOfItsLoss, type Received } from "../../lab/paging.ts";
 
-test("when the notifying region dies, another sends one page, which a third acknowledges after the second is lost too", {
+test("when the notifying region dies, a second region pages once, and the page can be acknowledged in a third after the second dies too", {
   timeout: 120_000,
 }, async (context) => {
   const regions = await PagedRegions.start("balanced", AbortSignal.timeout(90_000));

@@ -205,7 +205,7 @@ test("a run continues without repeating a step although its agent is killed mid-
   assert.match(await done("audit", "list"), /start the plan lose-region eu-west/);
 });
 
-test("after a region and then the one running its plan die, the run finishes once a majority returns", {
+test("the lose-region plan finishes once a majority returns, even if the region that runs it dies too", {
   timeout: 300_000,
 }, async () => {
   await done("plan", "run", "return", "eu-west");
@@ -352,7 +352,7 @@ test("a 10 % canary is rolled back if 5 % of its requests fail or too few arrive
   await done("undrain", "eu-west", "--service", "orders");
 });
 
-test("when a region dies during a bake, the canary gets no requests and the run waits for the region", {
+test("when a region dies during a canary's bake time, the canary gets no requests and the deployment waits for the region", {
   timeout: 300_000,
 }, async (t) => {
   await using versions = await TwoVersions.begin();

@@ -49,7 +49,7 @@ function of(view: ReadinessView, key: string): Forecast {
 
 const findingsOf = ({ findings }: ReadinessView) => findings.map(({ key }) => key);
 
-test("a drill proves a computed forecast, and a missing region lowers the grade again", {
+test("a drill replaces readiness's computed recovery time with a measured one, and a region that is down makes the grade weak or worse", {
   timeout: 200_000,
 }, async () => {
   const first = await readiness();
@@ -79,7 +79,7 @@ test("a drill proves a computed forecast, and a missing region lowers the grade 
   assert.equal((await lost).code, 0);
 });
 
-test("a doubled load is unproven until a drain shows that the other regions can carry it", {
+test("readiness recommends another drain test when the load has doubled since the last one", {
   timeout: 400_000,
 }, async () => {
   const edges = demo.state.regions.map(({ name, edge }) => ({ name, edges: [edge] }));

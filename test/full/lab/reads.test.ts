@@ -139,7 +139,7 @@ test("libpq finds both addresses by target_session_attrs", {
   }
 });
 
-test("a client that names the position of its write reads it, at each standby", async () => {
+test("a client that sets holdfast.after to its write's LSN reads that write on a standby, and an invalid LSN closes its session", async () => {
   const near = await untilReadAt(central, "pg-central, a standby");
   for (let n = 1; n <= 50; n++) {
     await writer.query("insert into seen values ($1)", [n]);

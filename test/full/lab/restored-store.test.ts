@@ -1,5 +1,5 @@
 /**
- * A control store restored from a backup of the same epoch promotes no member on an outdated publication
+ * A control store restored from a backup of the same epoch promotes no member from an outdated replication quorum
  * (PUBLISH-1).
  */
 import assert from "node:assert/strict";
@@ -26,7 +26,7 @@ async function end(world: World, region: string): Promise<void> {
   await world.endPostgres(region);
 }
 
-test("a store restored within an epoch promotes no member on an outdated publication, and the last primary resumes", {
+test("a control store restored from a backup promotes no standby from its outdated replication quorum, and service resumes when the last primary returns", {
   timeout: 300_000,
 }, async () => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-restored-"));

@@ -38,7 +38,7 @@ if (chosenLayouts.length === 0)
   );
 
 for (const layout of words.length === 0 && !released ? layouts : chosenLayouts)
-  test(`the layout ${layout} loses no more than init printed`, { skip }, () =>
+  test(`the layout ${layout} loses no more data than the RPO that init printed`, { skip }, () =>
     runOnHosts("layout-scenario.ts", [layout, ...steps]),
   );
 

@@ -17,7 +17,7 @@ for (const variant of ["plain", "standbys-fail"] as const)
     context.diagnostic(`${runs} runs`);
   });
 
-test("writes resume without an operator, at whichever write of the lease the primary's region is lost", async () => {
+test("writes resume without an operator if the primary's region is lost at any of an upgrade's first six lease updates", async () => {
   for (let seed = 1; seed <= 3; seed++)
     for (let nth = 1; nth <= 6; nth++) {
       const run = await crashRun((stage) => primaryLostInUpgrade(stage, nth), seed, 0);

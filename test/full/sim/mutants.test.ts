@@ -12,7 +12,7 @@ const known = JSON.parse(
 /** The seeds that a mutant may use if its known seed no longer finds it. The scan follows. */
 const budget = 3000;
 
-test("there are at least 40 mutants, and the ten traps are ten of them", () => {
+test("there are at least 40 uniquely named mutants, with exactly one for each of the oracle's ten numbered traps", () => {
   assert.ok(mutants.length >= 40, `${mutants.length} mutants`);
   const traps = mutants.map(({ trap }) => trap).filter((trap) => trap > 0);
   assert.deepEqual(
@@ -23,7 +23,7 @@ test("there are at least 40 mutants, and the ten traps are ten of them", () => {
 });
 
 for (const mutant of mutants) {
-  test(`caught: ${mutant.name}`, async (context) => {
+  test(`the simulator detects the mutant: ${mutant.name}`, async (context) => {
     assert.equal(whyStale(mutant), "");
     const verdict = await hunt(mutant, budget, known[mutant.name]);
     assert.ok(verdict.caught, `it survived ${budget} seeds and the scan`);

@@ -221,7 +221,7 @@ for (const { name, binDir } of places)
     await assert.rejects(planRestore(place, base.takenAt - 1000, within(5000)), /can restore to .* or later/);
   });
 
-test("a trial restore checks its markers, and each altered, truncated, swapped or missing object is named", {
+test("a trial restore checks the commits around its target time, and an altered, truncated, swapped or missing object is detected", {
   timeout: 180_000,
 }, async () => {
   const [{ binDir } = { binDir: "" }] = places;

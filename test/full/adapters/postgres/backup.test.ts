@@ -294,7 +294,7 @@ test("WAL that stops short of the backup's end fails in PostgreSQL, whatever the
   assert.match(result.damages[0]?.because ?? "", /does not start.*(WAL|checkpoint)/);
 });
 
-test("a backup with an unreadable description fails its test by file name", {
+test("a backup with an unreadable backup.json fails its restore test, which names that file", {
   timeout: 60_000,
 }, async () => {
   const backup = await damagedCopy("description");

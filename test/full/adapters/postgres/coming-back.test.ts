@@ -135,7 +135,9 @@ async function dieInSavepoints(lab: Lab, primary: Database): Promise<void> {
   ok(await primary.end(within(5000)));
 }
 
-test("a last primary that crashed among savepoints becomes primary again", { timeout: 240_000 }, async () => {
+test("the most recent primary can be promoted again after it crashed in a transaction with savepoints", {
+  timeout: 240_000,
+}, async () => {
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const [a] = await lab.cluster(0);
   assert.ok(a);
@@ -144,7 +146,7 @@ test("a last primary that crashed among savepoints becomes primary again", { tim
   ok(await a.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, within(20_000)));
 });
 
-test("a primary that crashed among savepoints rejoins as a standby, and its old data is preserved", {
+test("a primary that crashed in a transaction with savepoints rejoins as a standby, and its old data is preserved", {
   timeout: 240_000,
 }, async () => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

@@ -69,7 +69,7 @@ async function acknowledges(lab: Lab, name: string): Promise<ReadonlySet<string>
 }
 
 void test(
-  "a sealed standby discards an empty timeline that forked later than another with its number, and follows that one",
+  "a sealed standby discards a timeline without WAL, and follows a new primary whose timeline has the same number but forked earlier",
   options,
   async () => {
     await using lab = await Lab.make(binDir);
@@ -88,7 +88,7 @@ void test(
 
 for (const how of ["follow", "rejoin"] as const)
   void test(
-    `a running standby discards an empty timeline that forked earlier than another with its number, by ${how}`,
+    `${how}: a running standby discards a timeline without WAL if the new primary's has the same number but forked later`,
     options,
     async () => {
       await using lab = await Lab.make(binDir);
@@ -110,9 +110,9 @@ for (const how of ["follow", "rejoin"] as const)
     },
   );
 
-for (const how of ["sealed", "as it was, as in a planned change,"] as const)
+for (const how of ["sealed", "without a seal, as in a switchover,"] as const)
   void test(
-    `a standby promoted ${how} omits the empty timeline, and a member with more WAL diverges at the standby's end`,
+    `a standby promoted ${how} omits a timeline without WAL from its history, and a member with more WAL diverges where the standby's WAL ended`,
     options,
     async () => {
       await using lab = await Lab.make(binDir);

@@ -45,7 +45,7 @@ async function sql(lab: Lab, member: string, ...statements: string[]): Promise<u
 }
 
 test(
-  "the check names each obstacle and risk, and a new tablespace stops the scratch copy",
+  "the upgrade check reports each obstacle and risk, and a tablespace created after the scratch copy fails its replay",
   options,
   async ({ signal }) => {
     const context = { signal, onProgress() {} };
@@ -230,7 +230,7 @@ test("a rehearsal waits for a scratch copy that starts slowly", { ...options, ti
 });
 
 test(
-  "SQL-3: user functions and text search are named, and accepted functions cannot read the host's files",
+  "SQL-3: the upgrade check reports user functions and text search as risks, and accepted functions cannot read host files in the sandbox",
   options,
   async ({ signal }) => {
     const context = { signal, onProgress() {} };

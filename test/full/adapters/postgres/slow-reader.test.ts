@@ -26,7 +26,7 @@ async function readsWithPause(client: Client): Promise<number> {
   return (await answer).rows.length;
 }
 
-test("a client that reads nothing for seconds gets the rest, through edge and gate and directly", async () => {
+test("a client that pauses for seconds while reading a result gets all rows, both directly and through edge and gate", async () => {
   const [installation] = await installations();
   assert.ok(installation);
   await using lab = await Lab.make(installation.binDir, ["pg-a"]);

@@ -13,7 +13,7 @@ import { agentOf } from "../../../../src/host/trust/identity.ts";
 const root = mkdtempSync(join(tmpdir(), "holdfast-host-trust-"));
 after(() => rmSync(root, { recursive: true }));
 
-test("a process gets its certificate when its host has an authority, and keeps it while a file is damaged", async () => {
+test("a process gets a certificate once its host has a CA, and keeps it while the CA's file is corrupt", async () => {
   const folder = join(root, "trust");
   const notes: string[] = [];
   const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };

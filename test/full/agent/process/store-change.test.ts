@@ -116,7 +116,7 @@ test("removing a region from the topology removes its etcd member", async (conte
   assert.equal(await count(), 1);
 });
 
-test("a member that cannot be removed yet does not block the removal that must come first", async (context) => {
+test("a dead etcd member is removed even if it is listed after a live one that cannot be removed yet", async (context) => {
   if (!hasEtcd) return leaveOut(context);
   using secrets = newSecrets();
   await using etcd = await startCluster({ size: 3 });

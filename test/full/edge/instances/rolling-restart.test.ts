@@ -116,7 +116,9 @@ test("no request through an edge fails while ten instances restart and scale", a
   await restartAndScale(t, edge.http, regions);
 });
 
-test("no request through HAProxy fails either, and it restarts with its instances", { skip }, async (t) => {
+test("no request through HAProxy fails while ten instances restart and scale, and a restarted HAProxy still routes to them", {
+  skip,
+}, async (t) => {
   await using regions = await startRegions();
   using state = folder();
   const layout: HaproxyLayout = {

@@ -157,7 +157,7 @@ describe("edges with failing links", { concurrency: true }, () => {
     });
 
   for (const kind of ["discovered", "private"])
-    test(`${kind} instances have a second path`, async () => {
+    test(`${kind} instances are reached through a third region's edge while the direct link is cut`, async () => {
       await using stack = new AsyncDisposableStack();
       const { west, central, east, toService, toWest, toEast, tableWith } = await startRegions(stack, 1);
       const dns = stack.use(await startDns());
@@ -176,7 +176,7 @@ describe("edges with failing links", { concurrency: true }, () => {
       assert.ok(1 <= (await tunnelsOf(east)));
     });
 
-  test("a POST is held when a service dies after the edge of its region", async () => {
+  test("a POST is held, not sent, if the service becomes unreachable while its region's edge is already unreachable", async () => {
     await using stack = new AsyncDisposableStack();
     const { central, toService, toWest, toEast } = await startRegions(stack, 1);
     toWest.isCut = toEast.isCut = true;
@@ -192,7 +192,7 @@ describe("edges with failing links", { concurrency: true }, () => {
     assert.doesNotMatch(toService.discarded, /POST/);
   });
 
-  test("a failing region is not compared with a silent one", async () => {
+  test("POSTs do not move from a region that returns errors to an unreachable one, which is only probed", async () => {
     await using stack = new AsyncDisposableStack();
     const { central, toService, toWest, toEast, tableWith } = await startRegions(stack, 1);
     const local = stack.use(

@@ -1,4 +1,4 @@
-/** Real edges with several workers tell each other about slow requests, and still leave an instance that is frozen. */
+/** Real edges with several workers tell each other about slow requests, and still route away from a frozen instance. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -11,7 +11,7 @@ for (const processes of [
   [2, 1],
   [1, 2],
 ])
-  test(`a page leaves a frozen instance, but waits behind another edge's export (${processes} processes)`, async () => {
+  test(`a GET is retried elsewhere if its instance is frozen, but waits if the instance is busy with another edge's slow request (${processes} processes)`, async () => {
     await using stack = new AsyncDisposableStack();
     let worker: PromiseWithResolvers<void> | undefined;
     const west = stack.use(

@@ -1,4 +1,4 @@
-/** Full buffers and cancel requests in an edge with two processes, before a real PostgreSQL. The numbers are PgBouncer's reports. */
+/** Full buffers and cancel requests in an edge with two processes, before a real PostgreSQL. The numbers in the titles are PgBouncer's issues. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { createHash, randomBytes } from "node:crypto";
@@ -127,7 +127,7 @@ for (const sslMode of ["disable", "require"]) {
     assert.equal(stdout, "COPY 200000\n7\n");
   });
 
-  test(`sslmode=${sslMode}: every cancel request finds its statement (666)`, async () => {
+  test(`sslmode=${sslMode}: each of eight concurrent cancel requests cancels its statement (666)`, async () => {
     const sleepers = Array.from({ length: 8 }, () => psql("select pg_sleep(60)"));
     await untilBackends(8, "wait_event = 'PgSleep'");
     for (const { child } of sleepers) child.kill("SIGINT");

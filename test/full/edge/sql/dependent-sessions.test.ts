@@ -7,7 +7,7 @@ import { generateTeams } from "../../../edge/sql/differential/teams.ts";
 
 hearLog();
 
-test("no session continues unaware of what a change of primary has destroyed", async () => {
+test("no session silently continues after a failover or switchover has lost locks or rows that it depends on", async () => {
   await using differential = new Differential();
   await differential.start();
   assert.deepEqual(await differential.runTeams(generateTeams(1, 20), "failover"), []);

@@ -62,7 +62,7 @@ services:
   web: { build: ., environment: { SHOP_DB_HOST: db, SHOP_DB_PORT: 5432 } }
 `;
 
-test("the loss of a region is judged per route, and dev leaves nothing behind", {
+test("holdfast dev reports the effect of a region's loss per HTTP route, and removes its PostgreSQL directory", {
   timeout: 600_000,
 }, async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-service-"));

@@ -190,7 +190,7 @@ test("the owner's global schema change is applied once in each region, including
   );
 });
 
-test("a conflict function settles lost versions, or leaves them to an operator", async () => {
+test("a user's conflict function merges the losing version of a row, and leaves the conflict open if it returns NULL", async () => {
   await user("west").query(
     "create table wishes (id integer primary key, list text[], more jsonb); insert into wishes values (1), (2)",
   );
@@ -323,7 +323,7 @@ test("a table owner's code never runs with more privileges than the owner or the
   assert.deepEqual(rows, [{ id: 2, fine: true }]);
 });
 
-test("a version that waits for a decision is kept for longer than 30 days", async () => {
+test("the losing version of an unresolved conflict is kept beyond 30 days, while other losing versions are removed", async () => {
   const west = user("west");
   await west.query(`insert into ${schema}.lost (tab, key, part, version, winner, rule, settled, at)
     select 'old', n, '', n, 0, rule, settled, now() - interval '31 days'
@@ -408,7 +408,7 @@ test("a region that was down for weeks keeps its writes, and rows deleted meanwh
   assert.equal(rows.length, 2);
 });
 
-test("a region with a new database gets another number, and the others read it from its first row on", async () => {
+test("a region whose database was recreated gets a new region number, and its first write reaches the other regions", async () => {
   const numberIn = async (name: Name) =>
     (await user(name).query(`select number from ${schema}.region`)).rows[0]?.number as number;
   const before = await numberIn("east");

@@ -35,7 +35,7 @@ const names = ["west", "mid", "east"];
 /** A marker in every value of `notes`, which has no events, and of `patients`, which is not replicated. */
 const marks = { notes: "of-a-note", patients: "of-a-patient" };
 
-test(`after ${minutes} minutes of load, cuts and kills all regions are equal`, async (t) => {
+test(`after ${minutes} minutes of load with cut connections and killed servers, all regions have the same rows`, async (t) => {
   /** How often the rows of a table were seen, and where. */
   const seen: Record<string, number> = {};
   const lookAt = (where: string) => (data: Buffer | string) => {

@@ -159,7 +159,7 @@ test("settings that would fail silently after an adoption are reported before it
   );
 });
 
-test("a cluster whose data directory is a symlink is still recognized as its distribution's", {
+test("a Debian cluster is still recognized as one if its data directory is a symlink", {
   timeout: 60_000,
 }, async (context) => {
   await using old = await OldCluster.make();

@@ -1,5 +1,5 @@
 /**
- * The agent or the old primary is killed at each step of a handover: both never write, and the next attempt
+ * The agent or the old primary is killed at each step of a handover: the old and the new primary never both accept writes, and the next attempt
  * completes it.
  */
 import assert from "node:assert/strict";

@@ -52,7 +52,7 @@ async function run(old: OldCluster, { user }: OldPrimary, text: string): Promise
 const write = (old: OldCluster, from: OldPrimary) =>
   run(old, from, "insert into kept (note) values ('kept')");
 
-test("an old primary is stopped only by a valid order, and only for a standby that follows it", {
+test("a handover leaves the old primary writable if the standby is not streaming from it, or the handover was cancelled", {
   timeout: 180_000,
 }, async () => {
   const { old, from } = await makeOldPrimary();
@@ -117,7 +117,7 @@ test("a standby whose agent died before its first start is not mistaken for a pr
   else await write(old, from);
 });
 
-test("a late order changes nothing once an earlier one was executed or the copy was cancelled", {
+test("a delayed handover request does not overwrite the state of a handover that has since advanced or been cancelled", {
   timeout: 120_000,
 }, async () => {
   const { old, from } = await makeOldPrimary();

@@ -12,7 +12,9 @@ import { killTree } from "../../../../../src/adapters/postgres/server/process/pr
 import { OldCluster } from "../../../../adapters/postgres/old-cluster.ts";
 import { within } from "../../../../contract/database.ts";
 
-test("the error quotes what PostgreSQL says", { timeout: 60_000 }, async () => {
+test("if the original cluster fails to restart, the error quotes PostgreSQL's message", {
+  timeout: 60_000,
+}, async () => {
   await using old = await OldCluster.make();
   const former = await findFormerCluster(old.dataDir, old.account.name);
   await killTree(treePathsOf(old.dataDir), within(5000));

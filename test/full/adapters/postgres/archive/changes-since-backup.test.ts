@@ -7,7 +7,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok } from "../../../../contract/database.ts";
 
 for (const { name, binDir } of await installations())
-  test(`${name}: a recovery passes raised settings, a prepared transaction, and a database that was created, moved and dropped`, {
+  test(`${name}: point-in-time recovery replays raised settings, a prepared transaction, and a database that was created, moved and dropped`, {
     timeout: 300_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a"]);

@@ -13,7 +13,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 
 const [{ binDir } = { binDir: "" }] = await installations();
 
-test("merged parts restore every row, and so do 89,000 parts of an earlier release", {
+test("a restore has every row after WAL segment parts are merged, and also from a segment in 89,000 unmerged parts", {
   timeout: 300_000,
 }, async ({ signal }) => {
   await using lab = await Lab.make(binDir, ["pg-a"]);

@@ -51,7 +51,7 @@ async function run(login: Login, text: string): Promise<readonly unknown[]> {
   return (await client.query(text).finally(() => void client.end())).rows;
 }
 
-test("the fixture schema is equal after adoption, a reseed and every kind of restore", {
+test("the fixture schema's dump is unchanged after adoption, a reseed and every kind of restore", {
   timeout: 600_000,
 }, async (t) => {
   await using old = await OldCluster.make("", binDir);
@@ -85,13 +85,13 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
   const { signal } = archive;
   ok(await a.initialize({ epoch: 1 }, signal));
   ok(await a.promote({ epoch: 1, ...alone }, signal));
-  await t.test("after adoption it is equal", () => assertEqual(live));
+  await t.test("the dump is unchanged after adoption", () => assertEqual(live));
 
   await archive.backUp();
   const mark = await archive.mark();
   await archive.ship();
 
-  await t.test("on a seeded and a reseeded standby it is equal", async () => {
+  await t.test("the dump is unchanged on a seeded and on a reseeded standby", async () => {
     for (const replace of [false, true]) {
       ok(await b.rejoin({ upstream: lab.upstream("pg-a", 1), replace, onProgress }, signal));
       await assertEqual(loginTo(lab.member("pg-b")));
@@ -121,7 +121,7 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
 
   const { server, folder } = await archive.restore(mark.to);
   await using _ = server;
-  await t.test("in a copy beside the cluster it is equal", () =>
+  await t.test("the dump is unchanged in a restore to a separate server", () =>
     assertEqual({ host: server.socketDir, port: server.port, user: "holdfast", database: "shop" }),
   );
 
@@ -137,43 +137,49 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
   const dropSchemas = (names: readonly string[]) =>
     run(live, `drop schema ${names.map(quoteIdentifier)} cascade`);
 
-  await t.test("after all tables are dropped and copied back together, it is equal", async () => {
-    const names = (await run(
-      live,
-      `select oid::regclass::text as name from pg_class where relkind in ('r', 'p') and relowner = 'shop_owner'::regrole order by 1 desc`,
-    )) as readonly { name: string }[];
-    const tables = [];
-    for (const { name } of names) tables.push(await findTable(server, name, "shop", signal));
-    await run(live, `drop table ${names.map(({ name }) => name)} cascade`);
-    const remarks = (await copyTables({ server, tables, as: null, into: urlOf("shop") }, signal)).flatMap(
-      (one) => one.remarks,
-    );
-    const selection = names.map(({ name }) => `--table=${name}`);
-    const restored = { host: server.socketDir, port: server.port, user: "holdfast", database: "shop" };
-    // Objects that depend on a table change its position in the dump.
-    const sorted = async (login: Login) =>
-      (await dumpOf(login, [...selection, "--no-tablespaces"])).toSorted();
-    assert.deepEqual(await sorted(live), await sorted(restored));
-    const placed =
-      "select relname from pg_class where reltablespace > 16383 and relname !~ '^pg_toast' order by 1";
-    assert.deepEqual(await run(live, placed), await run(restored, placed));
-    for (const name of ["shop.open_orders", "shop.totals", "shop.order_count"])
-      assert.ok(
-        remarks.some((one) => one.includes(name)),
-        `${name} went with the tables, and is named`,
+  await t.test(
+    "the tables' dump is unchanged after all of them are dropped and copied back together",
+    async () => {
+      const names = (await run(
+        live,
+        `select oid::regclass::text as name from pg_class where relkind in ('r', 'p') and relowner = 'shop_owner'::regrole order by 1 desc`,
+      )) as readonly { name: string }[];
+      const tables = [];
+      for (const { name } of names) tables.push(await findTable(server, name, "shop", signal));
+      await run(live, `drop table ${names.map(({ name }) => name)} cascade`);
+      const remarks = (await copyTables({ server, tables, as: null, into: urlOf("shop") }, signal)).flatMap(
+        (one) => one.remarks,
       );
-  });
-
-  await t.test("a schema or database that has tables is refused, and stays as it is", async () => {
-    const before = await dumpOf(live);
-    await assert.rejects(copy(await findSchema(server, "shop", null, signal)), refused);
-    await assert.rejects(copy(await findDatabase(server, "shop", signal)), refused);
-    await assert.rejects(findSchema(server, "holdfast", null, signal), refused);
-    assert.deepEqual(await dumpOf(live), before);
-  });
+      const selection = names.map(({ name }) => `--table=${name}`);
+      const restored = { host: server.socketDir, port: server.port, user: "holdfast", database: "shop" };
+      // Objects that depend on a table change its position in the dump.
+      const sorted = async (login: Login) =>
+        (await dumpOf(login, [...selection, "--no-tablespaces"])).toSorted();
+      assert.deepEqual(await sorted(live), await sorted(restored));
+      const placed =
+        "select relname from pg_class where reltablespace > 16383 and relname !~ '^pg_toast' order by 1";
+      assert.deepEqual(await run(live, placed), await run(restored, placed));
+      for (const name of ["shop.open_orders", "shop.totals", "shop.order_count"])
+        assert.ok(
+          remarks.some((one) => one.includes(name)),
+          `${name} went with the tables, and is named`,
+        );
+    },
+  );
 
   await t.test(
-    "a schema whose types are missing leaves nothing, and in the right order all schemas are equal",
+    "restoring into a schema or database that has tables is refused, and changes nothing",
+    async () => {
+      const before = await dumpOf(live);
+      await assert.rejects(copy(await findSchema(server, "shop", null, signal)), refused);
+      await assert.rejects(copy(await findDatabase(server, "shop", signal)), refused);
+      await assert.rejects(findSchema(server, "holdfast", null, signal), refused);
+      assert.deepEqual(await dumpOf(live), before);
+    },
+  );
+
+  await t.test(
+    "restoring a schema before the schema with its types fails cleanly, and restoring in dependency order gives the same dump",
     async () => {
       await dropSchemas(realSchemas);
       await assert.rejects(copy(await findSchema(server, "shop", null, signal)), {
@@ -189,7 +195,7 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
   );
 
   await t.test(
-    "a database is equal under another name, after it was dropped, and it returns after DROP SCHEMA public",
+    "a database restored under another name or after DROP DATABASE has the same dump, and can be restored after DROP SCHEMA public",
     async () => {
       const scope = await findDatabase(server, "shop", signal);
       await copy(scope, "shop_before");
@@ -208,25 +214,34 @@ test("the fixture schema is equal after adoption, a reseed and every kind of res
     },
   );
 
-  await t.test("on the first member of a new installation and its standby it is equal", async () => {
-    await using next = await Lab.make(binDir, ["pg-a", "pg-b"]);
-    const restored = await archive.restore(mark.to, await prepareDirectory(next.member("pg-a"), undefined));
-    await bootstrapFromRestored({ ...restored, member: next.member("pg-a"), runAs: undefined }, signal);
-    const primary = await next.open("pg-a");
-    ok(await primary.initialize({ epoch: 1 }, signal));
-    ok(await primary.promote({ epoch: 1, ...alone }, signal));
-    ok(await (await next.open("pg-b")).rejoin({ upstream: next.upstream("pg-a", 1), onProgress }, signal));
-    for (const one of next.store.members) await assertEqual(loginTo(one));
-  });
+  await t.test(
+    "the dump is unchanged on a new installation's restored first member and on its standby",
+    async () => {
+      await using next = await Lab.make(binDir, ["pg-a", "pg-b"]);
+      const restored = await archive.restore(mark.to, await prepareDirectory(next.member("pg-a"), undefined));
+      await bootstrapFromRestored({ ...restored, member: next.member("pg-a"), runAs: undefined }, signal);
+      const primary = await next.open("pg-a");
+      ok(await primary.initialize({ epoch: 1 }, signal));
+      ok(await primary.promote({ epoch: 1, ...alone }, signal));
+      ok(await (await next.open("pg-b")).rejoin({ upstream: next.upstream("pg-a", 1), onProgress }, signal));
+      for (const one of next.store.members) await assertEqual(loginTo(one));
+    },
+  );
 
-  await t.test("after a restore in place it is equal on the primary and on a former standby", async () => {
-    await dropSchemas(["shop"]);
-    ok(await b.rejoin({ upstream: lab.upstream("pg-a", 1), onProgress }, signal));
-    const from = await archive.plan(mark.to);
-    await stageRestore({ ...archive.request, member, passwords: secrets, request: "in place", from }, signal);
-    ok(await a.initialize({ epoch: 2, restores: true }, signal));
-    ok(await a.promote({ epoch: 2, ...alone }, signal));
-    ok(await b.rejoin({ upstream: lab.upstream("pg-a", 2), onProgress }, signal));
-    for (const one of [member, lab.member("pg-b")]) await assertEqual(loginTo(one));
-  });
+  await t.test(
+    "the dump is unchanged on the primary and on a former standby after a restore in place",
+    async () => {
+      await dropSchemas(["shop"]);
+      ok(await b.rejoin({ upstream: lab.upstream("pg-a", 1), onProgress }, signal));
+      const from = await archive.plan(mark.to);
+      await stageRestore(
+        { ...archive.request, member, passwords: secrets, request: "in place", from },
+        signal,
+      );
+      ok(await a.initialize({ epoch: 2, restores: true }, signal));
+      ok(await a.promote({ epoch: 2, ...alone }, signal));
+      ok(await b.rejoin({ upstream: lab.upstream("pg-a", 2), onProgress }, signal));
+      for (const one of [member, lab.member("pg-b")]) await assertEqual(loginTo(one));
+    },
+  );
 });

@@ -10,7 +10,7 @@ import { ArchivedLab } from "../../../../adapters/postgres/archive/archived-lab.
 import { installations, Lab, secrets } from "../../../../adapters/postgres/lab.ts";
 
 for (const { name, binDir } of await installations())
-  test(`${name}: the local standby is copied although its checkpoint is too old, and the primary once it is damaged`, {
+  test(`${name}: a base backup uses the local standby even if its last checkpoint is too old, and the primary if the standby is corrupt`, {
     timeout: 400_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

@@ -68,13 +68,16 @@ for (const { name, binDir } of await installations())
     const untouched = fingerprintOf(live);
     const account = findOsUser(undefined);
 
-    await t.test("a copy beside the cluster has its own tablespaces", async () => {
-      await using server = (await archive.restore(mark.to)).server;
-      assert.deepEqual(await server.ask("orders", states, 10_000, signal), [{ states: "open 2000" }]);
-      await server.ask("orders", "delete from public.early; delete from public.late", 10_000, signal);
-      await server.stop(signal);
-      assert.deepEqual(fingerprintOf(live), untouched);
-    });
+    await t.test(
+      "a restore to a separate server has its own tablespaces, and leaves the live ones unchanged",
+      async () => {
+        await using server = (await archive.restore(mark.to)).server;
+        assert.deepEqual(await server.ask("orders", states, 10_000, signal), [{ states: "open 2000" }]);
+        await server.ask("orders", "delete from public.early; delete from public.late", 10_000, signal);
+        await server.stop(signal);
+        assert.deepEqual(fingerprintOf(live), untouched);
+      },
+    );
 
     await t.test("the trial restore passes", async () => {
       assert.deepEqual((await archive.trial(mark)).damages, []);
@@ -94,18 +97,21 @@ for (const { name, binDir } of await installations())
       });
     });
 
-    await t.test("after a restore as the first member, a standby starts", async () => {
-      await using next = await Lab.make(binDir, ["pg-a", "pg-b"]);
-      const member = next.member("pg-a");
-      const restored = await archive.restore(mark.to, await prepareDirectory(member, undefined));
-      await bootstrapFromRestored({ ...restored, member, runAs: undefined }, signal);
-      const first = await next.open("pg-a");
-      ok(await first.initialize({ epoch: 1 }, signal));
-      ok(await first.promote({ epoch: 1, ...alone }, signal));
-      await follow(next, await next.open("pg-b"), 1, signal);
-      for (const one of ["pg-a", "pg-b"]) assert.equal(await statesOf(next, one), "open 2000");
-      assert.deepEqual(fingerprintOf(live), untouched);
-    });
+    await t.test(
+      "after a restore as a new installation's first member, it and a new standby have the tablespaces' rows",
+      async () => {
+        await using next = await Lab.make(binDir, ["pg-a", "pg-b"]);
+        const member = next.member("pg-a");
+        const restored = await archive.restore(mark.to, await prepareDirectory(member, undefined));
+        await bootstrapFromRestored({ ...restored, member, runAs: undefined }, signal);
+        const first = await next.open("pg-a");
+        ok(await first.initialize({ epoch: 1 }, signal));
+        ok(await first.promote({ epoch: 1, ...alone }, signal));
+        await follow(next, await next.open("pg-b"), 1, signal);
+        for (const one of ["pg-a", "pg-b"]) assert.equal(await statesOf(next, one), "open 2000");
+        assert.deepEqual(fingerprintOf(live), untouched);
+      },
+    );
 
     await t.test(
       "a base backup during which a tablespace was created recovers into its own directory",

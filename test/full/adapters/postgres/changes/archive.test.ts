@@ -14,7 +14,7 @@ const troubles = { refuses: "exit 255", hangs: "sleep 600" };
 for (const { name, binDir } of await installations())
   describe(name, () => {
     for (const [how, trouble] of Object.entries(troubles))
-      test(`a standby takes over while its archive ${how}`, async () => {
+      test(`a standby is promoted while the server of the user's WAL archive ${how}`, async () => {
         await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
         const at = (file: string) => join(lab.root, file);
         const script = at("archive");
@@ -67,7 +67,7 @@ for (const { name, binDir } of await installations())
         assert.ok(tookMs < 3000, `it took ${Math.round(tookMs)} ms`);
       });
 
-    test("a planned change waits a second for an archive that hangs, and loses nothing", async () => {
+    test("a planned stop finishes within 4 s although archive_command hangs, and the standby has all WAL", async () => {
       await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
       const settings = {
         archive_mode: "on",

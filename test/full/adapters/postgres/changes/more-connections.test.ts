@@ -1,5 +1,5 @@
 /**
- * More connections while only two of three agents have the new file: real members restart in the order of `decideRestart`, the primary
+ * `max_connections` is raised while only two of three agents have the new topology: real members restart in the order of `decideRestart`, the primary
  * hands over, and no replay stops.
  */
 import assert from "node:assert/strict";
@@ -20,7 +20,7 @@ const onProgress = () => undefined;
 const [first] = await installations();
 assert.ok(first);
 
-test("a rolling restart with more connections, before every agent has the new file, stops no replay", {
+test("a rolling restart that raises max_connections pauses no standby's replay, even if one agent has the old topology", {
   timeout: 180_000,
 }, async () => {
   await using lab = await Lab.make(first.binDir, [...names]);

@@ -14,7 +14,7 @@ import { ok, within } from "../../../../contract/database.ts";
 
 for (const [at, { name, binDir }] of (await installations()).entries()) {
   const isMade = at === 0;
-  test(`${name}: a standby gets the directory of a new tablespace that its host ${isMade ? "has for another user" : "lacks"}`, {
+  test(`${name}: a standby replays CREATE TABLESPACE although the directory ${isMade ? "has the wrong owner" : "is missing"} on its host`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

@@ -35,14 +35,14 @@ const options = {
   timeout: 900_000,
 };
 
-test("a new cluster", options, async (t) => {
+test("a DBA's tasks work on a new cluster, before and after a switchover", options, async (t) => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
   const first = await startPrimary(lab, settingsFor(lab.root));
   await setUp(primaryOf(lab, "pg-a", "holdfast"));
   await compare(t, lab, first, "holdfast", settingsFor(lab.root));
 });
 
-test("Debian's cluster, before and after its adoption", options, async (t) => {
+test("a DBA's tasks work on Debian's cluster, before and after its adoption", options, async (t) => {
   await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
   // On Debian, pg_cron needs the socket or a password file.
   const settings = { ...settingsFor(lab.root), "cron.host": "/var/run/postgresql", logging_collector: "on" };
@@ -58,32 +58,38 @@ test("Debian's cluster, before and after its adoption", options, async (t) => {
   await runTasks(t, debian);
 
   const inspect = () => inspectCluster({ member: lab.member("pg-a"), dataDir });
-  await t.test("a job for another server is not moved into this one", async () => {
-    await sql(
-      debian,
-      "insert into cron.job (schedule, command, nodename, nodeport, active) values ('0 0 1 1 *', '', 'other.invalid', 5432, false)",
-    );
-    const { survey } = await inspect();
-    await sql(debian, "delete from cron.job where not active");
-    assert.equal(survey.brings.settings["cron.use_background_workers"], undefined);
-    assert.match(survey.notes.join(), /other\.invalid:5432/);
-  });
+  await t.test(
+    "adoption reports a pg_cron job for another server, and does not enable cron.use_background_workers",
+    async () => {
+      await sql(
+        debian,
+        "insert into cron.job (schedule, command, nodename, nodeport, active) values ('0 0 1 1 *', '', 'other.invalid', 5432, false)",
+      );
+      const { survey } = await inspect();
+      await sql(debian, "delete from cron.job where not active");
+      assert.equal(survey.brings.settings["cron.use_background_workers"], undefined);
+      assert.match(survey.notes.join(), /other\.invalid:5432/);
+    },
+  );
   await sql(debian, "alter system reset work_mem", "select pg_reload_conf()");
   const found = await inspect();
   assert.ok(found.survey.notes.join().includes(`pg1-path=${member.dataDir}`));
   await markForAdoption(lab.member("pg-a"), found);
   const first = await startPrimary(lab, {});
   assert.equal(await sql(member, "show logging_collector"), "on");
-  await t.test("an edit of Debian's unused files is reported", async () => {
-    const file = join(found.adoption.former.configDir, "conf.d/own.conf");
-    appendFileSync(file, "work_mem = 9MB\n");
-    await warns(first, file);
-  });
+  await t.test(
+    "an edit of Debian's configuration files after adoption is reported, because they are no longer used",
+    async () => {
+      const file = join(found.adoption.former.configDir, "conf.d/own.conf");
+      appendFileSync(file, "work_mem = 9MB\n");
+      await warns(first, file);
+    },
+  );
   await compare(t, lab, first, "postgres", {});
 });
 
 test(
-  "an older cluster admits no more roles, and status says what pg_cron and postgres_fdw need",
+  "a cluster of an earlier release still rejects logins of new roles, and warnings say what pg_cron and postgres_fdw need",
   options,
   async () => {
     await using lab = await Lab.make(binDir, ["pg-a"]);
@@ -130,17 +136,20 @@ async function compare(t: TestContext, lab: Lab, first: Database, superuser: str
   ok(await second.promote({ epoch: 2, acknowledgements: 0, standbys: [] }, signal));
   ok(await first.startSealed({ basis: 0 }, signal));
 
-  await t.test("the edits that a switchover has dropped are saved and reported", async () => {
-    for (const [name, line] of Object.entries({
-      "pg_hba.conf": rule,
-      "postgresql.auto.conf": "work_mem = '7MB'",
-    })) {
-      const file = `${before.dataDir}.holdfast/dropped-edits/${name}`;
-      assert.equal(readFileSync(file, "utf8"), `${line}\n`);
-      await warns(first, file);
-    }
-    assert.equal(existsSync(`${after.dataDir}.holdfast/dropped-edits`), false);
-  });
+  await t.test(
+    "manual edits of pg_hba.conf and postgresql.auto.conf that a switchover discards are saved and reported",
+    async () => {
+      for (const [name, line] of Object.entries({
+        "pg_hba.conf": rule,
+        "postgresql.auto.conf": "work_mem = '7MB'",
+      })) {
+        const file = `${before.dataDir}.holdfast/dropped-edits/${name}`;
+        assert.equal(readFileSync(file, "utf8"), `${line}\n`);
+        await warns(first, file);
+      }
+      assert.equal(existsSync(`${after.dataDir}.holdfast/dropped-edits`), false);
+    },
+  );
   await t.test("holdfast psql finds the new primary, and returns psql's exit code", async () => {
     assert.equal(
       await shell(lab, "template1", "-At", "-c", "show cluster_name", "-c", "select current_database()"),

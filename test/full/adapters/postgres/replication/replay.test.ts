@@ -27,7 +27,7 @@ function held(database: Database, by: RegExp): Promise<MemberInspection> {
 }
 
 for (const { name, binDir } of await installations()) {
-  void test(`${name}: a reader, a delay and a pause are reported, and block neither a seal, a promotion nor following`, {
+  void test(`${name}: replay that is blocked by a query, an apply delay or a pause is reported, and prevents no seal, promotion or change of upstream`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir);
@@ -110,7 +110,7 @@ for (const { name, binDir } of await installations()) {
     );
   });
 
-  void test(`${name}: a standby's coupled settings are at least its primary's, and prepared transactions survive a failover`, {
+  void test(`${name}: a standby raises max_connections to its primary's value, and prepared transactions survive a failover`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

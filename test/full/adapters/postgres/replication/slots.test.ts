@@ -74,7 +74,7 @@ for (const { name, binDir } of installed.filter((one) => majorOf(one) >= 17))
 
 for (const { name, binDir } of installed.filter((one) => majorOf(one) >= 17))
   test(
-    `${name}: a subscription misses nothing and gets nothing twice, through a planned change and the loss of a primary`,
+    `${name}: a subscription misses nothing and gets nothing twice, across a switchover and a failover`,
     {
       timeout: 180_000,
     },

@@ -49,7 +49,7 @@ async function prepare(lab: Lab, way: Relay): Promise<Far> {
 }
 
 for (const isBehind of [false, true])
-  void test(`a distant standby ${isBehind ? "that lacks the tail " : ""}streams from the expected new primary without reconnecting`, {
+  void test(`a distant standby ${isBehind ? "that lacks the last WAL " : ""}streams from the expected new primary without reconnecting`, {
     timeout: 90_000,
   }, async () => {
     await using lab = await Lab.make(binDir);

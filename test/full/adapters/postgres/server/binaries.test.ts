@@ -1,4 +1,4 @@
-/** Several versions of PostgreSQL on one host: data are run by the programs of their own. */
+/** Several versions of PostgreSQL on one host: each data directory is run by the binaries of its own major version. */
 import assert from "node:assert/strict";
 import {
   chmodSync,

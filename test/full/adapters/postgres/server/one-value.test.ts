@@ -7,7 +7,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { within } from "../../../../contract/database.ts";
 
 for (const { name, binDir } of await installations()) {
-  test(`${name}: a query of a plan reads one value of the users' data, and can neither write nor act as the superuser`, {
+  test(`${name}: a plan's SQL query returns a single value, and can neither write nor act as the superuser`, {
     timeout: 120_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);

@@ -8,7 +8,7 @@ import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { within } from "../../../../contract/database.ts";
 
 for (const { name, binDir } of await installations())
-  test(`${name}: only roles that hide warnings or cannot prove a commit are reported`, {
+  test(`${name}: a role is reported only if client_min_messages hides warnings from it, or it cannot call query_to_xml`, {
     timeout: 300_000,
   }, async () => {
     await using lab = await Lab.make(binDir, ["pg-a"]);
