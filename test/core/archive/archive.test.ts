@@ -230,13 +230,13 @@ test("the first backup after a gap stays the start of the restorable range", () 
   assert.equal(restorableFrom(current), from);
 });
 
-test("an unfinished backup may have pruned everything before the retention period", () => {
+test("while a backup is unfinished, the retained range starts at the retention limit, because older data may already be pruned", () => {
   const keptSince = noon - 3 * day;
   assert.equal(retainedFrom(record(), keptSince), restorableFrom(record()));
   assert.equal(retainedFrom(record({ backingUp: { by: "west", since: noon } }), keptSince), keptSince);
 });
 
-test("backups that fail or outlast their interval leave time for the checks", () => {
+test("if backups fail or outlast their interval, the check for missing files still runs between them", () => {
   const next = (change: Partial<ArchiveRecord>, paused: readonly string[] = []) =>
     nextTask(record(change), policy, {
       self: "west",

@@ -9,7 +9,7 @@ const part = (from: number, to: number) => ({ name: "", timeline: 1, from, to })
 const inOrder = (parts: readonly ReturnType<typeof part>[]) =>
   parts.toSorted((a, b) => a.from - b.from || a.to - b.to);
 
-test("however a segment is written, a restore reads one part for each 256 KiB and at most 95 more", () => {
+test("for any sequence of writes to a WAL segment, a restore reads at most one part per 256 KiB plus 95 parts", () => {
   const writeBytes = fc.oneof(
     fc.constantFrom(8, 24, 256, 8192, 2 ** 18),
     fc.integer({ min: 1, max: 2000 }).map((n) => 8 * n),

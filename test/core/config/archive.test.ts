@@ -37,7 +37,7 @@ test("a bucket has defaults for its region, prefix and endpoint", () => {
   });
 });
 
-test("a bucket without a credentials file compiles to one without it", () => {
+test("credentialsFile is optional for a bucket, and gets no default", () => {
   const { credentialsFile: _, ...withRole } = bucket;
   const compiled = compile(withRole);
   assert.ok(compiled && "places" in compiled);

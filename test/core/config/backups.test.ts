@@ -31,7 +31,7 @@ function refused(what: string, text: string, message: RegExp, hint: RegExp): voi
 }
 
 refused(
-  "backups where no member is are refused: PostgreSQL would let nobody copy it there",
+  "backups in a region without a member are rejected",
   edit(
     asking("{ region: eu-north, folder: /srv/backups }"),
     / {4}- name: pg-north\n(?: {6}.*\n)+/.exec(three)![0],
@@ -41,13 +41,13 @@ refused(
   /eu-west, eu-central/,
 );
 refused(
-  "backups below a data folder are refused: seeding the member would remove them",
+  "backups inside a data directory are rejected, because reseeding the member would delete them",
   asking("{ region: eu-north, folder: ./data/pg-north/backups }"),
   /one of the directories/,
   /each member, each edge and the backups of each data store need a separate directory: copying the primary replaces everything in the member's directory/,
 );
 refused(
-  "backups of which none may be younger than nothing are refused",
+  "a backup maxAge of 0s is rejected",
   asking("{ region: eu-north, folder: /srv/backups, maxAge: 0s }"),
   /maxAge|0s|1 ms|shorter/,
   /.*/,

@@ -23,12 +23,12 @@ function check(
   });
 }
 
-check("comments and layout are no change", `# hello\n${three}`, []);
+check("an added comment is not reported as a change", `# hello\n${three}`, []);
 check("a changed objective is one change", edit(three, "rto: 15s", "rto: 20s"), [
   ["changed", "Service/orders objectives.rtoMs", /^$/],
 ]);
 check(
-  "limits of requests are a warning",
+  "adding a sovereignty limit for requests raises a warning",
   edit(
     three,
     "  dataStores: [orders-db]",
@@ -37,13 +37,13 @@ check(
   [["added", "Service/orders traffic", /the regions that may serve some requests change at once/]],
 );
 check(
-  "a member that goes is one change, and a warning",
+  "removing a member is one change, and raises a warning",
   edit(three, / {4}- name: pg-north\n(?: {6}.*\n)+/.exec(three)![0], ""),
   [["removed", "DataStore/orders-db members.pg-north", /one member less/]],
 );
-check("fewer acknowledgements are a warning", three, []);
+check("an identical file has no changes", three, []);
 check(
-  "going asynchronous is a warning",
+  "changing to asynchronous replication warns of lost writes and fewer acknowledgements",
   edit(
     three,
     "    synchronous:\n      acknowledgements: 1",
@@ -59,13 +59,17 @@ check(
     ["changed", "DataStore/orders-db rpoMs", /^$/],
   ],
 );
-check("a moved data folder is a warning", edit(three, "./data/pg-west", "./elsewhere"), [
+check(
+  "changing a data directory warns that the data is not moved",
+  edit(three, "./data/pg-west", "./elsewhere"),
   [
-    "changed",
-    "DataStore/orders-db members.pg-west dataDir".replace(" dataDir", ".dataDir"),
-    /Holdfast does not move the data: it copies the primary to the new directory/,
+    [
+      "changed",
+      "DataStore/orders-db members.pg-west dataDir".replace(" dataDir", ".dataDir"),
+      /Holdfast does not move the data: it copies the primary to the new directory/,
+    ],
   ],
-]);
+);
 
 test("a change of region order is reported, because it determines failover preference", () => {
   const before = topologyOf(three);

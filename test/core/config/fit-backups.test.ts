@@ -63,64 +63,69 @@ function check(what: string, kept: readonly StoredBackup[], fit: string, advice:
 }
 
 check("no backup at all is a problem", [], "problem", /there is no backup: run "holdfast backup take"/);
-check("a newest one that is too old is a problem", [backup(26.1, [1, "passed"])], "problem", /too old/);
-check("one as old as may be is none", [backup(26, [1, "passed"])], "ok", /^$/);
 check(
-  "one from the future is a problem",
+  "it is a problem if the newest backup is older than maxAge",
+  [backup(26.1, [1, "passed"])],
+  "problem",
+  /too old/,
+);
+check("a backup that is exactly maxAge old is accepted", [backup(26, [1, "passed"])], "ok", /^$/);
+check(
+  "a backup dated in the future is a problem",
   [backup(-1, [1, "passed"])],
   "problem",
   /in the future: check the clocks, then run "holdfast backup take/,
 );
 check(
-  "backups of which none was tested are a problem",
+  "it is a problem if no backup has had a restore test",
   [backup(25), backup(1)],
   "problem",
   /no backup was tested/,
 );
 check(
-  "a test from the future is a problem",
+  "a restore test dated in the future is a problem",
   [backup(5, [-1, "passed"])],
   "problem",
   /the last test was 60 min in the future: run "holdfast backup test"/,
 );
 check(
-  "an instant that is no number is never young enough",
+  "a backup whose timestamp is NaN counts as too old",
   [backup(Number.NaN, [1, "passed"])],
   "problem",
   /too old/,
 );
 check(
-  "an older one that passed lately carries a younger one that was not tested",
+  "an untested newest backup is accepted if an older one recently passed its restore test",
   [backup(60, [50, "passed"]), backup(1)],
   "ok",
   /^$/,
 );
 check(
-  "a test that is too long ago is a problem",
+  "it is a problem if the last restore test is older than testMaxAge",
   [backup(200, [192.1, "passed"]), backup(1)],
   "problem",
   /run "holdfast backup test/,
 );
 check(
-  "the last test counts, not the best: a failed one is a problem, and names the file",
+  "a failed latest restore test is a problem that names the damaged file, even if an earlier test passed",
   [backup(30, [2, "passed"]), backup(5, [1, "failed"])],
   "problem",
   /failed its test, data\/base\/1\/2: it is missing/,
 );
 check(
-  "one that passes after another has failed makes it good",
+  "a passed restore test clears the problem of an earlier failed one",
   [backup(30, [2, "failed"]), backup(5, [1, "passed"])],
   "ok",
   /^$/,
 );
 check(
-  "one whose description cannot be read is a warning beside a good one",
+  "an unreadable backup.json is only a warning if another backup is good",
   [{ ...backup(30), record: null }, backup(5, [1, "passed"])],
   "warning",
   /30 h: backup\.json is unreadable; check the disk, and remove useless backups/,
 );
 check(
-  "one whose description cannot be read is none",
+  "a backup with an unreadable backup.json does not count as a backup",
   [{ ...backup(5, [1, "passed"]), record: null }],
   "problem",
   /there is no backup: run "holdfast backup take"/,

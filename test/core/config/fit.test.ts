@@ -62,7 +62,7 @@ test("the advice names a profile that fits, or says that none does", () => {
   );
 });
 
-test("an election and one write fit before the freeze, or the advice says what holds the primary", () => {
+test("an etcd election plus one write is rated ok if it finishes before the primary freezes, and otherwise gets a warning", () => {
   const check = (each: typeof fast, electionMs: number, p99: number) => {
     const { fit, worstMs, advice } = rateElection(each, electionMs, p99);
     return [fit, worstMs, /other regions/.test(advice)];

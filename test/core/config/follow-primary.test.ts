@@ -38,7 +38,7 @@ test("a route follows a switchover inside a region if the new primary has its ow
   assert.ok(topologyOf(textWith(withMemberTarget("pg-west: 127.0.0.1:7001"))));
 });
 
-test("a route with a hook is warned about until each further member of a region has its own target", () => {
+test("with a role-change hook, a TCP route raises a warning for each region whose additional members lack their own target", () => {
   const warned = (hook: string, memberTargets: string) => {
     const route = `{ name: cache, listen: { edge-west-a: "10.1.1.5:6380" }, targets: { west: "10.1.1.5:6379", east: "10.2.1.5:6379" }, memberTargets: { ${memberTargets} } }`;
     const text = exampleText("hosts-and-zones.yaml").replace(
@@ -108,7 +108,7 @@ test("each mistake is reported with its field, its line and a fix", () => {
   }
 });
 
-test("singletons run and hooks say primary only beside a primary with a committed lease", () => {
+test("a singleton runs, and a hook gets the role primary, only on the host of a primary with a committed lease", () => {
   const [dataStore] = topologyOf(example).dataStores;
   const record = {
     phase: "committed",

@@ -60,7 +60,7 @@ for (const name of exampleNames) {
   });
 }
 
-test("the worst case of each profile keeps promise P1 on the embedded store", () => {
+test("with the embedded store, the worst-case recovery takes under 3 s with profile fast and under 8 s with balanced (P1)", () => {
   const worst = (profile: string) =>
     recoveryFrom("silence", topologyOf(edit(three, "leaseProfile: fitted", `leaseProfile: ${profile}`)), {
       roundTripMs: 2,
@@ -100,20 +100,28 @@ check(
     advice: /set leaseProfile: fast/,
   },
 );
-check("an RTO that no profile keeps is told what can be promised", edit(three, "rto: 15s", "rto: 1s"), {
-  code: "recovery-exceeds-rto",
-  severity: "error",
-  sentence: /RTO of 1 s$/,
-  advice: /set the RTO to 2\.84 s or more, the worst case of the fastest profile/,
-});
-check("a slow round trip counts in every step that uses the store", edit(two, "rto: 15s", "rto: 10s"), {
-  code: "recovery-exceeds-rto",
-  severity: "error",
-  sentence: /recovered after 14.4 s/,
-  roundTripMs: 1000,
-});
 check(
-  "a service without data stores is judged by one try of an edge",
+  "an RTO that no lease profile can meet is an error that suggests the lowest achievable RTO",
+  edit(three, "rto: 15s", "rto: 1s"),
+  {
+    code: "recovery-exceeds-rto",
+    severity: "error",
+    sentence: /RTO of 1 s$/,
+    advice: /set the RTO to 2\.84 s or more, the worst case of the fastest profile/,
+  },
+);
+check(
+  "a slow round trip to the control store lengthens the worst-case recovery, which then exceeds the RTO",
+  edit(two, "rto: 15s", "rto: 10s"),
+  {
+    code: "recovery-exceeds-rto",
+    severity: "error",
+    sentence: /recovered after 14.4 s/,
+    roundTripMs: 1000,
+  },
+);
+check(
+  "the RTO of a service without data stores is compared with the edge's tryTimeout",
   edit(edit(three, "  dataStores: [orders-db]\n", ""), "rto: 15s", "rto: 1s"),
   {
     code: "recovery-exceeds-rto",
@@ -122,34 +130,46 @@ check(
     advice: /tryTimeout below 1 s/,
   },
 );
-check("what is left of an RTO is told", three, {
+check("an RTO that is met is reported with its margin", three, {
   code: "recovery-within-rto",
   severity: "info",
   sentence: /a margin of 8.62 s/,
 });
-check("an edge repeats elsewhere what needs no data store", edit(three, "  dataStores: [orders-db]\n", ""), {
-  code: "recovery-stateless",
-  severity: "info",
-  sentence: /waits 2 s for a silent region/,
-});
-check("holding shorter than the outage is a warning", edit(three, "holdMax: 10s", "holdMax: 5s"), {
-  code: "hold-too-short",
-  severity: "warning",
-  sentence: /edges hold a write for at most/,
-  advice: /holdMax to 7s/,
-});
-check("99.99 % is 4.32 minutes a month", three, {
+check(
+  "for a service without data stores, a finding states how long an edge waits for an unresponsive region",
+  edit(three, "  dataStores: [orders-db]\n", ""),
+  {
+    code: "recovery-stateless",
+    severity: "info",
+    sentence: /waits 2 s for a silent region/,
+  },
+);
+check(
+  "a holdMax shorter than the worst-case failover is a warning",
+  edit(three, "holdMax: 10s", "holdMax: 5s"),
+  {
+    code: "hold-too-short",
+    severity: "warning",
+    sentence: /edges hold a write for at most/,
+    advice: /holdMax to 7s/,
+  },
+);
+check("an availability of 99.99 % is reported as a budget of 4.32 minutes a month", three, {
   code: "availability-budget",
   severity: "info",
   sentence: /4.32 minutes/,
 });
-check("six nines do not survive one failover", edit(three, "99.99%", "99.9999%"), {
-  code: "availability-below-one-failover",
-  severity: "warning",
-  sentence: /99.9999 % allows 2.59 s/,
-});
 check(
-  "two regions that cannot carry the load of three are an error for each loss",
+  "an availability of 99.9999 % is a warning, because one failover exceeds its budget",
+  edit(three, "99.99%", "99.9999%"),
+  {
+    code: "availability-below-one-failover",
+    severity: "warning",
+    sentence: /99.9999 % allows 2.59 s/,
+  },
+);
+check(
+  "it is an error if the remaining regions lack the capacity for the demand after a region is lost",
   edit(three, "requestsPerSecond: 3000", "requestsPerSecond: 4500"),
   {
     code: "capacity-short",
@@ -163,20 +183,24 @@ const degradable = edit(
   "  endpoints:\n",
   "  levels: { automatic: 1, steps: [{ name: lean, saves: 20% }, { name: bare, saves: 90% }] }\n  endpoints:\n",
 );
-check("a level that edges take by themselves, and that saves enough, makes of it a warning", degradable, {
-  code: "capacity-degraded",
-  severity: "warning",
-  sentence:
-    /without eu-west, orders needs 4500 requests\/s but eu-central and eu-north can serve only 4000: edges would switch to orders at level 1/,
-  advice: /drill/,
-});
 check(
-  "a level that saves too little, or that edges do not take, does not help",
+  "a capacity shortage is only a warning if an automatic degradation level saves enough load",
+  degradable,
+  {
+    code: "capacity-degraded",
+    severity: "warning",
+    sentence:
+      /without eu-west, orders needs 4500 requests\/s but eu-central and eu-north can serve only 4000: edges would switch to orders at level 1/,
+    advice: /drill/,
+  },
+);
+check(
+  "a capacity shortage stays an error if only a manual degradation level saves enough load",
   edit(degradable, "saves: 20%", "saves: 10%"),
   { code: "capacity-short", severity: "error", sentence: /without eu-west.*500 are missing/ },
 );
 check(
-  "too little capacity from the start is told once",
+  "demand that exceeds the capacity of all regions together is an error",
   edit(three, "requestsPerSecond: 3000", "requestsPerSecond: 9000"),
   {
     code: "capacity-short",
@@ -185,7 +209,7 @@ check(
   },
 );
 check(
-  "capacity that nobody declared is counted as enough, and said to be",
+  "a region without a declared capacity is reported as assumed sufficient",
   edit(three, "  capacity:\n    requestsPerSecond: 2000\n", ""),
   {
     code: "capacity-undeclared",
@@ -194,7 +218,7 @@ check(
   },
 );
 check(
-  "a service in one region only does not survive its loss",
+  "a service with endpoints in only one region is an error",
   edit(
     edit(three, '    - { region: eu-central, url: "http://127.0.0.1:8002", healthPath: /healthz }\n', ""),
     '    - { region: eu-north, url: "http://127.0.0.1:8003", healthPath: /healthz }\n',
@@ -208,7 +232,7 @@ check(
   },
 );
 check(
-  "requests that a limit keeps in one region do not survive its loss, though the service does",
+  "a sovereignty limit that restricts some requests to one region is a warning",
   edit(
     three,
     "  dataStores: [orders-db]",
@@ -237,7 +261,7 @@ spec:
 const [ns1, ns2] = ["west", "central"].map(
   (place, at) => `{ name: ns${at}, edge: edge-${place}, addresses: [203.0.113.8] }`,
 );
-check("a domain that one region answers for is lost with it", zoneWith(`servers: [${ns1}]`), {
+check("a domain whose DNS servers are all in one region is a warning", zoneWith(`servers: [${ns1}]`), {
   code: "names-one-region",
   severity: "warning",
   sentence: /without eu-west no DNS server answers for shop\.example\.com/,
@@ -245,7 +269,7 @@ check("a domain that one region answers for is lost with it", zoneWith(`servers:
 });
 const updates = (...edges: readonly string[]) =>
   zoneWith(`updates: [{ address: "10.1.0.53:53", keyFile: ./key, edges: [${edges.join(", ")}] }]`);
-check("names that one region changes keep leading there", updates("edge-west"), {
+check("DNS records that only one region's edge updates are a warning", updates("edge-west"), {
   code: "names-one-region",
   severity: "warning",
   sentence: /without eu-west no edge updates the DNS records/,
@@ -260,12 +284,12 @@ test("a DNS zone with servers, secondaries or updaters in another region survive
     without(text, "names-one-region");
 });
 check(
-  "a deadline that ends holds before writes resume is told like a short hold",
+  "a request deadline shorter than the worst-case failover raises the hold-too-short warning",
   edit(three, "  dataStores: [orders-db]", "  dataStores: [orders-db]\n  deadline: 100ms"),
   { code: "hold-too-short", severity: "warning", sentence: /for at most 100 ms/, advice: /set deadline to/ },
 );
 check(
-  "a sovereignty of one region is told so",
+  "sovereignty rules that allow only one region are an error that advises allowing another",
   edit(
     edit(
       edit(three, '    - { region: eu-central, url: "http://127.0.0.1:8002", healthPath: /healthz }\n', ""),
@@ -284,7 +308,7 @@ check(
   },
 );
 check(
-  "a data store with one promotable member does not survive its loss",
+  "a data store with only one promotable member is an error",
   edit(
     edit(three, "dataDir: ./data/pg-central", "dataDir: ./data/pg-central\n      promotable: false"),
     "dataDir: ./data/pg-north",
@@ -311,7 +335,7 @@ check("a region that serves without an edge is a warning", three.slice(0, three.
   sentence: /no edge/,
 });
 check(
-  "two of three regions on one grid take the majority with them",
+  "two of three regions on one power grid are an error, because the majority would be lost with it",
   edit(three, "grid-central", "grid-west"),
   {
     code: "shared-domain-majority",
@@ -319,11 +343,15 @@ check(
     sentence: /are needed, so no failover is possible/,
   },
 );
-check("all copies on one grid fail together", edit(two, "grid-central", "grid-west"), {
-  code: "shared-domain-data",
-  severity: "error",
-  sentence: /every member that may become primary is there/,
-});
+check(
+  "it is an error if all promotable members share one power grid",
+  edit(two, "grid-central", "grid-west"),
+  {
+    code: "shared-domain-data",
+    severity: "error",
+    sentence: /every member that may become primary is there/,
+  },
+);
 check(
   "two of five regions on one grid are a warning",
   edit(exampleText("sovereignty.yaml"), "grid-caiso", "grid-west"),
@@ -333,21 +361,25 @@ check(
     sentence: /eu-west and us-west share power: grid-west/,
   },
 );
-check("an even number of votes is told", dropDocument(exampleText("sovereignty.yaml"), "ca-witness"), {
-  code: "voters-even",
-  severity: "info",
-  sentence: /4 votes survive the loss of 1, no more than 3 votes would/,
-});
+check(
+  "an even number of votes is reported as tolerating no more failures than one vote fewer",
+  dropDocument(exampleText("sovereignty.yaml"), "ca-witness"),
+  {
+    code: "voters-even",
+    severity: "info",
+    sentence: /4 votes survive the loss of 1, no more than 3 votes would/,
+  },
+);
 
 const pair = dropDocument(two, "eu-witness");
-check("two votes are an error that says why", pair, {
+check("two votes are an error that advises adding a witness", pair, {
   code: "voters-two",
   severity: "error",
   sentence: /the loss of either region stops automatic failover/,
   advice: /role: witness/,
 });
 check(
-  "one vote decides nothing when it is gone",
+  "a topology with only one vote is an error",
   "apiVersion: holdfast/v1\nkind: Topology\nmetadata: {name: a}\nspec: {}\n---\napiVersion: holdfast/v1\nkind: Region\nmetadata: {name: r}\nspec: {jurisdiction: eu, agent: 'a:1'}\n",
   {
     code: "voters-one",
@@ -368,7 +400,7 @@ const asynchronous = edit(
   "    synchronous:\n      acknowledgements: 1",
   "    asynchronous:\n      rpo: 5s",
 );
-check("nothing may be lost and replication is asynchronous: an error", asynchronous, {
+check("an RPO of zero with asynchronous replication is an error", asynchronous, {
   code: "rpo-zero-asynchronous",
   severity: "error",
   sentence: /may lose 5 s/,
@@ -380,7 +412,7 @@ check("an RPO below that of the data store is an error", edit(asynchronous, "rpo
   sentence: /RPO is 2 s, but orders-db .* may lose 5 s/,
 });
 check(
-  "an RPO that looks and publications cannot keep up with holds writes on a quiet day",
+  "an RPO of 300 ms is a warning, because recording a standby's position takes more than half of it",
   edit(
     edit(three, "    synchronous:\n      acknowledgements: 1", "    asynchronous:\n      rpo: 300ms"),
     "rpo: 0s",
@@ -393,7 +425,7 @@ check(
     advice: /to \d+ms or more, or make it synchronous/,
   },
 );
-test("one that they can keep up with does not", () => without(asynchronous, "rpo-too-short"));
+test("an RPO of 5 s raises no rpo-too-short finding", () => without(asynchronous, "rpo-too-short"));
 test("a service RPO equal to its data store's RPO raises no finding", () =>
   without(edit(asynchronous, "rpo: 0s", "rpo: 5s"), "rpo-exceeded"));
 check(
@@ -412,7 +444,7 @@ check("waiting for every standby is a warning", edit(three, "acknowledgements: 1
   advice: /acknowledgements to 1/,
 });
 check(
-  "a single copy is an error",
+  "a data store with only one member is an error",
   edit(
     edit(three, / {4}- name: pg-central\n(?: {6}.*\n)+/.exec(three)![0], ""),
     / {4}- name: pg-north\n(?: {6}.*\n)+/.exec(three)![0],
@@ -425,7 +457,7 @@ check(
   },
 );
 check(
-  "what shared tables get is said beforehand",
+  "a finding announces the column that is added to active-active tables",
   edit(
     three,
     "  members: # the first",
@@ -434,7 +466,7 @@ check(
   { code: "tables-get-column", severity: "info", sentence: /a column "holdfast".* to carts/ },
 );
 check(
-  "several copies in one region are a warning",
+  "several members in one region are a warning",
   edit(three, "      region: eu-north\n      address", "      region: eu-west\n      address"),
   {
     code: "members-together",
@@ -442,7 +474,7 @@ check(
     sentence: /regions, so the loss of one region stops several/,
   },
 );
-check("a data store without backups is told that standbys are none", three, {
+check("a data store without backups gets a finding that standbys do not protect against DROP TABLE", three, {
   code: "backup-none",
   severity: "info",
   sentence: /no backups.*DROP TABLE/,
@@ -455,7 +487,7 @@ test("a data store with backups or an archive raises no backup-none finding", ()
   without(edit(three, "  members: # the first", archiving), "backup-none");
 });
 check(
-  "the fast profile over a far store is a warning",
+  "the lease profile fast with a distant control store is a warning",
   edit(two, "leaseProfile: fitted", "leaseProfile: fast"),
   {
     code: "store-fast-but-far",
@@ -470,7 +502,7 @@ check("two etcd endpoints are a warning", edit(two, ', "http://127.0.0.1:32379"'
   sentence: /2 endpoints/,
 });
 check(
-  "an embedded store under agents on several hosts is an error",
+  "an embedded control store with agents on several hosts is an error",
   edit(three, "agent: 127.0.0.1:7403", "agent: 10.0.0.3:7403"),
   {
     code: "store-one-machine",
@@ -478,11 +510,15 @@ check(
     sentence: /2 hosts/,
   },
 );
-check("a mode that waits for people says so", edit(three, "mode: auto", "mode: approve"), {
-  code: "mode-waits",
-  severity: "info",
-  sentence: /waits for an operator/,
-});
+check(
+  "mode approve gets a finding that a failover waits for an operator",
+  edit(three, "mode: auto", "mode: approve"),
+  {
+    code: "mode-waits",
+    severity: "info",
+    sentence: /waits for an operator/,
+  },
+);
 
 test("check states the loss for a host, a zone and a region, and warns of a region with one zone", () => {
   const text = exampleText("hosts-and-zones.yaml");

@@ -60,7 +60,7 @@ test("two processes on one host cannot share an address or directory, however it
     assert.deepEqual(messages(etcd, [one, { ...other, ...change }]), [message]);
 });
 
-test("differently spelled addresses may be in containers, and an edge's directory may contain a member's", () => {
+test("a wildcard address may share a port with a specific one, as in containers, and an edge's directory may contain a member's", () => {
   const one = { agent: "10.0.0.1:7400", stateDir: "/" };
   assert.deepEqual(messages(etcd, [one]), [], "an edge at 127.0.0.1, a member at 10.0.9.9 below its folder");
   assert.deepEqual(messages(etcd, [{ ...one, http: "0.0.0.0:7400" }]), []);

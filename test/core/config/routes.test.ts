@@ -39,7 +39,7 @@ test("two services cannot have the same route", () => {
   );
 });
 
-test("the only service loses its requests to a second one, unless it gets routes or is addressed by name", () => {
+test("adding a second service is reported as taking requests from the first, unless the first has routes or is addressed by name", () => {
   const named = "journeys: [{ name: list, steps: [{ path: /web0/items }] }]";
   assert.equal(serviceLosingRequests(servicesOf(named), servicesOf(named, "")), null);
   assert.equal(serviceLosingRequests(servicesOf(""), servicesOf("", "")), "web0");

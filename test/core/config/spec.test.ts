@@ -91,7 +91,7 @@ function check(
 }
 
 check(
-  "a misspelt key is one problem, with what was meant",
+  "a misspelt key is reported once, with the correct key as a suggestion",
   edit(three, "jurisdiction: eu", "juristiction: eu"),
   {
     mark: "juristiction",
@@ -99,13 +99,17 @@ check(
     hint: /did you mean "jurisdiction"\?/,
   },
 );
-check("a snake_case key is recognised", edit(three, "dataStores: [", "data_stores: ["), {
-  mark: "data_stores",
-  message: /unknown key/,
-  hint: /did you mean "dataStores"\?/,
-});
 check(
-  "a member in a region that does not exist is told with the nearest name",
+  "a snake_case key is rejected, with its camelCase spelling as a suggestion",
+  edit(three, "dataStores: [", "data_stores: ["),
+  {
+    mark: "data_stores",
+    message: /unknown key/,
+    hint: /did you mean "dataStores"\?/,
+  },
+);
+check(
+  "a member in an unknown region is rejected, with the closest name as a suggestion",
   edit(three, "region: eu-west", "region: eu-wst"),
   {
     mark: "eu-wst",
@@ -124,7 +128,7 @@ check("an edge's listener must name a data store", edit(three, "    orders-db: 1
   hint: /did you mean "orders-db"\?/,
 });
 check(
-  "a jurisdiction in which there is no region is a mistake",
+  "a jurisdiction that no region has is rejected",
   edit(sovereignty, "jurisdictions: [eu]", "jurisdictions: [ue]"),
   {
     mark: "ue",
@@ -137,21 +141,29 @@ check("a duration needs a unit", edit(three, "rto: 15s", "rto: 15"), {
   message: /found the number 15/,
   hint: /15s/,
 });
-check("an availability above one is per cent without its sign", edit(three, "99.99%", "99.99"), {
-  mark: "99.99",
-  message: /found the number 99.99/,
-  hint: /% for a percentage/,
-});
-check("a missing field is told at what should hold it", edit(three, "  admin: 127.0.0.1:8111\n", ""), {
+check(
+  "an availability above 1 is rejected, with a hint to add the percent sign",
+  edit(three, "99.99%", "99.99"),
+  {
+    mark: "99.99",
+    message: /found the number 99.99/,
+    hint: /% for a percentage/,
+  },
+);
+check("a missing field is reported at its parent key", edit(three, "  admin: 127.0.0.1:8111\n", ""), {
   mark: "spec",
   message: /^spec.admin is missing$/,
   hint: /add "admin: .*:\d+"/,
 });
-check("an unknown kind is told with the nearest", edit(three, "kind: DataStore", "kind: Datastor"), {
-  mark: "Datastor",
-  message: /unknown kind "Datastor"/,
-  hint: /did you mean "DataStore"\?/,
-});
+check(
+  "an unknown kind is rejected, with the closest kind as a suggestion",
+  edit(three, "kind: DataStore", "kind: Datastor"),
+  {
+    mark: "Datastor",
+    message: /unknown kind "Datastor"/,
+    hint: /did you mean "DataStore"\?/,
+  },
+);
 check(
   "asynchronous replication needs an RPO",
   edit(three, "    synchronous:\n      acknowledgements: 1", "    asynchronous: {}\n     "),
@@ -162,7 +174,7 @@ check(
   },
 );
 check(
-  "replication is of one kind",
+  "synchronous and asynchronous replication cannot be combined",
   edit(three, "    synchronous:", "    asynchronous: { rpo: 1s }\n    synchronous:"),
   {
     mark: "synchronous",
@@ -171,7 +183,7 @@ check(
   },
 );
 check(
-  "two regions of one name are told with both places",
+  "a duplicate region name is reported with both locations",
   edit(three, "name: eu-north", "name: eu-west")
     .replaceAll("region: eu-north", "region: eu-central")
     .replace(
@@ -186,14 +198,18 @@ check(
     related: "eu-west",
   },
 );
-check("two members of one name are told with both places", edit(three, "name: pg-north", "name: pg-west"), {
-  mark: "pg-west",
-  message: /the member name "pg-west" is used twice/,
-  hint: /unique within the topology/,
-  related: "pg-west",
-});
 check(
-  "two listeners on one port are told with both places",
+  "a duplicate member name is reported with both locations",
+  edit(three, "name: pg-north", "name: pg-west"),
+  {
+    mark: "pg-west",
+    message: /the member name "pg-west" is used twice/,
+    hint: /unique within the topology/,
+    related: "pg-west",
+  },
+);
+check(
+  "two listeners on one port are reported with both locations",
   edit(three, "admin: 127.0.0.1:8131", "admin: localhost:7401"),
   {
     mark: "localhost:7401",
@@ -203,7 +219,7 @@ check(
   },
 );
 check(
-  "a service on a listener of ours is a mistake",
+  "a service endpoint at the address of a Holdfast listener is rejected",
   edit(three, "http://127.0.0.1:8003", "http://127.0.0.1:8110"),
   {
     mark: '"http://127.0.0.1:8110"',
@@ -215,7 +231,7 @@ check(
 const router = (name: string, stateDir: string, port: number) =>
   `---\napiVersion: holdfast/v1\nkind: Router\nmetadata:\n  name: ${name}\nspec:\n  region: eu-west\n  plane:\n    haproxy:\n      http: 127.0.0.1:${port}\n      stateDir: ${stateDir}\n`;
 check(
-  "a router with the name of an edge is told with both places",
+  "a router with the name of an edge is reported with both locations",
   three + router("edge-west", "./h", 8119),
   {
     mark: "edge-west",
@@ -224,14 +240,18 @@ check(
     related: "edge-west",
   },
 );
-check("a router on an edge's port is told with both places", three + router("haproxy-west", "./h", 8110), {
-  mark: "127.0.0.1:8110",
-  message: /the address 127\.0\.0\.1:8110 is used twice/,
-  hint: /each listener needs its own port/,
-  related: "127.0.0.1:8110",
-});
 check(
-  "a router in a member's data folder is told",
+  "a router on an edge's port is reported with both locations",
+  three + router("haproxy-west", "./h", 8110),
+  {
+    mark: "127.0.0.1:8110",
+    message: /the address 127\.0\.0\.1:8110 is used twice/,
+    hint: /each listener needs its own port/,
+    related: "127.0.0.1:8110",
+  },
+);
+check(
+  "a router's state directory inside a member's data directory is rejected",
   three + router("haproxy-west", "./data/pg-west/h", 8119),
   {
     mark: "./data/pg-west/h",
@@ -240,13 +260,13 @@ check(
     related: "./data/pg-west",
   },
 );
-check("a folder of the system is no data folder", edit(three, "./data/pg-north", "/var/lib/"), {
+check("a system directory is rejected as a data directory", edit(three, "./data/pg-north", "/var/lib/"), {
   mark: "/var/lib/",
   message: /is a system directory, but PostgreSQL needs a data directory of its own/,
   hint: /\/var\/lib\/holdfast\/db/,
 });
 check(
-  "what a member keeps beside its data is no other's data folder",
+  "a data directory inside another member's .holdfast directory is rejected",
   edit(three, "./data/pg-north", "./data/pg-west.holdfast/x"),
   {
     mark: "./data/pg-west.holdfast/x",
@@ -256,7 +276,7 @@ check(
   },
 );
 check(
-  "a data folder inside another one is told with both places",
+  "a data directory inside another one is reported with both locations",
   edit(three, "./data/pg-north", "./data/pg-west/inner"),
   {
     mark: "./data/pg-west/inner",
@@ -266,7 +286,7 @@ check(
   },
 );
 check(
-  "a control store inside a data folder is told with both places",
+  "a control store inside a data directory is reported with both locations",
   edit(three, "./state/store.db", "./data/pg-west/store.db"),
   {
     mark: "./data/pg-west",
@@ -296,7 +316,7 @@ check(
   },
 );
 check(
-  "a witness holds no data",
+  "a member in a witness region is rejected",
   edit(
     exampleText("two-regions-and-witness.yaml"),
     "      region: eu-central\n",
@@ -315,7 +335,7 @@ check("a synthetic check must end before its next run", edit(three, "timeout: 2s
   hint: /a synthetic check must end before its next run/,
 });
 check(
-  "a key that is written twice is told at the second",
+  "a duplicate key is reported at its second occurrence",
   edit(three, "  mode: auto\n", "  mode: auto\n  mode: observe\n"),
   {
     mark: "mode",
@@ -324,7 +344,7 @@ check(
   },
 );
 check(
-  "a second Topology is told with the first",
+  "a second Topology document is reported with the location of the first",
   `${three}---\napiVersion: holdfast/v1\nkind: Topology\nmetadata: { name: other }\nspec: {}\n`,
   {
     mark: "Topology",
@@ -333,14 +353,18 @@ check(
     related: "Topology",
   },
 );
-check("a merge key takes mappings", edit(three, "  mode: auto\n", "  <<: auto\n"), {
-  mark: "auto",
-  message: /found "auto"/,
-  hint: /a mapping/,
-});
+check(
+  "a YAML merge key whose value is not a mapping is rejected",
+  edit(three, "  mode: auto\n", "  <<: auto\n"),
+  {
+    mark: "auto",
+    message: /found "auto"/,
+    hint: /a mapping/,
+  },
+);
 
 check(
-  "an anchor ends with its document",
+  "a YAML alias cannot refer to an anchor in another document",
   edit(edit(three, "name: shop", "name: &name shop"), "name: eu-west", "name: *name"),
   {
     mark: "*name",

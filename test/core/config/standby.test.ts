@@ -18,7 +18,7 @@ const north = (lines: string) =>
 const far = (standby: string) =>
   `${example}---\napiVersion: holdfast/v1\nkind: Region\nmetadata:\n  name: far\nspec: { jurisdiction: eu, role: standby, standby: ${standby} }\n`;
 
-test("a warm region names the plan that scales it, and how soon it has to serve", () => {
+test("a warm standby region compiles with its scale-up plan and its time limit", () => {
   const { regions } = topologyOf(north("role: standby\n  standby: { mode: warm, plan: scale, within: 5m }"));
   assert.deepEqual(regions.at(-1)?.standby, { mode: "warm", plan: "scale", withinMs: 300_000 });
   assert.ok(!("standby" in (regions[0] ?? {})), "the digest of a topology without it stays the same");

@@ -7,7 +7,7 @@ import { compile, edit, exampleText, topologyOf } from "./text.ts";
 const plain = exampleText("three-regions.yaml");
 const withField = (value: string) => edit(plain, "\nspec:\n", `\nspec:\n  storageFailover: ${value}\n`);
 
-test("the defaults of the fields are those that apply without them", () => {
+test("an empty storageFailover compiles to the default storage policy", () => {
   assert.equal(topologyOf(plain).storageFailover, undefined);
   assert.deepEqual(storagePolicyOf(topologyOf(withField("{}"))), defaultStoragePolicy);
 });

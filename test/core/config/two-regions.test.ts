@@ -16,7 +16,7 @@ test("a witness without a vote, and a topology in which no region votes, are ref
   }
 });
 
-test("only a host without a vote and without a member has a spare endpoint", () => {
+test("a spare etcd endpoint for recovery is derived only for a non-voting host that runs no etcd member", () => {
   assert.deepEqual(spareEndpointsOf(topologyOf(text)), ["https://[2001:db8::5]:2379"]);
   assert.deepEqual(spareEndpointsOf(topologyOf(edit(text, "votes: false, ", ""))), []);
   assert.deepEqual(spareEndpointsOf(topologyOf(edit(text, "10.1.3.5:2379", "[2001:db8::5]:2379"))), []);

@@ -45,7 +45,7 @@ table("durations carry a unit", parseDuration, [
   ["", null],
 ]);
 
-table("shares are read to the last digit", parseShare, [
+table("percentages and fractions are parsed exactly, and must be between 0 and 1", parseShare, [
   ["99.99%", 0.9999],
   ["99.9%", 0.999],
   ["0.9999", 0.9999],
@@ -92,7 +92,7 @@ table(
   ],
 );
 
-table("spans are told to three digits", describeSpan, [
+table("durations are formatted with three significant digits", describeSpan, [
   [0, "0 s"],
   [850, "850 ms"],
   [6368, "6.37 s"],

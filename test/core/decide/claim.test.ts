@@ -409,7 +409,7 @@ test("with accepted data loss, a member of the latest epoch ranks before one wit
   check({ ...forced, member: "pg-east" }, "claim");
 });
 
-test("CLAIM-4: an unsuited region waits for a suited one, and then takes over", () => {
+test("CLAIM-4: a standby in a region with too little capacity or too much latency waits for a better one, and then takes over", () => {
   const unsuited = new Set(["central"]);
   check({ unsuited }, /pg-east to take over, because its location is preferred/);
   check({ unsuited, now: 4000 }, "claim");
@@ -453,7 +453,7 @@ test("CLAIM-5: a claim that may lose writes waits for a standby that may have mo
   assert.equal(claimsAt({ member: "pg-east", reports: withCentral(unsealed), approval: accepted }), 15_000);
 });
 
-test("a standby that could not serve clients ranks after a drained one, but takes over if no other does", () => {
+test("a standby with a full disk ranks after one in a drained region, but takes over if no other does", () => {
   const full = { reports: withCentral({ ...sealed(150, "c#1"), full: true }), drained: new Set(["east"]) };
   assert.equal(claimsAt({ ...full, member: "pg-east" }), 1000);
   assert.equal(claimsAt(full), 4000);

@@ -159,7 +159,7 @@ for (const [name = "", ...expected] of rows)
     );
   });
 
-test("of several findings, a move goes before a hold, and then the more serious cause", () => {
+test("of several faults, one that allows moving the primary goes before one that does not, and then the most serious is chosen", () => {
   const chosen = (findings: Finding[], more: Partial<MoveFacts>) =>
     chooseMove(findings, { ...healthy, ...more })?.cause;
   assert.equal(chosen([causes.slow, causes.stalled], {}), "stalled");

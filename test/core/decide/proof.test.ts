@@ -220,7 +220,7 @@ test("PROOF-8: a rolled-back standby is no evidence, however much WAL it has fet
   assert.equal(prove(record, copies, "back").kind, "unproven");
 });
 
-test("PROOF-9: a standby may lack the WAL of the promotion, and nothing else", () => {
+test("PROOF-9: a standby is still proven if it lacks only the WAL that the primary's promotion wrote", () => {
   const first = { standbys: [copy("a"), copy("b")], position: 120, promotion: { from: 100, to: 120 } };
   for (const [more, positions, kind] of [
     [{}, [100, 100], "proven"],

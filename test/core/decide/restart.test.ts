@@ -215,7 +215,7 @@ test("a restarted standby outside the commit quorum is ready once it streams", (
   assert.equal(decideRestart({ ...after, spareStandbys: ["pg-central"] }).kind, "restart");
 });
 
-test("RESTART-1: a follower does not stand in for the standby that commits wait for", () => {
+test("RESTART-1: the only synchronous standby is not restarted, even if an asynchronous standby streams", () => {
   const base = facts();
   const members = [...dataStore.members, { name: "pg-lost" }] as DataStore["members"];
   const { standbys } = lease.durable;

@@ -85,7 +85,7 @@ test("a region that already has the primary, or has no member, is refused", () =
   refuses(decide({}, { toRegion: "mars" }), /has no member in mars/);
 });
 
-test("for a target that is about to be ready, the change waits", () => {
+test("a switchover waits for a target that is about to be ready", () => {
   const east = (more: Partial<MemberReport>, facts: Partial<SwitchoverFacts> = {}) =>
     decide({ reports: new Map([["pg-east", following("e#1", more)]]), ...facts });
   const waits = (decision: ReturnType<typeof decideSwitchover>, pattern: RegExp) => {

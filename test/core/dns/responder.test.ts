@@ -50,7 +50,7 @@ test("a failed region is omitted, and the TTL is short until it returns", () => 
   assert.deepEqual(answersTo("www", types.A, serving), ["www.shop.example.com. 2 A 192.0.2.2"]);
 });
 
-test("standby regions are returned when no active one is left, and drained ones never with others", () => {
+test("a standby region is returned alone when all active regions are drained", () => {
   const targets = { west: 1, central: 1, east: 1 };
   const drained = { west: "drained", central: "drained" } as const;
   assert.deepEqual(answersTo("www", types.A, { targets, regions: drained }), [

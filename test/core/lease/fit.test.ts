@@ -1,5 +1,5 @@
 /**
- * The length of a fitted lease follows observed delays, and no guard outlives a lease whose length changes.
+ * The length of a fitted lease follows observed delays, and a change of length keeps the primary's deadlines within the lease.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -19,7 +19,7 @@ const hour = 3_600_000;
 const fit = (delays: Delays) => fitAt(delays, delays.since);
 const after = (...hours: number[]): Delays => ({ hours, longestMs: 0, since: 0 });
 
-test("FIT-3: the lease shortens after ten punctual minutes, and again after an hour", () => {
+test("FIT-3: the lease shortens after ten minutes without long delays, and again after an hour", () => {
   const leaseAt = (at: number, delayMs: number) =>
     fitAt(withDelay(delaysFrom(undefined, 0), 1, delayMs), at).leaseMs;
   assert.deepEqual([leaseAt(599_999, 200), leaseAt(600_000, 200), leaseAt(600_000, 420)], [5000, 2600, 5000]);
@@ -27,7 +27,7 @@ test("FIT-3: the lease shortens after ten punctual minutes, and again after an h
   assert.equal(fit(withDelay(delaysFrom(undefined, 0), hour, 1)).leaseMs, fittedLeaseMinMs);
 });
 
-test("FIT-1, FIT-4: four times the longest delay and six times the last hour's fit between a renewal that is due and the freeze", () => {
+test("FIT-1, FIT-4: within the lease's limits, a renewal may be late by four times the longest delay, and six times the last hour's longest, before the primary freezes", () => {
   fc.assert(
     fc.property(fc.array(fc.nat(900), { minLength: 1 }), (hours) => {
       const { leaseMs } = fit(after(...hours));
@@ -42,7 +42,7 @@ test("FIT-1, FIT-4: four times the longest delay and six times the last hour's f
   assert.equal(fit(after(60_000)).leaseMs, balanced.leaseMs);
 });
 
-test("FIT-2: a delay counts at once, is kept over a restart, and is forgotten after three days of running", () => {
+test("FIT-2: a delay lengthens the lease immediately, survives a restart, and is forgotten after three days of uptime", () => {
   let delays = withDelay(after(10), 1000, 900);
   const long = fit(delays).leaseMs;
   assert.ok(fittedLeaseMinMs < long);
@@ -54,7 +54,7 @@ test("FIT-2: a delay counts at once, is kept over a restart, and is forgotten af
   assert.equal(fit(delays).leaseMs, fittedLeaseMinMs);
 });
 
-test("LEASE-9: a change of lease length never moves a guard's deadline backwards, or past the lease's expiry", () => {
+test("LEASE-9: a change of lease length never moves the freeze or stop deadline earlier, or leaves the stop deadline past the lease's expiry", () => {
   const span = fc.double({ min: 0, max: 10_000, noNaN: true });
   fc.assert(
     fc.property(span, span, span, (beforeMs, wantedMs, sinceMs) => {

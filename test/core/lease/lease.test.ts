@@ -50,7 +50,7 @@ test("LEASE-1: whatever the delay and the drift, the fence comes before the firs
   );
 });
 
-test("LEASE-10: a late renewal counts from no earlier than it was sent, and hardly later", () => {
+test("LEASE-10: the estimated send time of a delayed renewal is never too early, and is late by at most the previous renewal's delay plus drift", () => {
   const span = fc.double({ min: 0, max: 60_000, noNaN: true });
   const drift = fc.double({ min: -1, max: 1, noNaN: true });
   fc.assert(
@@ -81,7 +81,7 @@ test("LEASE-10: a late renewal counts from no earlier than it was sent, and hard
   );
 });
 
-test("LEASE-10: only a later write of the same process counts from before its arrival", () => {
+test("LEASE-10: a send time is estimated only from two ordered writes of one process that both carry its uptime", () => {
   const sentBy = (first: string, second: string) =>
     withSendTime({ ...seen({ stamp: second }), seenAt: 9000 }, seen({ stamp: first }), leaseProfiles.fast)
       .sentBy;
@@ -91,7 +91,7 @@ test("LEASE-10: only a later write of the same process counts from before its ar
     assert.equal(sentBy("a/1/500", second), undefined, second);
 });
 
-test("LEASE-10: a bound carries over to a write that arrives in the same backlog, and to no later one", () => {
+test("LEASE-10: a write's estimated send time is reused for the next write only if both arrive in the same backlog", () => {
   const before = { ...seen({ stamp: "a/1/500" }), sentBy: 200 };
   const sentBy = (seenAt: number) =>
     withSendTime({ ...seen({ stamp: "a/2/599" }), seenAt }, before, leaseProfiles.fast).sentBy;

@@ -84,10 +84,10 @@ test("a restarted agent corrects the commit quorum after its first confirmed ren
 });
 
 for (const [what, waitsFor] of [
-  ["less", { acknowledgements: 0, standbys: [] }],
-  ["a copy that is not published", { acknowledgements: 1, standbys: ["pg-north"] }],
+  ["no standby", { acknowledgements: 0, standbys: [] }],
+  ["an unpublished standby", { acknowledgements: 1, standbys: ["pg-north"] }],
 ] as const)
-  test(`after a manual change let commits wait for ${what}, a standby without those commits is not trusted`, () => {
+  test(`after a manual change made commits wait for ${what}, the quorum is restored and the next renewal publishes a position past those commits`, () => {
     const { tell, look } = restarted();
     const whole = { ...primary, waitsFor: { acknowledgements: 1, standbys: ["pg-central", "pg-east"] } };
     const sent = renewal(look(whole));

@@ -5,7 +5,7 @@ import { type AgentRecord, recordKeys } from "../../../src/core/model/record.ts"
 import { startAgent } from "../parts/agent.ts";
 import { agentRecord } from "../parts/member.ts";
 
-test("the first heartbeat repeats the distances that the agent has yet to measure again", () => {
+test("the first heartbeat after a restart keeps the round-trip times from the agent's previous record", () => {
   const agent = startAgent("west");
   const key = recordKeys.agent("west");
   const roundTripMs = { east: 70 };

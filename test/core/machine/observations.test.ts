@@ -49,11 +49,11 @@ test("every target is listed for agents that treat an unlisted one as unobserved
 });
 
 for (const [reported, more, isShort] of [
-  ["read so, and go by the same topology", {}, true],
-  ["are of 0.1.0", { reads: undefined }, false],
-  ["go by another topology", { topology: "another" }, false],
+  ["support the short format and have the same topology", {}, true],
+  ["run version 0.1.0", { reads: undefined }, false],
+  ["have another topology", { topology: "another" }, false],
 ] as const)
-  test(`${isShort ? "only those that are not up are" : "every target is"} named where others ${reported}`, () => {
+  test(`a heartbeat lists ${isShort ? "only targets that are not up" : "every target"} if the other agents ${reported}`, () => {
     const topology = topologyWith(2);
     const agent = startAgent("west", plainShape, topology);
     agent.tell({ kind: "sighted", sees: { "s1/east": "down" }, unlisted: "up" });

@@ -100,7 +100,7 @@ test("the claim is abandoned if the standby was rolled back before its promotion
   assert.match(alarms.join("\n"), /ends at 109, earlier than when it claimed the lease/);
 });
 
-test("the table that names the new writer is sent with the commit, and after it", () => {
+test("the routing table with the new primary is sent right after the write that commits the lease, without waiting for its response", () => {
   const { ordered, tell } = afterRestart(provenAt);
   const promotion = ordered.findLast(({ command }) => command.kind === "member")?.command;
   assert.ok(promotion?.kind === "member" && promotion.op.kind === "promote");

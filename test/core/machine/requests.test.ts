@@ -107,11 +107,11 @@ function changingAgent() {
   return agent;
 }
 
-test("a switchover that resumes after an agent crash does not wait for early logins", () => {
+test("a switchover that resumes after an agent crash does not wait for edges to log in to the target in advance", () => {
   assert.deepEqual(changingAgent().ops(), [{ kind: "prepare-stop" }]);
 });
 
-test("a change waits for a long checkpoint, during which the commit quorum is still corrected", () => {
+test("a switchover waits for a long checkpoint, during which the commit quorum is still corrected", () => {
   const agent = changingAgent();
   agent.done({ isPartial: true });
   agent.look(2, "pg-west", leadingInspection({ waitsFor: { acknowledgements: 0, standbys: [] } }));
@@ -245,7 +245,7 @@ function switchOverWith(sessions: RequestRecord["sessions"], namedTo: readonly s
   return { waited: 1 < checks, status, interrupted, lastOp: agent.ops().at(-1)?.kind };
 }
 
-test("SESSIONWAIT-1: a switchover waits a bounded time for work, and then names the sessions that it interrupts", () => {
+test("SESSIONWAIT-1: a switchover waits a bounded time for busy sessions, and then names those that it interrupts", () => {
   assert.deepEqual(switchOverWith({ waitMs: 1500 }, ["check", "drain"]), {
     waited: true,
     status: "running",

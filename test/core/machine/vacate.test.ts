@@ -91,7 +91,7 @@ test("without a new revision, the vacating write is retried after a pause", () =
   assert.ok(again && turns > 1, `${turns}`);
 });
 
-test("the stop is reported immediately, with a stable basis that is not a revision", () => {
+test("the primary's stop is reported to other agents immediately, with a negative basis that stays the same when the write is retried", () => {
   const { tell, vacating, toldOthers } = crashed();
   assert.deepEqual(toldOthers, [{ epoch: committedLease.epoch, basis: -9 }]);
   assert.equal("basis" in vacating.record && vacating.record.basis, -9);

@@ -59,7 +59,7 @@ test("the old record of a removed host disables nothing when its name is declare
   assert.deepEqual(enabledIn(after({ west: current, east: null }, removed)), names);
 });
 
-test("TLS stays mandatory without the control store, and while an empty one fills", () => {
+test("TLS stays mandatory while the control store is unavailable, or has records of only some agents", () => {
   assert.equal(isTlsRequired(after({ west: null }), true), true);
   const starting = after({ west: { version, reads: ["drains"] } });
   assert.deepEqual([isTlsRequired(starting, true), isTlsRequired(starting, false)], [true, false]);

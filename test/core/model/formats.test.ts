@@ -9,11 +9,19 @@ type Reads = readonly string[] | undefined;
 const old: Reads = undefined;
 
 for (const [reported, expected, why] of [
-  [{ west: ["open-records"], east: ["open-records", "later"] }, true, "every agent says that it reads it"],
-  [{ west: ["open-records"], east: [] }, false, "one reads it no more"],
-  [{ west: ["open-records"], east: old }, false, "one of 0.1.0 says nothing of the kind"],
-  [{ west: ["open-records"] }, false, "one was never heard of"],
-  [{ west: ["open-records"], east: ["open-records"], gone: old }, true, "a region that is no more"],
+  [
+    { west: ["open-records"], east: ["open-records", "later"] },
+    true,
+    "every agent reports that it can read it",
+  ],
+  [{ west: ["open-records"], east: [] }, false, "one agent no longer reads it"],
+  [{ west: ["open-records"], east: old }, false, "a 0.1.0 agent reports no formats"],
+  [{ west: ["open-records"] }, false, "one agent has never reported"],
+  [
+    { west: ["open-records"], east: ["open-records"], gone: old },
+    true,
+    "only the agent of a removed region cannot read it",
+  ],
   [{}, false, "the store has not been read"],
 ] as readonly (readonly [Readonly<Record<string, Reads>>, boolean, string])[])
   test(`a new format is ${expected ? "" : "not "}written: ${why}`, () => {

@@ -4,10 +4,18 @@ import { test } from "node:test";
 import { successorOfSlowLeader } from "../../../src/core/model/database/store-leader.ts";
 
 const cases = [
-  ["a slow leader hands over to the third region", [900, 1, 70], 70],
-  ["a distant leader stays", [300, 1, 70], undefined],
-  ["an agent in the slow region moves nothing", [900, 1, 900], undefined],
-  ["a leader that the majority needs stays", [900, 1, Number.POSITIVE_INFINITY], undefined],
+  ["a slow etcd leader is replaced by the farthest member of the nearest majority", [900, 1, 70], 70],
+  ["an etcd leader with a round trip of 300 ms is not replaced", [300, 1, 70], undefined],
+  [
+    "an agent whose round trips to all other regions are slow does not replace the etcd leader",
+    [900, 1, 900],
+    undefined,
+  ],
+  [
+    "a slow etcd leader is not replaced if the faster members are not a majority",
+    [900, 1, Number.POSITIVE_INFINITY],
+    undefined,
+  ],
 ] as const;
 for (const [name, roundTripsMs, expected] of cases)
   test(name, () => {

@@ -90,7 +90,7 @@ test("VOTER-5: however the hosts are split, one side cannot promise while the ot
   );
 });
 
-test("VOTER-5: the survivor of two hosts votes for its region, and many hosts are one vote", () => {
+test("VOTER-5: a region has one vote however many hosts it has, and the survivor of two hosts casts it", () => {
   const voters = votersOn({ voters: ["a", "a/a2", "a/a3", "a/a4", "b/b1", "b/b2", "c"] }, fileOf([]));
   assert.ok(isVoteQuorum(voters, (host) => host === "b2" || host === "c"));
   assert.ok(!isVoteQuorum(voters, (host) => host.startsWith("a")));
@@ -99,7 +99,7 @@ test("VOTER-5: the survivor of two hosts votes for its region, and many hosts ar
 const twoRegions = topologyOf(twoRegionShape("ab"));
 const homeVoters = ["west", "west/west-2", "west/west-3"];
 
-test("VOTER-6: two of the three hosts at home are a quorum, and the remote hosts add nothing", () => {
+test("VOTER-6: two of the three hosts in the voting region are a quorum, and the other region's hosts do not count", () => {
   const voters = votersOn({}, twoRegions);
   fc.assert(
     fc.property(fc.subarray([...votersOf(twoRegions)]), (side) => {
@@ -116,7 +116,7 @@ test("VOTER-6: two of the three hosts at home are a quorum, and the remote hosts
   );
 });
 
-test("VOTER-6: the survivors of a recovery keep their votes until most hosts at home are back", () => {
+test("VOTER-6: the survivors of a control store recovery stay the voters until most hosts of the voting region are back", () => {
   assert.deepEqual(voterIdsOf(twoRegions, ["west-3", "central"]), ["west/west-3"]);
   const voters = voterIdsOf(twoRegions, ["central", "central-2"]);
   assert.deepEqual(voters, ["central", "central/central-2"]);

@@ -39,7 +39,7 @@ function verdictAt(
   return null;
 }
 
-test("only lasting loss on all of its links, and on no others, counts against a host", () => {
+test("a host is blamed for packet loss only if the loss lasts, affects all of its links, and affects no other links", () => {
   assert.equal(
     verdictAt((link) => (/west/.test(link) ? 15 : 0)),
     16,
@@ -100,7 +100,7 @@ test("random loss of 15 % is usually found within 25 s, and 5 % is tolerated", (
   assert.deepEqual(verdicts(5, 0.05), []);
 });
 
-test("light loss counts while commits stall, unless a bulk write or a blip explains it, or all links have it", () => {
+test("light packet loss is blamed on a host while commits stall, unless the stall is short, the loss is brief, or other links have it too", () => {
   const stalled = { commitWaitMs: 3000 };
   assert.ok(90 <= verdicts(100, 0.05, stalled).filter((second) => second <= 20).length);
   assert.deepEqual(verdicts(5, 0.05, { commitWaitMs: 2000 }), []);

@@ -608,7 +608,7 @@ test("an alert keeps its start when its first condition returns much later, or b
   }
 });
 
-test("an alert begins and counts requests only after the previous alert, however old its conditions are", () => {
+test("an alert's start and impact period never precede the close of the previous alert, even if its conditions are older", () => {
   const world = new World();
   world.tick({ "region-silent/west": "page" });
   assert.ok(world.record);

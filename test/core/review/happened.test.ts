@@ -53,7 +53,7 @@ test("an agent without a majority does not call the other regions lost", () => {
   assert.match(after(13 * hourMs, {}, {}, ["west", "east"]).join(), /cannot reach west and east$/);
 });
 
-test("no clause keeps three colons, except in quoted or bracketed text", () => {
+test("a clause with three or more colons is rewritten, and colons in quoted or bracketed text do not count", () => {
   assert.equal(withoutColonChain("a: b: c: d: e; f: g"), "a: b: c (d (e)); f: g");
   for (const line of ["a: b: c. d: e", 'a: b: write "role: witness"', "a: b: c (d: e) at 10:00:00"])
     assert.equal(withoutColonChain(line), line);

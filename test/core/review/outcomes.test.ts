@@ -137,7 +137,7 @@ test("slow responses page only with a latency objective", () => {
   assert.equal(view().burns[0]?.objective, "latency");
 });
 
-test("one failure does not continue a burst from which a quiet service has recovered", () => {
+test("on a quiet service, a single failure shortly after a burst of failures does not page", () => {
   const steps: Record<number, Step> = { 0: { failed: 10, served: 20 }, 32: { failed: 1 } };
   assert.equal(
     simulate().run(10 * minuteMs, (index) => steps[index] ?? {}),
@@ -145,7 +145,7 @@ test("one failure does not continue a burst from which a quiet service has recov
   );
 });
 
-test("rare requests that all fail page, unless other regions serve far more", () => {
+test("a low-traffic region whose requests all fail pages, unless other regions serve far more", () => {
   for (const elsewhere of [0, 1000]) {
     const { run, tracker, now } = simulate();
     const pagedAfterMs = run(60 * minuteMs, (index) => {

@@ -1,4 +1,4 @@
-/** Lost protection is as urgent as its objective says. */
+/** How urgently lost redundancy and break-glass access are reported. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AlertRecord } from "../../../src/core/model/notification.ts";
@@ -23,7 +23,7 @@ test("commits without a standby need an operator now only under an RPO of zero",
   assert.equal(urgencyOf({ ...lost, dataStores: [{ ...alone, isRpoZero: true }] })[0], "act");
 });
 
-test("a dead etcd member pages unless another one may still fail", () => {
+test("a dead etcd member pages only if etcd cannot tolerate another failure", () => {
   const silentStoreMembers = ["https://west.example:2379"];
   assert.deepEqual(urgencyOf({ silentStoreMembers, spareStoreMembers: 1 }), ["rest"]);
   assert.deepEqual(urgencyOf({ silentStoreMembers, spareStoreMembers: 0 }), ["act", "store-member-silent"]);

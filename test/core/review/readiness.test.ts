@@ -536,7 +536,7 @@ test("a region with data and no services is a pilot light, without a recovery ti
   assert.deepEqual([standbys[2]?.mode, standbys[2]?.servesAfterMs, keys], ["pilot-light", null, []]);
 });
 
-test("roles whose cancelled commits are not fenced make a synchronous data store weak", () => {
+test("a synchronous data store is graded weak if some roles' cancelled commits are not fenced", () => {
   const remarks = [{ key: "unfenced-roles", urgency: null, text: "batch" }];
   const members = store.members.map((member) =>
     member.role === "primary" ? { ...member, remarks } : member,

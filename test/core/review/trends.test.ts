@@ -99,7 +99,7 @@ test("trends skip no month, on any day of the year", () => {
   }
 });
 
-test("one value is shown as itself, two as both, and more as a median with the worst", () => {
+test("one duration is shown alone, two are both shown, and more are shown as the median and the worst", () => {
   const spread = (of: number) => describeSpread({ of, medianMs: 1600, worstMs: 4000 });
   assert.deepEqual(
     [describeSpread(null), spread(1), spread(2), spread(7)],

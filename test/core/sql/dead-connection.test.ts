@@ -1,4 +1,4 @@
-/** A connection is dead only if a retry is lost while its gate responds on another connection. */
+/** A connection is dead only if a TCP retransmission is lost while its gate responds on another connection. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isDead, nextStall, type Stall } from "../../../src/core/sql/dead-connection.ts";
@@ -27,6 +27,6 @@ test("a link that stays down closes no connection", () => {
   assert.equal(verdictAt(Number.POSITIVE_INFINITY), null);
 });
 
-test("after an outage of any length, a connection gets its next retry", () => {
+test("after an outage of any length, a connection is not declared dead before its next TCP retransmission", () => {
   for (let outageMs = 100; outageMs < 8000; outageMs += 50) assert.equal(verdictAt(outageMs, outageMs), null);
 });

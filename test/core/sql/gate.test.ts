@@ -72,7 +72,7 @@ test("a drain survives the holder's renewals, and ends with open, closed or a ne
   assert.equal(forwardingModeAt(startDrain(closedGate), 0), "cut");
 });
 
-test("after any sequence of orders, nothing passes past a deadline or below the highest epoch", () => {
+test("after any sequence of orders, the gate keeps the highest epoch, and forwards nothing after a deadline", () => {
   const command = fc.record({
     epoch: fc.integer({ min: 0, max: 3 }),
     mode: fc.constantFrom("open" as const, "login" as const, "hold" as const, "closed" as const),

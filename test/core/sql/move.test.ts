@@ -68,9 +68,9 @@ test("all settings and statements are restored, the encoding first and the role 
 
 const stays: Readonly<Record<string, readonly StateItem[]>> = {
   "whose user is not reported": [],
-  "that acts for another": [holding("user", "other")],
+  "that runs as another user": [holding("user", "other")],
   "with a temporary table": [who, holding("temporary", "t")],
-  "that listens": [who, holding("channel", "news")],
+  "that has run LISTEN": [who, holding("channel", "news")],
   "with a lock": [who, holding("lock", "7")],
   "whose search_path hides pg_catalog": [who, holding("setting", "search_path", "mine, pg_catalog")],
   "with a setting that has a strange name": [who, holding("setting", "app.te'nant", "7")],
@@ -82,10 +82,10 @@ const stays: Readonly<Record<string, readonly StateItem[]>> = {
     who,
     ...Array.from({ length: 1001 }, (_, n) => holding("prepared", `s${n}`, "x")),
   ],
-  "with too much of them": [who, holding("prepared", "s", "x".repeat(1_100_000))],
+  "whose prepared statements are too large": [who, holding("prepared", "s", "x".repeat(1_100_000))],
 };
 for (const [what, items] of Object.entries(stays))
-  test(`a session ${what} stays`, () => {
+  test(`a session ${what} is not moved`, () => {
     assert.equal(decideMove(items, "app").kind, "stays");
   });
 

@@ -28,7 +28,7 @@ test("unchanged facts return the same table, and changed facts give the next gen
   assert.equal(accept(first, next, sha256).kind, "take");
 });
 
-test("a route has its history only if SQL sessions of its data store may be recovered", () => {
+test("a route includes the timeline history only for a synchronous data store with session continuity", () => {
   const history = { intactSince: 2, fork: { timeline: 3, parent: 2, at: 100 } };
   const stores = { "orders-db": { epoch: 4, writer: "pg-central", changing: false, history } };
   const historyWith = (change: Partial<DataStore>) => {
@@ -41,7 +41,7 @@ test("a route has its history only if SQL sessions of its data store may be reco
   assert.equal(historyWith({ replication: "synchronous", sessionContinuity: false }), undefined);
 });
 
-test("SESSIONMOVE-3: a route states lost writes in every mode, also when its facts are stale", () => {
+test("SESSIONMOVE-3: a route states the epoch since which no write was lost, in every replication mode and also with stale facts", () => {
   const stores = {
     "orders-db": { epoch: 4, writer: "pg-central", changing: false, history: { intactSince: 4 } },
   };

@@ -32,7 +32,7 @@ test("a region is unsuited if it declares too little capacity", () => {
   );
 });
 
-test("a write counts the way from the furthest remaining service and to the nearest remaining standby", () => {
+test("a region is unsuited if the round trips from the farthest remaining service and to the nearest remaining standby exceed the latency target", () => {
   assert.deepEqual(
     [109, 110, 200].map((targetMs) => unsuited(targetMs, 0)),
     [["central", "north"], ["north"], []],

@@ -35,7 +35,7 @@ const pathsWith = (health: LinkHealth, reaches: Record<string, number> = { west:
     { ...east, health: good, reaches },
   ]);
 
-test("a region 70 ms away is silent after four probes, and reached through a third one after thirty", () => {
+test("a region 70 ms away counts as silent after four lost probes, and is reached through a third region after thirty", () => {
   assert.deepEqual(pathsWith(silentFor(3)), directPaths);
   assert.deepEqual(pathsWith(silentFor(4)), { ...directPaths, silent: ["west"] });
   assert.deepEqual(pathsWith(silentFor(30)), { silent: ["west"], cut: ["west"], detours: { west: [east] } });
@@ -44,7 +44,7 @@ test("a region 70 ms away is silent after four probes, and reached through a thi
   assert.deepEqual(pathsWith(probed(silentFor(30), 101, () => 70)), directPaths);
 });
 
-test("loss causes a detour, but a firewall, a stall or a longer route does not", () => {
+test("packet loss causes a detour through another region, but a link that never worked, a stall or higher latency does not", () => {
   assert.deepEqual(pathsWith(probed(good, 100, (at) => (at % 4 ? 70 : 240))).detours, { west: [east] });
   assert.deepEqual(pathsWith(probed(unknownLink, 100, () => null)), directPaths);
   assert.deepEqual(pathsWith(probed(good, 100, (at) => Math.max(70, 2500 - 100 * at))), directPaths);
@@ -73,7 +73,7 @@ test("a dead region is found within a bounded number of probes, although every r
   }
 });
 
-test("a lossy second path is better than a cut link, but not than a lossy one", () => {
+test("a detour with packet loss is used instead of a broken link, but not instead of a link that also has packet loss", () => {
   const lossy = probed(good, 100, (at) => (at % 4 ? 70 : 240));
   const reaches = { west: linkCostMs(lossy)! };
   assert.deepEqual(pathsWith(silentFor(30), reaches).detours, { west: [east] });

@@ -14,14 +14,14 @@ function sharesAfter(seconds: number, delayAt: (now: number) => number, localMs?
   return [overflow.newUserShare(1000 * seconds), Math.ceil(overflow.sessionShare(1000 * seconds))];
 }
 
-test("OVERFLOW-1: slow requests among fast ones move nothing", () => {
+test("OVERFLOW-1: users are still sent to the primary's region if some of its responses are fast", () => {
   assert.deepEqual(
     sharesAfter(60, (now) => (now % 500 === 0 ? 0 : 30_000)),
     [0, 0],
   );
 });
 
-test("OVERFLOW-2: new users stay local as far as the queue costs more than the distance", () => {
+test("OVERFLOW-2: some new users are served locally if queueing makes the primary's region slower than the local one", () => {
   assert.deepEqual(
     sharesAfter(10, () => 300),
     [0.5, 0],

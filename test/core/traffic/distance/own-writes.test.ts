@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { hasReplayed } from "../../../../src/core/traffic/distance/own-writes.ts";
 
-test("OWNWRITES-2: replay that ends with a WAL page covers the next page's header, and no record", () => {
+test("OWNWRITES-2: a standby that has replayed to a WAL page boundary counts as having the next page's header, but no record after it", () => {
   for (const [replayed, written, expected] of [
     [8192, 8192 + 24, true],
     [8192, 8192 + 40, true],

@@ -26,7 +26,7 @@ const withRegion = (name: string, change: Partial<Region>) => ({
 const west = { regions: ["west"] };
 const ifFaster = { ...west, overflowIn: ["central"] };
 
-test("each setting decides the preference, near and far", () => {
+test("a service's balancing settings determine its preferred regions, for a nearby and for a distant primary", () => {
   const writes = { ...west, writesOnly: true };
   for (const [service, ...expected] of [
     [{}, undefined, ifFaster],
@@ -40,7 +40,7 @@ test("each setting decides the preference, near and far", () => {
     assert.deepEqual([preferenceOf(service, facts), preferenceOf(service)], expected);
 });
 
-test("the table of a promotion moves the service, into a standby region too", () => {
+test("after a promotion the routing table prefers the new primary's region, even if it is a standby region", () => {
   const standby = { ...topology, ...withRegion("central", { role: "standby" }) };
   const previous = compile({ topology: standby, facts: far });
   const stores = { "orders-db": { epoch: 4, writer: "pg-central", changing: false } };
@@ -50,13 +50,13 @@ test("the table of a promotion moves the service, into a standby region too", ()
   assert.equal(compile({ ...promoted, previous: next }), next);
 });
 
-test("a neighbour of the primary keeps its requests", () => {
+test("a region close to the primary is preferred along with the primary's region", () => {
   const known = { ...facts, roundTripOf: (from: string) => (from === "east" ? 80 : 0) };
   const preference = preferenceOf({}, known, withRegion("east", { role: "active" }));
   assert.deepEqual(preference, { regions: ["west", "central"], overflowIn: ["east"] });
 });
 
-test("sovereignty, health, capacity and the mode keep requests local, and a read address does not", () => {
+test("the primary's region is not preferred if sovereignty, health, capacity or mode observe forbids it, but is despite a local read address", () => {
   assert.equal(preferenceOf({ dataStores: [] }), undefined);
   assert.equal(preferenceOf({ allow: ["central", "east"] }), undefined);
   assert.equal(preferenceOf({}, { ...far, health: { orders: { west: "down" } } }), undefined);
@@ -72,7 +72,7 @@ test("sovereignty, health, capacity and the mode keep requests local, and a read
   );
 });
 
-test("jitter around a step does not change the published round trip", () => {
+test("the published round-trip time is rounded, and does not change with jitter around a rounding boundary", () => {
   let published: ReturnType<typeof publishedRoundTrips>;
   const seen = [4, 7, 8, 4, 16, 72, 76, 1].map((ms) => {
     published = publishedRoundTrips(topology, new Map([["central", ms]]), published);

@@ -1,4 +1,4 @@
-/** When an edge sends its users away. */
+/** When an edge that cannot serve withdraws from DNS and refuses connections. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -38,7 +38,7 @@ test("an isolated edge refuses connections from five seconds to five minutes, or
   );
 });
 
-test("an edge that reaches other regions withdraws only while one of them serves", () => {
+test("an edge that is not isolated withdraws only if another region has been serving the service", () => {
   const servedFrom = (first: number) => (second: number) => ({
     isIsolated: false,
     servedElsewhere: new Set(first <= second ? ["shop"] : []),
@@ -49,7 +49,7 @@ test("an edge that reaches other regions withdraws only while one of them serves
   );
 });
 
-test("a service that works or degrades here keeps its users", () => {
+test("an edge keeps accepting connections while one service works, stale responses are allowed, or enough requests succeed", () => {
   assert.deepEqual(
     after(60, () => ({ checks: [shop, { ...shop, service: "blog", canServe: true }] })),
     leavesDns,
@@ -64,7 +64,7 @@ test("a service that works or degrades here keeps its users", () => {
   assert.deepEqual([after(60, succeeding(8)), after(60, succeeding(6.6))], [stays, refuses]);
 });
 
-test("when all links fail, some region listens at every moment, even if clocks differ by 0.2 s", () => {
+test("when all links fail, edges take turns so that one region always accepts connections, even if clocks differ by 0.2 s", () => {
   const regions = ["west", "central", "north"];
   const listening = Array.from({ length: 900 }, (_, step) =>
     regions.filter((own, at) => isTurnToListen(own, regions.toSpliced(at, 1), 1.8e12 + 10 * step + 100 * at)),
@@ -73,7 +73,7 @@ test("when all links fail, some region listens at every moment, even if clocks d
   assert.equal(listening.filter((some) => some.includes("west")).length, 330);
 });
 
-test("a service without requests only leaves DNS, and returns with its first success", () => {
+test("a service with almost no requests is withdrawn from DNS without refusing connections, and returns with its first success", () => {
   const quiet = (second: number) => ({
     checks: [
       {
@@ -90,7 +90,7 @@ test("a service without requests only leaves DNS, and returns with its first suc
   );
 });
 
-test("an edge is isolated if the regions that it lost last are a majority", () => {
+test("an edge counts as isolated if it lost contact with a majority of regions at about the same time", () => {
   /** The seconds of silence of each other region; null: its edge was stopped. */
   const isLost = (silences: readonly (number | null)[]) => {
     const links = silences.map((seconds, at) => ({

@@ -1,4 +1,4 @@
-/** Which instances are ejected for failing more than their siblings, and which brakes follow from earlier moves. */
+/** Which instances are ejected for failing more than their siblings, and when an earlier evacuation blocks another. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Random } from "../../../../src/core/model/primitives/random.ts";
@@ -58,7 +58,7 @@ test("OUTLIER-2: an ejection that overloads the siblings is undone", () => {
   assert.ok(failed < 0.06, `${failed}`);
 });
 
-test("EVACUATE-2: the move of one service does not hold that of another", () => {
+test("EVACUATE-2: a recent evacuation blocks that of another region only for the same service", () => {
   const moves = [{ service: "blog", region: "central", at: 0 }];
   const history = {
     region: "west",

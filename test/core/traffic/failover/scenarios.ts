@@ -45,19 +45,19 @@ const heldBy = (brake: EvacuationBlocker, more: Partial<Scenario>): Expectation 
 });
 
 export const scenarios: Readonly<Record<string, Expectation>> = {
-  "a region that fails every request is left": { ...broken, check: leavesWithin(7) },
-  "a region that fails a fifth of its requests is left": {
+  "a region that fails every request is evacuated": { ...broken, check: leavesWithin(7) },
+  "a region that fails a fifth of its requests is evacuated": {
     seconds: 20,
     rate: () => 100,
     status: fails(0.2, isSick),
     check: leavesWithin(10),
   },
-  "a region that is ten times slower is left": {
+  "a region that is ten times slower is evacuated": {
     seconds: 20,
     latency: slows(10, isSick),
     check: leavesWithin(10),
   },
-  "a region that is ten times slower is left although its latency has a long tail": {
+  "a region that is ten times slower is evacuated although its latency has a long tail": {
     seconds: 20,
     rate: () => 100,
     check: leavesWithin(10),
@@ -71,17 +71,17 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     check: (outcome) =>
       assert.deepEqual([outcome.orders, elsewhere(outcome).filter(({ t }) => t > 0)], [[], []]),
   },
-  "a region that takes 30 s is left before it responds": {
+  "a region that takes 30 s is evacuated before it responds": {
     seconds: 20,
     latency: slows(1500, isSick),
     check: leavesWithin(10),
   },
-  "a region in which four requests of ten hang is left": {
+  "a region in which four requests of ten hang is evacuated": {
     seconds: 20,
     latency: hangs(0.4, isSick),
     check: leavesWithin(10),
   },
-  "a region in which one request of ten hangs is left": {
+  "a region in which one request of ten hangs is evacuated": {
     seconds: 30,
     rate: () => 100,
     latency: hangs(0.1, isSick),
@@ -93,41 +93,45 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     check: (outcome) =>
       assert.deepEqual([outcome.orders, elsewhere(outcome).filter(({ t }) => t > 30)], [[], []]),
   },
-  "requests that begin to hang in all regions move nothing": {
+  "requests that begin to hang in all regions cause no evacuation": {
     seconds: 120,
     latency: hangs(0.4, ({ t }) => t >= 0),
     check: stays(),
   },
-  "a lock moves nothing, although one region fails the requests that wait in the others": {
+  "a database lock causes no evacuation, although one region fails the requests that wait in the others": {
     seconds: 70,
     status: (one) => (isSick(one) && one.client % 4 === 0 ? 500 : 200),
     latency: (one, usualMs) => (one.t < 0 || one.client % 4 !== 0 ? usualMs : isSick(one) ? 900 : 1e6),
     check: stays(),
   },
-  "a lock moves nothing, although timeouts count as errors only in the edge's own region": {
+  "a database lock causes no evacuation, although timeouts count as errors only in the edge's own region": {
     seconds: 70,
     status: (one) => (one.t < 0 || one.client % 4 !== 0 ? 200 : one.region === "west" ? 504 : 408),
     latency: (one, usualMs) =>
       one.t < 0 || one.client % 4 !== 0 ? usualMs : isSick(one) || one.client % 8 === 0 ? 2000 : 1e6,
     check: stays(),
   },
-  "a backlog after a lock moves nothing": { seconds: 60, latency: locked(14, 25), check: stays("backlog") },
-  "a backlog of writes after a long lock moves nothing": {
+  "a backlog after a lock causes no evacuation": {
+    seconds: 60,
+    latency: locked(14, 25),
+    check: stays("backlog"),
+  },
+  "a backlog of writes after a long lock causes no evacuation": {
     seconds: 96,
     latency: locked(46, 25, ({ client }) => client % 4 === 0),
     check: stays("backlog"),
   },
-  "a region that does not recover after a lock is left": {
+  "a region that does not recover after a lock is evacuated": {
     seconds: 100,
     latency: locked(15, 1000),
     check: leavesWithin(80),
   },
-  "a region that hangs is left although the other starts cold": {
+  "a region that hangs is evacuated although the other starts cold": {
     seconds: 30,
     latency: (one, usualMs) => (isSick(one) ? 3000 : 0 <= one.t && one.t < 4 ? 2000 : usualMs),
     check: leavesWithin(15),
   },
-  "a quiet region that stops responding is left, and stays away for the hold-down": {
+  "a quiet region that stops responding is evacuated, and stays evacuated for the hold-down": {
     seconds: 100,
     rate: () => 1.5,
     latency: (one, usualMs) => (isSick(one) ? 1e6 : 8 * usualMs),
@@ -137,13 +141,13 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
         [100],
       ),
   },
-  "a region with one request a second is left": {
+  "a region with one request a second is evacuated": {
     ...broken,
     seconds: 60,
     rate: () => 1,
     check: leavesWithin(50),
   },
-  "a region in which two of four routes fail is left": {
+  "a region in which two of four routes fail is evacuated": {
     seconds: 20,
     status: fails(1, (one) => isSick(one) && one.route < 2),
     check: leavesWithin(7),
@@ -154,17 +158,17 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     status: (one, random) => (one.route === 9 ? 500 : fails(0.3, (r) => isSick(r) && r.t >= 40)(one, random)),
     check: leavesWithin(65),
   },
-  "healthy regions exchange no request": {
+  "a healthy region sends no request to another region": {
     seconds: 120,
     status: fails(0.002, () => true),
     check: (outcome) => assert.deepEqual([outcome.orders, elsewhere(outcome)], [[], []]),
   },
-  "a bad release in all regions moves nothing": {
+  "a bad release in all regions causes no evacuation": {
     seconds: 300,
     status: fails(0.3, ({ t }) => t >= 0),
     check: stays(),
   },
-  "a slow release in all regions moves nothing, and its comparison ends": {
+  "a slow release in all regions causes no evacuation, and its comparison ends": {
     seconds: 120,
     latency: slows(20, ({ t }) => t >= 0),
     check(outcome) {
@@ -187,25 +191,25 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
       );
     },
   },
-  "one client whose requests fail in one region moves nothing": {
+  "one client whose requests fail in one region causes no evacuation": {
     seconds: 40,
     crawler: { rate: 20, route: 0 },
     status: fails(1, (one) => isSick(one) && one.client === 1000),
     check: stays("one-client"),
   },
-  "a region in which one busy route fails is left": {
+  "a region in which one busy route fails is evacuated": {
     seconds: 40,
     status: fails(1, (one) => isSick(one) && one.route === 0),
     check: leavesWithin(10),
   },
-  "a region whose users come through one proxy is left": {
+  "a region whose users come through one proxy is evacuated": {
     seconds: 20,
     rate: () => 5,
     crawler: { rate: 40, route: 0 },
     status: fails(1, (one) => isSick(one) && one.client === 1000),
     check: leavesWithin(10),
   },
-  "a quiet service fails no more requests than a busy one": {
+  "a region with one request a minute is evacuated after at most 25 failed requests": {
     ...broken,
     seconds: 2400,
     rate: () => 1 / 60,
@@ -214,7 +218,7 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
       assert.ok(requests.filter(({ isBad }) => isBad).length <= 25);
     },
   },
-  "pages that are slow only by their distance to the primary move nothing": {
+  "pages that are slow only by their distance to the primary cause no evacuation": {
     seconds: 30,
     primaryDistanceMs: 70,
     latency: (one, usualMs) => usualMs + (isSick(one) ? 20 * 70 : 0),
@@ -252,72 +256,75 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
       assert.ok(95 <= (orders.at(-1)?.percent ?? 0));
     },
   },
-  "a step back to a broken region is undone if the failures elsewhere are no overload": {
-    seconds: 100,
-    status: (one, random) => fails(isSick(one) ? 1 : 0.2, ({ t }) => t >= 0)(one, random),
-    check: ({ orders }) =>
-      assert.deepEqual(
-        orders.map(({ percent }) => percent === 100),
-        [true, false, true],
-      ),
-  },
-  "ten busy minutes in all regions move nothing": {
+  "traffic that was sent back to a broken region is evacuated again if the other region's failures are not due to overload":
+    {
+      seconds: 100,
+      status: (one, random) => fails(isSick(one) ? 1 : 0.2, ({ t }) => t >= 0)(one, random),
+      check: ({ orders }) =>
+        assert.deepEqual(
+          orders.map(({ percent }) => percent === 100),
+          [true, false, true],
+        ),
+    },
+  "ten busy minutes in all regions cause no evacuation": {
     seconds: 600,
     rate: (t) => (t < 0 ? 20 : 60),
     latency: slows(8, ({ t }) => t >= 0),
     status: fails(0.06, ({ t }) => t >= 0),
     check: stays(),
   },
-  "ten busy minutes in one region move nothing": {
+  "ten busy minutes in one region cause no evacuation": {
     seconds: 600,
     rate: (t) => (t < 0 ? 20 : 100),
     latency: slows(10, isSick),
     check: stays("surge"),
   },
-  "a freeze of 3 s moves nothing": {
+  "a freeze of 3 s causes no evacuation": {
     seconds: 40,
     latency: (one, usualMs) => (isSick(one) && one.t < 3 ? (3 - one.t) * 1000 + usualMs : usualMs),
     check: stays(),
   },
-  "a database failover moves nothing, although one region reconnects later": {
+  "a database failover causes no evacuation, although one region reconnects later": {
     seconds: 60,
     isDatabaseDown: (t) => 1 <= t && t < 8,
     status: fails(1, (one) => one.t >= 0 && one.t < (one.region === "west" ? 12 : 3)),
     check: stays(),
   },
-  "a region that rejects what another fails is not better": {
+  "a region that responds with 500 is not evacuated to one that responds with 401": {
     seconds: 40,
     status: (one) => (one.t < 0 ? 200 : one.region === "west" ? 500 : 401),
     check: stays(),
   },
-  "a region that is twice as slow is not left": {
+  "a region that is twice as slow is not evacuated": {
     seconds: 60,
     latency: (one, usualMs) => (one.t < 0 ? usualMs : one.region === "west" ? 400 : 200),
     check: stays(),
   },
-  "errors below the threshold that was set move nothing": {
+  "errors below the threshold that was set cause no evacuation": {
     seconds: 60,
     rules: { errorRate: 0.5 },
     status: fails(0.2, isSick),
     check: stays(),
   },
-  "turned off, it sends no request elsewhere": {
+  "with traffic failover disabled, no request is sent to another region": {
     ...broken,
     rules: { enabled: false },
     check: (outcome) => assert.deepEqual([outcome.orders, elsewhere(outcome)], [[], []]),
   },
-  "sovereignty holds a move": heldBy("sovereignty", { brakes: { isNeeded: true } }),
-  "capacity holds a move": heldBy("capacity", { brakes: { shortage: "too small", percentMax: 0 } }),
-  "an evacuated region holds the move of another": heldBy("other-region", {
+  "sovereignty blocks an evacuation": heldBy("sovereignty", { brakes: { isNeeded: true } }),
+  "a lack of capacity blocks an evacuation": heldBy("capacity", {
+    brakes: { shortage: "too small", percentMax: 0 },
+  }),
+  "an evacuated region blocks the evacuation of another": heldBy("other-region", {
     brakes: { otherRegion: { name: "north", isEvacuated: true } },
   }),
-  "the hold-down holds a move": heldBy("hold-down", {
+  "the hold-down blocks an evacuation": heldBy("hold-down", {
     brakes: { otherRegion: { name: "north", isEvacuated: false } },
   }),
-  "the daily limit holds a move": heldBy("daily-limit", { brakes: { movesToday: 4 } }),
-  "an operator's drain holds a move": heldBy("operator", { brakes: { operatorOrder: "stands" } }),
-  "mode approve asks first": heldBy("approval", { mode: "approve" }),
-  "mode advise only reports": heldBy("advice", { mode: "advise" }),
+  "the daily limit blocks an evacuation": heldBy("daily-limit", { brakes: { movesToday: 4 } }),
+  "an operator's drain blocks an evacuation": heldBy("operator", { brakes: { operatorOrder: "stands" } }),
+  "in mode approve, an evacuation waits for approval": heldBy("approval", { mode: "approve" }),
+  "in mode advise, an evacuation is only recommended": heldBy("advice", { mode: "advise" }),
   "traffic returns in steps after the hold-down": {
     seconds: 200,
     status: fails(1, (one) => isSick(one) && one.t < 30),
@@ -329,7 +336,7 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
       assert.ok((orders[1]?.t ?? 0) - (orders[0]?.t ?? 0) >= 120);
     },
   },
-  "a region that stays bad is tried ever more rarely, at a cost below 1 %": {
+  "a region that keeps failing is retried with growing backoff, and under 1 % of requests fail": {
     seconds: 480,
     rate: () => 100,
     status: fails(0.2, isSick),
@@ -360,7 +367,7 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
         [100, 95, 100],
       ),
   },
-  "traffic returns early if the fault follows it": {
+  "traffic returns early if the evacuated region recovers and the other region starts to fail": {
     seconds: 60,
     status: (one) => (one.t >= 0 && one.t >= 8 === (one.region !== "west") ? 500 : 200),
     check: ({ orders }) =>

@@ -1,9 +1,9 @@
-/** Which failures let a comparison of regions move a session. */
+/** When lost connections count as a session's failure, which allows trying that session in another region. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ServiceBaseline } from "../../../../src/core/traffic/service-habits.ts";
 
-test("connections that one restart resets are no failure of a session, but repeated losses are", () => {
+test("connection resets from one restart do not mark a session as failed, but repeated resets do", () => {
   const habits = new ServiceBaseline();
   const hasFailed = [0, 10, 100_000, 100_600, 101_200].map((now) => {
     habits.recordLoss(1, now);
