@@ -92,7 +92,7 @@ test("LOOP-1: an event dispatched by a command is queued until the current event
   assert.ok(at.kinds().includes("store-heard"));
 });
 
-test("LOOP-2: a woken event precedes the next event only after a pause", () => {
+test("LOOP-2: a woken event is inserted before the next event only if the process was paused for over 100 ms", () => {
   const at = place();
   at.controller.dispatch({ kind: "store-heard" });
   at.pass(100);

@@ -101,9 +101,9 @@ test("fields omitted from an agent record default to empty", () => {
 
 for (const [what, change] of [
   ["no epoch", { epoch: undefined }],
-  ["a phase that is no word", { phase: null }],
+  ["a null phase", { phase: null }],
   ["another schema", { schema: 2 }],
-  ["null where the holder belongs", { holder: null }],
+  ["a null holder", { holder: null }],
 ] as const)
   test(`a lease with ${what} is rejected`, () => {
     const text = JSON.stringify({ ...committedLease, ...change });

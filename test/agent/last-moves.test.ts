@@ -24,13 +24,13 @@ function lastMoveAfter(epochs: readonly number[], lossAt?: number) {
   return withLastMove(store).lastMove;
 }
 
-test("the last move is that of the current epoch, in whichever order the records arrive", () => {
+test("the last change of primary is that of the current epoch, even if an older record arrives later", () => {
   const move = { kind: "failover", from: "west", to: "central", at: 3500, mayHaveLostWrites: false };
   assert.deepEqual(lastMoveAfter([3, 2]), move);
   assert.equal(lastMoveAfter([2]), undefined);
 });
 
-test("only a loss in that move is attributed to it", () => {
+test("lost writes are attributed to the last change of primary only if they belong to its epoch", () => {
   assert.deepEqual(
     [2, 3].map((lossAt) => lastMoveAfter([3], lossAt)?.mayHaveLostWrites),
     [false, true],

@@ -174,7 +174,7 @@ test("an instance that accepts a check without responding gets a longer timeout 
   );
 });
 
-test("a slow request excuses a check's timeout, unless the check fails or the service is already down", async () => {
+test("a health check's timeout is ignored while the service has slow requests, but not if the check fails or the service is already down", async () => {
   const { told, slow, broken, pass } = start(
     servicesAt(2, (index) => (index === 0 ? "http://busy" : "http://bad")),
   );

@@ -111,7 +111,7 @@ test("a promotion waits until the gate confirms that reads have stopped, or unti
   assert.ok(silent.now() < again + 500, "and once");
 });
 
-test("read-only service gets short permissions, none beyond its maximum age, and none during a claim", async () => {
+test("in read-only fallback, a gate's read permission is short, never exceeds the data's maximum age, and is not given during a claim", async () => {
   let deadline = 60_000;
   const advance = () => ({ freshAt: 0, until: deadline });
   const { orders, readers } = start(async () => true, undefined, new Map([["pg-east", { advance }]]));

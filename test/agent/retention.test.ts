@@ -160,7 +160,7 @@ test("PAST-2: old records leave the store only after the audit log has them, and
   assert.deepEqual(notes, ["first", "second"]);
 });
 
-test("PAST-4: a record that is copied long after its event is not judged by the day of the copy", async (t) => {
+test("PAST-4: a record archived long after its event is not given the versions, objectives or end time of the day it was archived", async (t) => {
   const { audit, kept } = await aged(t);
   const restoreOn = (day: number) => ({ ...requestOn(day), kind: "restore" });
   const stored = (key: string, record: object) => ({ key, value: JSON.stringify(record), revision: 1 });

@@ -18,7 +18,7 @@ for (const [text, outlives] of [
   [three, true],
   [everywhere, false],
 ] as const)
-  test(`sessions ${outlives ? "go on at the next primary" : "do not go over to a region that may lack their rows"}`, async () => {
+  test(`edges are told that SQL sessions ${outlives ? "may continue on the next primary of a synchronous data store" : "may not continue in another region of an active-active data store"}`, async () => {
     const topology = topologyOf(text);
     const ending = new AbortController();
     const reported: boolean[] = [];

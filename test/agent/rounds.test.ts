@@ -9,7 +9,7 @@ import type { AgentEventBody } from "../../src/core/machine/event.ts";
 import type { LeaseRecord } from "../../src/core/model/record.ts";
 import { timedRuntime } from "../runtime/runtimes.ts";
 
-test("an unchanged member is inspected less often, until it changes or the round is woken", async () => {
+test("an unchanged member is inspected less often, and frequently again after a wake-up finds it changed", async () => {
   let now = 0;
   let looks = 0;
   let state = "primary";

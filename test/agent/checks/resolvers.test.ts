@@ -104,7 +104,7 @@ test("a resolver that reports a short TTL is measured by what it returns, even i
   assert.deepEqual(await at(45, all), [1, 5, 40]);
 });
 
-test("a region that returns, a healthy standby and the last resort are not withdrawn", async () => {
+test("a resolver may return the address of a recovered region, a healthy standby region, or any region when all are drained", async () => {
   for (const states of [
     {},
     { "eu-north": "standby" },
@@ -118,7 +118,7 @@ test("a region that returns, a healthy standby and the last resort are not withd
   }
 });
 
-test("an address that was never published is a problem, but no measurement", async () => {
+test("a resolver that returns a never-published address is reported, but that does not count as a measured caching time", async () => {
   const { at } = watch();
   await at(0, ["198.51.100.9"]);
   assert.deepEqual(await at(30, ["198.51.100.9"]), [1, 5, 0]);
@@ -171,7 +171,7 @@ test("a resolver without a response fails as a dependency", async () => {
   );
 });
 
-test("a measurement outlasts a restart, and only the named region queries", async () => {
+test("a measured caching time survives an agent restart, and only the configured region queries the resolver", async () => {
   const stored = { service: "orders", name: "www.shop.example", resolver: "192.0.2.53:53" };
   const restarted = watch("eu-west", [{ ...stored, publishedMs: 5000, ttlMs: 60_000, keptMs: 90_000 }]);
   assert.deepEqual(await restarted.at(0, all, 20), [0, 60, 90]);

@@ -53,7 +53,7 @@ test("tuning, password rules and read access need no permission", () => {
   assert.deepEqual(permissionsFor({ settings, hba, roles }), []);
 });
 
-test("commands, libraries, paths and ways to a superuser each need a permission", () => {
+test("commands, libraries, paths and anything that can grant superuser access each need a permission", () => {
   const commands = ["archive", "restore", "archive_cleanup", "recovery_end", "ssl_passphrase"].map(
     (name) => `${name}_command`,
   );
@@ -83,7 +83,7 @@ test("commands, libraries, paths and ways to a superuser each need a permission"
   );
 });
 
-test("a host allows what it runs, what it lists, and a rollback", async () => {
+test("a host allows settings that it already runs, that its allow list names, or that it retains for a rollback", async () => {
   using home = folder();
   const host = { region: "west", file: join(home.path, "holdfast.yaml"), stateDir: home.path };
   const allows = async (next = first, running = plain, region = "west") =>
@@ -121,7 +121,7 @@ test("a host gets no sandbox that would break its archive_command", () => {
   assert.deepEqual([obstacles("cp %p /srv/wal"), existsSync(sandboxFileIn(home.path))], [0, true]);
 });
 
-test("an operator's exceptions remove an obstacle, and survive an undo", () => {
+test("a writable path that an operator adds resolves a sandbox conflict, and is kept when hardening is undone and applied again", () => {
   using home = folder();
   const [file, wal] = [sandboxFileIn(home.path), `${home.path}/wal`];
   const harden = () => {

@@ -46,7 +46,7 @@ const text = starterText({
 const topology = topologyOf(text);
 const secretsDir = dirname(put("secrets/token"));
 
-test("each requirement is reported until it is met, and the kit contains or names it", async (t) => {
+test("each host requirement is reported until it is met, and the recovery kit contains or names it", async (t) => {
   const { PATH } = process.env;
   t.after(() => Object.assign(process.env, { PATH }));
   const pgBin = dirname(put("pg/bin/postgres", "#!/bin/sh\necho 'postgres (PostgreSQL) 16.4'"));

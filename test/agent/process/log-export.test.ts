@@ -71,7 +71,7 @@ test("PostgreSQL's new errors arrive once, also across a rotation and in a line 
   assert.equal(site.collector.logs[0]?.resource["service.name"], "postgresql");
 });
 
-test("the end of a very long statement is not taken for an error, and a flood is counted", async () => {
+test("text at the end of a very long statement is not parsed as an error, and errors dropped in a flood are counted", async () => {
   using site = await setUp();
   const agent = await site.startAgent();
   appendFileSync(site.postgresLog, `[1] STATEMENT:  select '${"x".repeat(300_000)} FATAL:  hunter2'\n`);

@@ -30,7 +30,7 @@ for (const [self, expected] of [
   ["west", [10]],
   ["east", [1, 15, 45, 50]],
 ] as const)
-  test(`only a host without a vote saves it whenever its standby is published or withdrawn: ${self}`, async (t) => {
+  test(`only a non-voting host saves an extra snapshot when its standby is published or withdrawn: ${self}`, async (t) => {
     const stateDir = mkdtempSync(join(tmpdir(), "snapshots-"));
     t.after(() => rmSync(stateDir, { recursive: true }));
     let second = 0;

@@ -1,4 +1,4 @@
-/** Suppliers: read from the files of a host, and compared between regions. */
+/** A host's suppliers (DNS resolvers, gateways, time servers and archive hosts): read from its files, and compared between regions. */
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -115,14 +115,14 @@ test("a supplier is shared between regions, not between the hosts of one", () =>
   );
 });
 
-test("a failure domain declares a supplier only if it names it and covers all its regions", () => {
+test("a shared resolver is reported unless a declared resolver failure domain covers all regions that use it", () => {
   const two = { "west-a": [resolver("10.0.0.2")], "east-a": [resolver("10.0.0.2")] };
   assert.deepEqual(shared(two, { resolver: "office" }), []);
   assert.equal(shared(two, { power: "grid" }).length, 1);
   assert.equal(shared({ ...two, north: two["west-a"] }, { resolver: "office" }).length, 1);
 });
 
-test("names that mean another server in each place are not shared", () => {
+test("loopback, link-local and pool addresses, and gateways with different hardware addresses, do not count as shared", () => {
   const gateway = (device?: string) => ({ kind: "gateway", name: "192.168.1.1", ...(device && { device }) });
   const same = [
     resolver("127.0.0.1"),
