@@ -1,4 +1,4 @@
-/** What a change of branch does to the record of an archive destination. */
+/** How a switch to another WAL timeline (a branch) changes the record of an archive destination. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { ArchiveRecord } from "../../../src/core/model/archive.ts";
@@ -47,7 +47,7 @@ function afterFork(forkedAt: number, change: Partial<Shipment> = {}): ArchiveRec
   };
 }
 
-test("marks and backups in abandoned WAL are forgotten, and a new backup may begin where the new branch does", () => {
+test("after a timeline switch, marks and backups in abandoned WAL are dropped, and the archived WAL starts no later than the fork", () => {
   const kept = ({ marks, backups, walFrom }: ArchiveRecord) => [
     marks?.length,
     backups !== undefined,
@@ -64,7 +64,7 @@ test("a base backup follows a recovery, but not a failover", () => {
   assert.equal(afterFork(900, { epoch: 1_000_003 }).backupRequestedAt, 10);
 });
 
-test("a branch is not taken for the primary's while the shipper only passes it", () => {
+test("the archive records the primary's epoch only once shipping reaches its timeline, not on an intermediate one", () => {
   const passed = afterFork(800);
   assert.equal(passed.upTo?.epoch, undefined);
   const shipped = {

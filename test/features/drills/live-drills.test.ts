@@ -89,14 +89,14 @@ test("a primary is killed once, also if the order is sent twice and its agent re
   assert.deepEqual([world.kills, west.all().length], [1, 1]);
 });
 
-test("nothing is written while an agent does not read the record", async (t) => {
+test("a drill is refused, and nothing is stored, while an agent does not support drill records", async (t) => {
   const west = (await installation(t, [])).agentOf("west");
   const outcome = await west.order(crash);
   assert.equal(outcome.kind === "refused" && outcome.problem.code, "HOLDFAST_DRILL_REFUSED");
   assert.deepEqual(west.all(), []);
 });
 
-test("after the death of its agent the fault expires, and another agent files the drill", async (t) => {
+test("if the agent that runs a drill dies, the injected fault expires and another agent records the drill as unproven", async (t) => {
   const { world, agentOf, filed } = await installation(t);
   const [west, east] = [agentOf("west"), agentOf("east")];
   await east.order(errors);
@@ -112,7 +112,7 @@ test("after the death of its agent the fault expires, and another agent files th
   assert.deepEqual(east.statusFields(), {});
 });
 
-test("without the control store the fault is removed, and does not resume with it", async (t) => {
+test("an injected fault is removed when the control store is lost, and is not injected again when the store returns", async (t) => {
   const { world, agentOf } = await installation(t);
   const west = agentOf("west");
   await west.order(errors);
@@ -157,7 +157,7 @@ test("every host of the region injects a request fault, and removes it when the 
   assert.deepEqual(failingEdges(), []);
 });
 
-test("a second host removes its fault at the time limit, and leaves the verdict to the first", async (t) => {
+test("a second host removes its injected fault at the time limit, but does not record the drill's result", async (t) => {
   const { neighbour, failingEdges } = await drillOnTwoHosts(t, 6000);
   await neighbour.run(5500);
   assert.deepEqual([failingEdges(), neighbour.all()[0]?.result], [[], null]);

@@ -1,4 +1,4 @@
-/** What the primary's data needs reaches the check of every host, and the result reaches every status. */
+/** Every host is checked for the PostgreSQL version and extensions that the primary's data needs, and every agent's status shows the result. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AgentState } from "../../../src/core/machine/state.ts";

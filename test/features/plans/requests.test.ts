@@ -23,7 +23,7 @@ const plans = {
   hotfix: { plan: { name: "migrate" } },
 };
 
-test("of plans that share an included plan only one starts, also at the same moment, and an unrelated one does too", async () => {
+test("of simultaneously started plans that include the same plan, only one runs, and an unrelated plan can still start", async () => {
   const documents = Object.entries(plans).map(
     ([name, act]) =>
       `\n---\napiVersion: holdfast/v1\nkind: Plan\nmetadata: { name: ${name} }\nspec: ${JSON.stringify({ steps: [{ name: "first", do: act }] })}`,

@@ -1,4 +1,4 @@
-/** When traffic needs a standby region, its plan becomes due once. */
+/** A standby region's scale-up plan starts once each time that traffic needs the region. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { StatusView } from "../../../src/core/model/status.ts";
@@ -54,7 +54,7 @@ function play(situations: readonly Situation[], mode = "auto"): readonly string[
   return [...due.values()];
 }
 
-test("a lost, drained or failing active region starts the standby, and so does a primary there", () => {
+test("the scale-up plan starts if an active region is lost or drained, requests fail, or the primary moves to the standby region", () => {
   const needs = [
     { down: ["west"] },
     { drain: { service: "web" } },
@@ -65,7 +65,7 @@ test("a lost, drained or failing active region starts the standby, and so does a
   assert.deepEqual(play([{}, { down: ["west"] }, {}, { down: ["west"] }]), ["scale", "scale"]);
 });
 
-test("a short restart, a canary, another service, a new agent and mode advise start nothing", () => {
+test("the scale-up plan does not start for a short restart, a canary, another service's drain, a newly started agent, or in mode advise", () => {
   const calm = [
     { down: ["west"], seconds: 2 },
     { drain: { service: "web", version: "2" } },
@@ -77,7 +77,7 @@ test("a short restart, a canary, another service, a new agent and mode advise st
   assert.deepEqual(play([{}, { down: ["west"] }], "advise"), []);
 });
 
-test("an outage from before the agent's start counts once requests fail, and hides no other service's need", () => {
+test("an outage that predates the agent starts the scale-up plan only once requests fail, and does not mask another service's outage", () => {
   assert.deepEqual(play([{ down: ["west"], seconds: 100 }]), []);
   assert.deepEqual(play([{ down: ["west"], seconds: 100, fails: true }]), ["scale"]);
   assert.deepEqual(play([{ isWikiDown: true }, { isWikiDown: true, down: ["west"] }]), ["scale"]);

@@ -34,27 +34,39 @@ function phases(roundAt: (now: number) => Round): string {
 }
 
 const cases: readonly (readonly [string, string, (now: number) => Round])[] = [
-  ["without a majority it begins after 7 s", "nnnnnpprrrrrrrrrr", () => ({})],
-  ["a failover gets 15 s", "nnnnnnnnnnnnnnnrr", (now) => ({ lastStoreWriteAt: now })],
+  ["without a majority, read-only service begins after 7 s", "nnnnnpprrrrrrrrrr", () => ({})],
   [
-    "a wait for an operator gets 7 s",
+    "during a failover, read-only service begins after 15 s",
+    "nnnnnnnnnnnnnnnrr",
+    (now) => ({ lastStoreWriteAt: now }),
+  ],
+  [
+    "while a failover waits for an operator, read-only service begins after 7 s",
     "nnnnnnnrrrrrrrrrr",
     (now) => ({ lastStoreWriteAt: now, pendingDecision: approval }),
   ],
   [
-    "a brief wait for proof does not count",
+    "a brief wait for an operator does not start read-only service early",
     "nnnnnnnnnnnnnnnrr",
     (now) => ({ lastStoreWriteAt: now, pendingDecision: now === 8000 ? approval : undefined }),
   ],
-  ["a primary that outlives the store prevents it", "nnnnnnnnnnnnnnnnn", () => ({ isGateOpen: true })],
   [
-    "a late write of the old lease does not end it",
+    "read-only service does not begin while the primary keeps serving without the control store",
+    "nnnnnnnnnnnnnnnnn",
+    () => ({ isGateOpen: true }),
+  ],
+  [
+    "a late renewal of the old lease does not stop read-only service",
     "nnnnnpprrrrrrrrrr",
     (now) => (now < 9000 ? {} : { lastStoreWriteAt: now, lastRenewalSeenAt: 9000 }),
   ],
-  ["a new data store has no outage", "nnnnnnnnnnnnnnnnn", () => ({ local: initial.local })],
   [
-    "renewals end it",
+    "read-only service does not begin for a new data store",
+    "nnnnnnnnnnnnnnnnn",
+    () => ({ local: initial.local }),
+  ],
+  [
+    "read-only service stops when lease renewals resume",
     "nnnnnpprrrnnnnnnn",
     (now) => (now < 9000 ? {} : { lastStoreWriteAt: now, lastRenewalSeenAt: now }),
   ],
@@ -62,7 +74,7 @@ const cases: readonly (readonly [string, string, (now: number) => Round])[] = [
 for (const [name, expected, roundAt] of cases)
   test(`READONLY-2: ${name}`, () => assert.equal(phases(roundAt), expected));
 
-test("READONLY-3: only data of known age is served, for maxAge", () => {
+test("READONLY-3: a standby's data is served only if its age is known, and only until it is maxAge old", () => {
   const known = [{ incarnation: "a", at: 500 }, { incarnation: "b", at: 500 }, null];
   assert.deepEqual(
     known.map((freshness) => usableUntil(startWatch(0, freshness), standby)),
@@ -70,7 +82,7 @@ test("READONLY-3: only data of known age is served, for maxAge", () => {
   );
 });
 
-test("the age survives a reboot, unless the clock went back", async () => {
+test("the stored age of a standby's data survives a reboot, unless the clock went back", async () => {
   using state = folder();
   const open = (now: number, wall: number) =>
     openStoredFreshness(state.path, { now: () => now, wall: () => wall });

@@ -245,7 +245,7 @@ test("a topology whose control store cannot be used reaches no region", async ()
   assert.equal(outcome.kind === "refused" && outcome.problem.detail, "no endpoint answers");
 });
 
-test("a topology with a setting that PostgreSQL rejects reaches no region, and one with a missing package does", async () => {
+test("a topology that adds a setting that PostgreSQL rejects reaches no region, but an already rejected setting does not block a change", async () => {
   const { agent, rollout } = agentOf(1, ["west", "central"]);
   agent.lacks = { refused: ["setting shared_bufers of pg-west is refused"], missing: ["no postgis"] };
   const signal = AbortSignal.timeout(5000);

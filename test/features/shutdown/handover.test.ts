@@ -64,7 +64,7 @@ test("a shutdown waits briefly for a standby, longer for a running switchover, a
   assert.equal((await shutDown("west", "refused")).waitedMs, 0);
 });
 
-test("a topology file without the setting leaves the choice to the mode", () => {
+test("handOverAtShutdown has no default in the compiled topology, and an explicit false is kept", () => {
   const plain = exampleText("three-regions.yaml");
   assert.equal(topologyOf(plain).handOverAtShutdown, undefined);
   const disabled = edit(plain, "\nspec:\n", "\nspec:\n  handOverAtShutdown: false\n");

@@ -182,7 +182,7 @@ test("a singleton that exits is reported, and restarts after a pause without its
   await host.until("pids", 2);
 });
 
-test("a singleton does not start if a switchover begins while the fencer is asked", async (t) => {
+test("a singleton does not start if a switchover begins while its agent waits for the fencer's response", async (t) => {
   const host = newHost(t, "echo started >starts");
   await host
     .supervise({

@@ -1,4 +1,4 @@
-/** The rules of a recovery that the simulated disasters do not reach. */
+/** Rules of control store recovery that the simulated disasters do not cover. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -26,7 +26,7 @@ function recovery(number: number, survivor: string): Recovery {
   };
 }
 
-test("RECOVERY-2: a host leaves its store for a newer or a rival recovery, and never goes back", () => {
+test("RECOVERY-2: a host leaves its control store when it finds a newer or competing recovery, and never returns to an older one", () => {
   const member: Membership = { recovery: recovery(2, "west"), state: "member" };
   const excluded: Membership = { recovery: recovery(2, "east"), state: "excluded" };
   const cases = [
@@ -43,7 +43,7 @@ test("RECOVERY-2: a host leaves its store for a newer or a rival recovery, and n
     assert.equal(nextMembership("west", current, found)?.state, state);
 });
 
-test("two recoveries of the same survivors are contested, but a host that was lost contests nothing", () => {
+test("a competing recovery is a conflict for a host only if both recoveries list that host as a survivor", () => {
   const first = nextMembership("west", null, recovery(1, "west"));
   const rival = nextMembership("west", first, { ...recovery(1, "east"), survivors: ["west", "east"] });
   const lost = nextMembership("west", null, recovery(1, "east"));

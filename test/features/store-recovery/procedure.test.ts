@@ -50,7 +50,7 @@ test("a contested recovery is replaced instead of resumed", async () => {
   assert.equal((await dryRun({ isContested: true, open })).number, 2);
 });
 
-test("a lone witness refuses, because the others can still return without a loss", async () => {
+test("recovery is refused if only a witness responds, because it has no member", async () => {
   const topology = topologyOf({ ...plainShape, members: 2, witnesses: 1 });
   const findSilent = async () => ["west", "central"];
   await assert.rejects(dryRun({ name: "east", topology, findSilent }), /no host that responds has a member/);

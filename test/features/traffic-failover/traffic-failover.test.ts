@@ -1,4 +1,4 @@
-/** Traffic failover in agents that share a real control store, on a virtual clock: drains, brakes between regions, and probes. */
+/** Traffic failover in agents that share a real control store, on a virtual clock: drains, limits on evacuations, and probes. */
 
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -223,7 +223,7 @@ test("of two regions that are found worse at once only one is evacuated, and the
   );
 });
 
-test("traffic returns in steps, and the daily limit holds the next move", async () => {
+test("traffic returns in steps, and the daily limit blocks the next evacuation", async () => {
   await using world = await deployment("trafficFailover: { movesPerDay: 1 }");
   world.faults.traffic.set("west", failingIn("west", "central"));
   await world.run(1);
@@ -241,7 +241,7 @@ test("traffic returns in steps, and the daily limit holds the next move", async 
   assert.deepEqual(world.drains(), ["west 100"]);
 });
 
-test("an operator's undrain holds for the hold-down, and an operator's drain is never ended", async () => {
+test("an operator's undrain blocks an automatic evacuation, and an operator's drain is never removed automatically", async () => {
   await using world = await deployment();
   world.faults.traffic.set("west", failingIn("west", "central"));
   await world.run(1);
@@ -263,7 +263,7 @@ for (const [brake, fields, mode] of [
   ["approval", "", "approve"],
   ["advice", "", "advise"],
 ] as const)
-  test(`the brake ${brake} follows from the topology, and every region shows it`, async () => {
+  test(`an evacuation that the topology blocks (${brake}) drains nothing, is shown with that reason, and pages`, async () => {
     await using world = await deployment(fields, mode);
     world.faults.traffic.set("west", failingIn("west", "central"));
     await world.run(2);
@@ -273,14 +273,14 @@ for (const [brake, fields, mode] of [
     );
   });
 
-test("traffic leaves as far as the declared capacity of the other regions reaches", async () => {
+test("a failing region is drained only as far as the other regions' declared capacity allows", async () => {
   await using world = await deployment("demand: { requestsPerSecond: 250 }");
   world.faults.traffic.set("west", failingIn("west", "central"));
   await world.run(16);
   assert.deepEqual([world.drains(), world.brakes()], [["west 80"], ["capacity"]]);
 });
 
-test("traffic goes back when the users of another region's edges begin to fail", async () => {
+test("an evacuation is partly reversed when requests at another region's edges begin to fail", async () => {
   await using world = await deployment();
   world.faults.traffic.set("west", failingIn("west", "central"));
   await world.run(1);
@@ -329,7 +329,7 @@ test("a synthetic check that fails in one region evacuates it until it passes, a
   assert.deepEqual(world.drains(), ["west 95"]);
 });
 
-test("a dependency that fails from one region evacuates it, and one that only this region has yet seen fail everywhere does not", async () => {
+test("a region is evacuated if a dependency fails only from there, but not if it fails everywhere and other regions have yet to report it", async () => {
   await using world = await deployment('dependsOn: [{ name: pay, url: "http://127.0.0.1:1" }]');
   await world.run(1);
   Object.assign(world.faults, { dependency: names, seen: ["west"] });

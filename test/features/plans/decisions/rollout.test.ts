@@ -66,7 +66,7 @@ function after(run: Run, observations: Seen, measured: string | null, seenForMs 
 
 const statesOf = ({ progress }: Run) => steps.map(({ id }) => progress[id]?.state);
 
-test("a bake neither passes nor times out while another region is lost, and restarts afterwards", () => {
+test("a canary's bake step neither passes nor times out while another region is lost, and restarts afterwards", () => {
   for (const measured of ["", "undecided: 3 of 50 requests were answered"]) {
     const paused = after(runWith("ordered"), { trial: "paused" }, measured, 10 * withinMs);
     assert.deepEqual(statesOf(paused), ["ready", undefined], measured);
