@@ -33,7 +33,7 @@ function withoutWritesMs(profile: ProfileName, faults: readonly Fault[]): number
 
 const loss = fault("kill-region", seconds(30), { a: -1, lasts: seconds(15) });
 
-test("with punctual agents, a region loss takes as long as with the profile fast", () => {
+test("without agent delays, a region loss stops writes for under 2.2 s with a fitted lease, and for over 4 s with balanced", () => {
   const fitted = withoutWritesMs("fitted", [loss]);
   assert.ok(fitted < 2200, `${fitted} ms`);
   assert.ok(4000 < withoutWritesMs("balanced", [loss]));
@@ -48,7 +48,7 @@ test("FIT-2: the first renewal after an agent's stall already carries the longer
   assert.ok(4000 < withoutWritesMs("fitted", [...stalls, loss]));
 });
 
-test("FIT-2: after a recently late agent, a failover takes a longer lease, and no change happens before it", () => {
+test("FIT-2: after recent agent pauses, a failover takes longer because the lease has grown", () => {
   const busy = [300, 600, 900].map((ms, index) =>
     fault("pause-agent", seconds(15 + 3 * index), { a: -1, lasts: millis(ms) }),
   );
@@ -69,7 +69,7 @@ test("FIT-5: the usual latency between distant regions does not lengthen the lea
   assert.ok(2500 < leaseAt(200), "four renewals must still fit");
 });
 
-test("FIT-6: promises cover an election of etcd at the shortest lease, which then grows for ten minutes", () => {
+test("FIT-6: an etcd election causes no failover at the shortest lease, and lengthens the lease for ten minutes", () => {
   for (const seed of [1, 2, 3]) {
     const { hasFailedOver, leaseMs } = runStalls(seed, () => [election]);
     assert.deepEqual({ hasFailedOver, leaseMs }, { hasFailedOver: false, leaseMs: 5000 });

@@ -73,7 +73,7 @@ for (const [survive, standbys, regionLossMs] of [
     assert.deepEqual(keys, []);
   });
 
-  test(`survive ${survive}: a lost host is replaced by a neighbour, and reported as a host`, () => {
+  test(`survive ${survive}: if the primary's host is lost, a member in the same region takes over, and only the host is reported as lost`, () => {
     const { store, keys, isWriting, oracle } = play(surviving(survive), lose(0));
     assert.deepEqual([store.primary?.region, isWriting, oracle.rpoEpoch], ["west", true, 0]);
     assert.deepEqual(
@@ -105,7 +105,7 @@ for (const [survive, standbys, regionLossMs] of [
   });
 }
 
-test("a neighbour keeps its turn when its agent is late, or etcd elects a leader", () => {
+test("no invariant breaks when a standby in the primary's region is delayed by its agent or by an etcd election", () => {
   for (const seed of [111, 5150])
     assert.equal(run(planFor(firstHostSeed + seed)).violation, null, `seed ${seed}`);
 });

@@ -1,4 +1,4 @@
-/** The liveness mode: what it draws, the plans in which it once found an outage, and those in which it still does. */
+/** The simulator's liveness mode, which checks that a healthy majority of regions can write while faults last: its random plans, and saved plans that once caused an outage or still do. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
@@ -9,7 +9,7 @@ import type { Plan } from "../../src/sim/plan.ts";
 import { run } from "../../src/sim/run.ts";
 import { isThorough } from "../thorough.ts";
 
-test("a majority is served while random faults last", () => {
+test("clients in a healthy majority of regions are served while random faults last", () => {
   const { failures, sometimes, runs } = hunt(
     (index) => livenessPlan(index + 1),
     (done) => done < (isThorough ? 500 : 10),
@@ -21,7 +21,7 @@ test("a majority is served while random faults last", () => {
   for (const { outcome, count, atMost } of excusedRuns(sometimes, runs)) assert.ok(count <= atMost, outcome);
 });
 
-test("plans have every layout, mode approve and lasting disk faults", () => {
+test("the generated plans cover every topology layout, mode approve and lasting disk faults", () => {
   const plans = Array.from({ length: 200 }, (_, seed) => livenessPlan(seed));
   for (const wanted of [
     { survive: "zone", votesAtHome: undefined },

@@ -35,19 +35,19 @@ interface Night {
 const two = { members: 2, witnesses: 1 };
 const nights: Readonly<Record<string, Night>> = {
   "the primary's region is lost": { faults: [inRegion("kill-region", 0)], unseenS: 1, ends: "rest" },
-  "the same, and a person has to approve": {
+  "the primary's region is lost in mode approve": {
     shape: { mode: "approve" },
     faults: [inRegion("kill-region", 0)],
     unseenS: 1,
     ends: "act",
   },
-  "it is back after 45 s": {
+  "the primary's region is down for 45 s": {
     faults: [inRegion("kill-region", 0, seconds(45))],
     unseenS: 1,
     ends: "rest",
   },
   // Two of its heartbeats must be missing.
-  "it is cut off for 45 s": {
+  "the primary's region is cut off for 45 s": {
     store: "etcd",
     faults: [inRegion("isolate", 0, seconds(45))],
     unseenS: 2.5,
@@ -68,7 +68,7 @@ const nights: Readonly<Record<string, Night>> = {
     unseenS: 2.5,
     ends: "act",
   },
-  "no write without both copies, and one is gone": {
+  "a strict pair loses its standby": {
     shape: { ...two, strict: true },
     faults: [inRegion("kill-region", 1)],
     unseenS: 2.5,

@@ -75,7 +75,7 @@ for (const [name, shape, remote] of [
     assert.equal(store.rpo, undefined);
   });
 
-  test(`${name}: a new primary does not understate what a standby that was lost before lacks`, () => {
+  test(`${name}: after a failover, remote protection is still shown as off for a standby that was lost earlier`, () => {
     const { store } = play(shape, [remoteLost(), fault("kill-postgres", seconds(7))], 11);
     assert.deepEqual([store.epoch, store.rpo], [2, { state: "off" }]);
   });
@@ -139,7 +139,7 @@ for (const [name, before, hosts] of [
     assert.ok(longestPause < seconds(1), `${longestPause} µs`);
   });
 
-test("after a failover, the former primary lacks the writes since then", () => {
+test("after a failover, the lost former primary's lag is the time since the failover", () => {
   const { store } = play(pair, [fault("kill-region", seconds(3), { lasts: forever })], 9);
   assert.deepEqual([store.primary?.member, store.rpo?.lagMs], ["pg-central", 5000]);
 });
@@ -154,14 +154,14 @@ test("after a switchover in a strict pair, the old primary streams before writes
 const lostAt = seconds(8);
 const withProbes: Shape = { ...zones, profile: "balanced", rpoMs: 5000, probesPorts: true };
 
-test("with zones, the loss of the primary's region costs one lease (SURVIVE-4)", () => {
+test("with zones, losing the primary's region pauses writes for less than 7 s, without waiting a second lease (SURVIVE-4)", () => {
   const faults = [0, 1].map((a) => fault("kill-region", lostAt, { a, lasts: forever }));
   const { longestPause, store } = play(withProbes, faults, 17);
   assert.equal(store.primary?.member, "pg-central");
   assert.ok(longestPause < seconds(7), `${longestPause} µs`);
 });
 
-test("with zones, a neighbour whose gate responds keeps its turn although its agent is late (SURVIVE-4)", () => {
+test("with zones, a standby in the primary's region takes over if its gate responds, even if its agent is paused (SURVIVE-4)", () => {
   const faults = [
     fault("kill-region", lostAt, { lasts: forever }),
     fault("pause-agent", lostAt, { a: 1, lasts: seconds(8) }),

@@ -69,7 +69,7 @@ test("a stalled primary is replaced while its processes cannot be killed, and re
   assert.ok(5000 <= stuckMs && 10_000 < (chronicle.t5Writable ?? 0), "the incident includes the stall");
 });
 
-test("in mode approve every region asks, and one approval completes the failover", () => {
+test("in mode approve, stalled storage makes another region's status ask for approval, and one approval completes the failover", () => {
   const { leaseAt, statusIn, inflictor } = start([at("storage-stalled", 20, 60)], { mode: "approve" });
   assert.equal(leaseAt(40).epoch, 1);
   const { store, keys } = statusIn("east");
@@ -80,7 +80,7 @@ test("in mode approve every region asks, and one approval completes the failover
   assert.deepEqual([epoch, phase], [2, "committed"]);
 });
 
-test("the hold-down passes to the next holder and survives a restart of its agent", () => {
+test("the hold-down after a storage failover also applies to the new primary, and survives a restart of its agent", () => {
   const faults = [at("storage-stalled", 20, 15), at("crash-agent", 55, 0.2), at("storage-stalled", 70, 30)];
   const { leaseAt, world } = start(faults);
   const { epoch, holder, storageMoves } = leaseAt(95);
@@ -106,7 +106,7 @@ test("commits stop waiting for the only standby while it is slow, unless the dat
   assert.deepEqual(waitedFor(true), [1, 1]);
 });
 
-test("a freeze that blocks the agent's queries too moves nothing if it is short, or hits every region", () => {
+test("a disk hang that also blocks the agent's queries causes no failover if it is short, or hits every region", () => {
   const freeze = (lasts: number, a: number) => [
     at("storage-stalled", 20, lasts, a),
     at("disk-hung", 20, lasts, a),

@@ -1,4 +1,4 @@
-/** What status predicts of a failover is what the agents then do. `npm run bench -- predictions` runs many more seeds. */
+/** The successor that the status predicts is the one that takes over in a simulated failover. `npm run bench -- predictions` runs many more seeds. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { compare } from "../../bench/prediction-parts/compare.ts";

@@ -143,13 +143,16 @@ const stays: readonly (readonly [string, Fault[], string?])[] = [
   ["a gate that one region cannot reach", onLinks("gate-blocked").slice(1)],
   ["a standby's hung gate", inRegion("pause-gate", 1)],
   ["a firewall rule for all gates", everywhere((a) => onLinks("gate-blocked", a)), "no-better-target"],
-  ["the end of such a rule", everywhere((a) => onLinks("gate-blocked", a, 12, seconds(8 - a / 2)))],
+  [
+    "the staggered removal of a firewall rule for all gates",
+    everywhere((a) => onLinks("gate-blocked", a, 12, seconds(8 - a / 2))),
+  ],
   ["a hang of all gates", everywhere((a) => inRegion("pause-gate", a)), "no-better-target"],
   ["flapping everywhere", everywhere(flapping), "no-better-target"],
   ["a firewall rule for all replication", everywhere((a) => onLinks("replication-blocked", a))],
 ];
 for (const [name, faults, code] of stays)
-  test(`${name} moves nothing`, () => {
+  test(`${name} does not move the primary`, () => {
     const { leaseAt, blocker } = start(faults);
     assert.equal(leaseAt(30).epoch, 1);
     assert.deepEqual(blocker(), code && [code, "page", undefined]);
@@ -171,7 +174,7 @@ for (const [code, faults, epoch, shape] of approvals)
     assert.deepEqual([after.epoch, after.holder === before.holder], [epoch + 1, false]);
   });
 
-test("a move that helped does not prevent the next one", () => {
+test("a failover that resolved a hung gate does not prevent another one later", () => {
   const { leaseAt } = start([
     ...inRegion("pause-gate", 0, 12, seconds(8)),
     ...inRegion("pause-gate", -1, 50),
@@ -201,14 +204,14 @@ test("neither a switchover nor a failback goes to a blocked gate, also after age
   assert.equal(start(faults, { failsBack: true }).leaseAt(45).epoch, 2);
 });
 
-test("the liveness mode finds a hung and a blocked gate if agents do not probe", () => {
+test("the simulator reports LIVE-1 for a hung or blocked gate if agents do not probe gates", () => {
   const plan = livenessPlan(1);
   const world = { ...plan.world, clients: 3, shape: { ...plainShape, edges: 3 } };
   for (const faults of [inRegion("pause-gate"), onLinks("gate-blocked")])
     assert.equal(run({ ...plan, world, faults, minority: [0] }).violation?.invariant, "LIVE-1");
 });
 
-test("a slow region does not stop the others by leading etcd", () => {
+test("etcd's leader is moved out of a slow region, so that the other regions keep serving", () => {
   const plan = livenessPlan(1);
   const world = { ...plan.world, clients: 3, shape: { ...plainShape, edges: 3, probesPorts: true } };
   const { siteList, store } = new World(world);
@@ -227,7 +230,7 @@ test("commits stop waiting for an only standby whose links flap, unless the data
     );
 });
 
-test("a full primary serves reads in mode approve, until an operator approves its failover", () => {
+test("in mode approve, a primary with a full disk keeps running until an operator approves its failover", () => {
   const { world, leaseAt, injector } = start(inRegion("disk-full"), { mode: "approve" });
   assert.deepEqual([leaseAt(40).phase, world.site("west").postgres?.isPrimary], ["committed", true]);
   const { agent, host } = world.site("east");
@@ -248,7 +251,7 @@ test("a switchover to a standby whose replication has just been blocked is cance
   });
 });
 
-test("a move without a fault of the primary's gate or links breaks an invariant", () => {
+test("the simulator reports USABLE-1 if the primary moves without a fault of its gate or links", () => {
   for (const shape of [{}, asynchronous]) {
     const { world } = start(onLinks("gate-blocked"), shape);
     world.kernel.run(seconds(13));
