@@ -49,7 +49,7 @@ test("a keepalive is accepted only if it is newer, in time, and for an allowed e
   check(fired, 8, 2000, 1001, "accepted");
 });
 
-test("after a firing a disarm lets the member be started, and the epoch stays fired", () => {
+test("disarming a fencer that has fired is accepted, but keepalives for the fired epoch are still refused", () => {
   const outcome = disarm(fired, { epoch: 7 });
   assert.equal(outcome.kind, "accepted");
   if (outcome.kind === "accepted") check(outcome.state, 7, 2000, 1001, /fired in epoch 7/);

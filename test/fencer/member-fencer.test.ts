@@ -27,7 +27,7 @@ async function scene(t: TestContext, kill: () => Promise<number>) {
   return { folder, fencer, world };
 }
 
-test("a keepalive that is read after the deadline fires instead of renewing, though no timer has woken", async (t) => {
+test("a keepalive that is read after the deadline makes the fencer fire, even before its timer has run", async (t) => {
   let ended = 0;
   const { fencer, world } = await scene(t, async () => (ended++ === 0 ? 1 : 0));
   assert.equal((await fencer.keepAlive({ epoch: 1, deadline: 500_000 })).done, true);

@@ -75,7 +75,7 @@ test("a state file of version 0.1.0, with its fuse and burnt fields, is read cor
   }
 });
 
-test("a state of a kind that only a newer version knows is unreadable, and the slot before it does not count", async () => {
+test("a state of an unknown kind makes the file unreadable, without falling back to the previous slot", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-memory-"));
   const path = join(folder, "state");
   try {

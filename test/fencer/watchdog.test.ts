@@ -9,7 +9,7 @@ import { FencerStateFile } from "../../src/fencer/state-file.ts";
 import { startWatchdog } from "../../src/fencer/watchdog.ts";
 import { until } from "./fake-member.ts";
 
-test("the device is fed while armed, closed with a V when disarmed, and starved while the member cannot be killed", async () => {
+test("the watchdog is fed while the fencer is armed, gets the magic close character when it is disarmed, and is not fed while the member cannot be killed", async () => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-watchdog-"));
   const device = join(folder, "watchdog");
   const read = () => (existsSync(device) ? readFileSync(device, "utf8") : "");
