@@ -1,9 +1,9 @@
-/** Combined signals abort with their sources, and leave nothing behind in a source that lives on. @own-process */
+/** Combined signals abort with their sources, and leak no memory in a long-lived source. @own-process */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { anySignal } from "../../src/host/any-signal.ts";
 
-test("every signal that was combined with a source aborts with its reason, before and after it aborts", () => {
+test("a combined signal aborts with its source's reason, whether it was created before or after the source aborted", () => {
   const source = new AbortController();
   const combine = () => anySignal([new AbortController().signal, source.signal]);
   const signals = Array.from({ length: 200 }, combine);
@@ -12,7 +12,7 @@ test("every signal that was combined with a source aborts with its reason, befor
   assert.deepEqual([...new Set([...signals, combine()].map(({ reason }) => reason))], ["stopped"]);
 });
 
-test("the other source of one combined signal aborts no other", () => {
+test("aborting one combined signal does not abort others that share a source with it", () => {
   const shared = new AbortController().signal;
   const own = Array.from({ length: 100 }, () => new AbortController());
   const signals = own.map(({ signal }) => anySignal([shared, signal]));

@@ -75,7 +75,7 @@ test("a collector that is slower than the timeout gets later items too (EXPORT-4
   assert.deepEqual([[...new Set(collector.items)], sender.seen.dropped], [["a", "b"], 0]);
 });
 
-test("items return from the fallback to a collector that rejects empty requests, as Loki does (EXPORT-3)", async () => {
+test("exports switch back from the fallback to a recovered collector, even if it rejects empty requests as Loki does (EXPORT-3)", async () => {
   let isDown = true;
   await using first = await startCollector((body) => (isDown ? 503 : body === "[]" ? 422 : 200));
   await using fallback = await startCollector(() => 200);

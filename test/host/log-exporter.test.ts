@@ -92,7 +92,7 @@ test("no secret or SQL value is exported, in a text or in a field", async () => 
 });
 
 for (const fault of ["silent", 503, 401] as const)
-  test(`the fallback gets the records of a collector that is ${fault}, and the first one gets them again when it is lost too`, async () => {
+  test(`records go to the fallback while the first collector is ${fault}, and to the first again when the fallback fails`, async () => {
     using first = await Collector.start();
     using fallback = await Collector.start();
     using sender = startExporter({

@@ -22,7 +22,7 @@ for (const [reason, day, bytes] of [
   ["age", "2026-01-01", 1],
   ["size", "2026-05-01", 2 ** 30],
 ] as const)
-  test(`rotation keeps earlier logs and the files of others, and removes the oldest for its ${reason}`, (t) => {
+  test(`rotation keeps recent logs and unrelated files, and removes the oldest log when it exceeds the ${reason} limit`, (t) => {
     const root = mkdtempSync(join(tmpdir(), "holdfast-logs-"));
     t.after(() => rmSync(root, { recursive: true }));
     const add = (name: string, date: string, size = 1) => {
@@ -39,7 +39,7 @@ for (const [reason, day, bytes] of [
     assert.equal(statSync(join(root, "log")).size, 0);
   });
 
-test("holdfast.log is rotated only by the process that writes to it, which continues at its start", (t) => {
+test("holdfast.log is rotated only by the process that writes to it, which then writes from the start of the emptied file", (t) => {
   const root = mkdtempSync(join(tmpdir(), "holdfast-logs-"));
   const [log, other] = [openSync(join(root, "holdfast.log"), "a"), openSync(join(root, "other"), "a")];
   t.after(() => {
