@@ -6,7 +6,7 @@ import { Metrics } from "../../src/edge/telemetry/metrics.ts";
 import { folder, until } from "./parts/edges.ts";
 import { hearLog } from "./parts/hear-log.ts";
 
-test("reloads during an attempt that fails cause one more attempt", async () => {
+test("several reloads during a failing ACME order cause exactly one more attempt", async () => {
   using state = folder();
   const { complaints } = hearLog();
   let attempts = 0;

@@ -112,7 +112,7 @@ test("the load of the edge's other workers counts towards the level", () => {
   assert.equal(shop.after(10, 60, 60), 1);
 });
 
-test("requests from before a service had levels do not count as load", () => {
+test("requests from before a service had degradation levels do not count as load", () => {
   using shop = shopAt(service([target("west", 1)]));
   for (let request = 0; request < 100_000; request++) shop.level.countRequest();
   shop.follow(service([target("west", 1)], carried));

@@ -246,7 +246,7 @@ test("Range applies to GET and is ignored for HEAD", () => {
   assert.deepEqual(applyConditions(answer, range, "HEAD"), answer);
 });
 
-test("a small chunked response is stored, and replaces a chunked error and a lost service", async () => {
+test("a small chunked response is cached, and is served when the service returns a chunked 500 or is down", async () => {
   let status = 200;
   await using run = await startService(false, ({ url }, response) => {
     response.writeHead(status, { "cache-control": "max-age=60", "content-type": "application/json" });
@@ -260,7 +260,7 @@ test("a small chunked response is stored, and replaces a chunked error and a los
   assert.equal((await run.ask("/")).text, "200");
 });
 
-test("a chunked response to a background refresh ends the use of the old one", async () => {
+test("after a background refresh gets a chunked response, the stale response is no longer served", async () => {
   let version = "old";
   await using run = await startService(true, (_request, response) => {
     const length = version === "old" ? { "content-length": 3 } : {};

@@ -1,4 +1,4 @@
-/** A real edge compares a suspected region with the next one, and reports what it has measured. */
+/** An edge sends a sample of a failing region's requests to the next region, to compare the two, and reports the outcomes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EdgeRouter } from "../../src/adapters/adapters.ts";
@@ -42,7 +42,7 @@ async function play(traffic: NonNullable<ServiceRoute["traffic"]>) {
   return { inCentral, report };
 }
 
-test("only requests of the failing route go to the next region, once each, and the report has both sides", async () => {
+test("only requests of the failing route are sampled to the next region, once each, and the report has both regions' outcomes", async () => {
   const { inCentral, report } = await play({ failover });
   assert.deepEqual([...new Set(inCentral)], ["/bad"]);
   const compared = report?.samples.filter(({ isRandomized }) => isRandomized) ?? [];
@@ -53,7 +53,7 @@ test("only requests of the failing route go to the next region, once each, and t
   assert.equal(compared.filter(({ region }) => region === "central").length, inCentral.length);
 });
 
-test("a region whose clients give up before it responds counts as slowed", async () => {
+test("a region is reported as slow if its clients time out before it responds", async () => {
   using state = folder();
   await using west = await startOrigin(({ url }, response) => url === "/hang" || response.end());
   await using edge = await startHere(edgeConfig(state.path));
@@ -78,7 +78,7 @@ test("a region whose clients give up before it responds counts as slowed", async
   await router.close();
 });
 
-test("no request is compared where that is turned off, or where sovereignty allows one region only", async () => {
+test("no request is sampled to another region if traffic failover is disabled, or sovereignty allows only one region", async () => {
   assert.deepEqual((await play({ failover: { ...failover, enabled: false } })).inCentral, []);
   const limits = [{ when: { kind: "path", prefix: "/bad" }, regions: ["west"] }] as const;
   assert.deepEqual((await play({ failover, sovereignty: { limits, others: "allow" } })).inCentral, []);

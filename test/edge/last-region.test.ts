@@ -1,4 +1,4 @@
-/** Orders that assume other regions yield when an edge finds those lost, without a new routing table. */
+/** An edge ignores a drain or a divert when it finds all other regions down, without waiting for a new routing table. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import type { RoutingTable, ServiceRoute, Target } from "../../src/core/model/routing.ts";
@@ -64,16 +64,16 @@ const orders: Readonly<Record<string, Order>> = {
   }),
 };
 
-describe("orders that depend on the last other region", { concurrency: true }, () => {
+describe("drains and diverts when the only other region fails", { concurrency: true }, () => {
   for (const [name, order] of Object.entries(orders))
-    test(`DRAIN-5: ${name} yields when the other region is gone, and no request fails`, async () => {
+    test(`DRAIN-5: ${name} is ignored when the other region is down, and no request fails`, async () => {
       await using world = await startWorld(order);
       assert.equal(await world.ask(), "200 central");
       await world.stopCentral();
       assert.equal(await world.ask(), "200 west");
     });
 
-  test("DRAIN-5: servez takes the drained edge into service without user traffic, until the other region is back", async () => {
+  test("DRAIN-5: /.holdfast/servez of a drained edge returns 200 only while the other region is down, even without user traffic", async () => {
     await using world = await startWorld(regionDrain);
     const becomes = (result: string) =>
       until(async () => (await world.ask("/.holdfast/servez")) === result, result, 60_000);
@@ -86,7 +86,7 @@ describe("orders that depend on the last other region", { concurrency: true }, (
     assert.equal(await world.ask(), "200 central");
   });
 
-  test("DRAIN-6: health checks that fail in every region lift no drain", async () => {
+  test("DRAIN-6: a drain stays in effect if health checks fail in every region", async () => {
     await using world = await startWorld(regionDrain);
     world.down.add("central").add("west");
     assert.equal(await world.ask("/.holdfast/servez"), "503 region-drained");

@@ -18,7 +18,7 @@ const sites = ["central", "east"].map((region) => ({
   stores: [],
 }));
 
-test("probes that a stall has delayed are still an interval apart, and a dead region is silent after three", async (t) => {
+test("probes delayed by a process stall are still an interval apart, and a region counts as silent after three get no response", async (t) => {
   let now = 0;
   t.mock.method(performance, "now", () => now);
   t.mock.timers.enable({ apis: ["setTimeout", "setInterval"] });

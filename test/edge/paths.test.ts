@@ -8,7 +8,7 @@ import { table } from "./parts/tables.ts";
 
 const relayIn = (region: string) => ({ region, admin: { host: region, port: 1 } });
 
-test("a connection survives a short silence of its relay, although another relay is available", () => {
+test("a relayed connection stays open while its relay is briefly unresponsive, although another relay is available", () => {
   const paths = new Paths(new RelayClient(new LiveTrust(null)));
   const writer = { member: "pg", region: "west", gate: { host: "west", port: 2 } };
   const sites = ["east", "north"].map((region) => ({ region, agents: [], edges: [], stores: ["db"] }));

@@ -107,7 +107,7 @@ test("a GET that still hangs after the failover is retried", async () => {
   assert.deepEqual([await page, world.fault.requests], ["200", 2]);
 });
 
-test("a 500 is forwarded while there is a primary, for a POST, and without hold time", async () => {
+test("a 500 is forwarded without a retry if there is a primary, the request is a POST, or the hold time is 0", async () => {
   for (const [epoch, method, holdMaxMs] of [
     [2, "GET", 60_000],
     [1, "POST", 60_000],
@@ -119,7 +119,7 @@ test("a 500 is forwarded while there is a primary, for a POST, and without hold 
   }
 });
 
-test("servez reports why an edge cannot serve, and recovers without user traffic", async () => {
+test("/.holdfast/servez reports why an edge cannot serve, and recovers without user traffic", async () => {
   await using world = await startWorld({ holdMaxMs: 200 });
   const becomes = (result: string) =>
     until(async () => (await world.ask("/.holdfast/servez")) === result, result, 30_000);

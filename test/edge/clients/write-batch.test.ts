@@ -18,7 +18,7 @@ async function connectedPair(): Promise<readonly [Socket, Socket]> {
   return [client, accepted as Socket];
 }
 
-test("every writer is flushed once and in order, at the latest when the turn ends", async () => {
+test("every writer is flushed once and in order, at the latest by the next event loop iteration", async () => {
   const all = Array.from({ length: 100 }, (_, index) => index);
   const flushed: number[] = [];
   for (const index of all) flushSoon({ flush: () => void flushed.push(index) });

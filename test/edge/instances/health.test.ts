@@ -66,7 +66,7 @@ test("an instance that passes its check and fails its requests is ejected by def
   assert.deepEqual([bad.served, central.served], before);
 });
 
-test("a check that fails everywhere does not stop a comparison, which reaches every instance", async () => {
+test("while health checks fail in all regions, requests sampled from a failing region still reach every instance of the next one", async () => {
   await using world = await startWorld();
   const west = await world.instance(500, 404);
   const central = [await world.instance(200, 404), await world.instance(200, 404)];
@@ -165,7 +165,7 @@ test("a stream stays open when its region gets a second instance", async () => {
   assert.equal(await response.text(), "ab");
 });
 
-test("a session stays where it logged in, in a partly drained region and in a standby", async () => {
+test("a session stays in the region of its login, whether that is a partly drained region or a standby region", async () => {
   await using world = await startWorld();
   let sessions = 0;
   const { port } = await world.origin((_, response) =>

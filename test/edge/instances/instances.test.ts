@@ -104,7 +104,7 @@ test("an instance that leaves DNS finishes its request, and a new one gets none 
   assert.equal((await fetch(restarted.http)).status, 200);
 });
 
-test("a name with three addresses is three instances, and the first may be unhealthy", async () => {
+test("a DNS name with three addresses yields three instances, and the other two serve while the first is unhealthy", async () => {
   await using dns = await startDns();
   await using first = await Object.assign(new TestInstance(), { isReady: false }).start();
   const { port } = first;

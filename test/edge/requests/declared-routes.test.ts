@@ -1,4 +1,4 @@
-/** Classes that declare how their routes behave, and responses that break off, through a real edge. */
+/** Request classes that declare how their routes behave, and truncated responses, through a real edge. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { TrafficClass } from "../../../src/core/model/traffic/degradation.ts";
@@ -29,7 +29,7 @@ test("a read-only POST is served while writes are refused, and never gets the ca
   assert.equal((await post("/order")).status, 503);
 });
 
-test("a class that only declares its routes turns on no load shedding", () => {
+test("a request class that only declares how its routes behave does not enable load shedding", () => {
   const classes = [
     queries,
     { ...queries, priority: "sheddable" },
@@ -38,7 +38,7 @@ test("a class that only declares its routes turns on no load shedding", () => {
   assert.deepEqual(classes.map(asksForShedding), [false, true, true]);
 });
 
-test("a response that breaks off counts as failed, unless it is an event stream", async () => {
+test("a truncated response counts as failed, unless it is an event stream", async () => {
   using state = folder();
   let breakOff = (): void => undefined;
   await using origin = await startOrigin(({ headers }, response) => {

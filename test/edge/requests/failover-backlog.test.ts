@@ -1,4 +1,4 @@
-/** For 30 s after a change of primary, a queue beside it is a backlog. This file replaces the clock: @own-process */
+/** For 30 s after a failover, queueing in the primary's region counts as a temporary backlog, not as overload. This file replaces the clock: @own-process */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { type ChoiceFacts, targetWithCapacity } from "../../../src/edge/requests/target-choice.ts";
@@ -25,7 +25,7 @@ for (const [ms, isBacklog] of [
   [20_000, true],
   [31_000, false],
 ] as const) {
-  test(`${ms} ms after a failover, a queue keeps ${isBacklog ? "no" : "new"} users local`, (t) => {
+  test(`${ms} ms after a failover, queueing in the preferred region makes the edge serve ${isBacklog ? "no" : "all"} new users locally`, (t) => {
     const { backend, clock, central } = afterFailover(t, ms);
     for (const waitedMs of [10, 3000, 3000, 3000, 3000, 3000]) {
       clock.now += 500;
@@ -34,7 +34,7 @@ for (const [ms, isBacklog] of [
     assert.equal(backend.overflow?.newUserShare(monotonicNow()), isBacklog ? 0 : 1);
   });
 
-  test(`${ms} ms after a failover, a request beyond the limit is ${isBacklog ? "held first" : "sent"}`, (t) => {
+  test(`${ms} ms after a failover, a request beyond the concurrency limit is ${isBacklog ? "held before it is sent" : "sent at once"}`, (t) => {
     const { backend, clock, central } = afterFailover(t, ms);
     for (const upstream of backend.upstreams) upstream.inFlight = upstream.limit;
     const scope = {

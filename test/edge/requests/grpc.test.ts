@@ -146,7 +146,7 @@ test("a stream whose service dies ends with UNAVAILABLE", async () => {
   assert.deepEqual([code, messages], [status.UNAVAILABLE, ["hang"]]);
 });
 
-test("a write that the service refuses unread goes to another one", async () => {
+test("a write that a server rejects with REFUSED_STREAM is retried at another server", async () => {
   using refusing = await startHttp2((stream) => stream.close(constants.NGHTTP2_REFUSED_STREAM));
   await using other = await startEcho();
   await using world = await edgeFor([refusing, other]);

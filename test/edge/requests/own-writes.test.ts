@@ -1,4 +1,7 @@
-/** `readYourWrites` between real edges and gates. The test plays the agents, which report the members' positions. */
+/**
+ * `readYourWrites` between real edges and gates. A cookie carries the WAL position of a user's last write. The test
+ * reports the members' positions in place of the agents.
+ */
 import assert from "node:assert/strict";
 import type { ServerResponse } from "node:http";
 import { test } from "node:test";
@@ -187,7 +190,7 @@ test("OWNWRITES-1: a write that commits while its response streams is not missed
   assert.match(cookie, /^holdfast-position-db=1\.1f4\./, "a short response without a length has a position");
 });
 
-test("OWNWRITES-5: a second cookie reaches frames of other sites, and the subdomains of the service's session", async () => {
+test("OWNWRITES-5: a second position cookie is set for cross-site frames, and for the domain of the service's session cookie", async () => {
   await using stack = new AsyncDisposableStack();
   const { west, central, write, writeOnce, read } = await startRegions(stack);
   const older = await write();
@@ -229,7 +232,7 @@ test("OWNWRITES-3: requests that cannot carry the cookie go to the primary's reg
   assert.equal(await read({ cookie: afterToken.cookie }), "central");
 });
 
-test("a primary without its agent or its lease yields no position, so reads go to its region", async () => {
+test("if the primary has no agent or no lease, the cookie's WAL position is unknown, and reads go to the primary's region", async () => {
   for (const fault of ["agent", "lease"]) {
     await using stack = new AsyncDisposableStack();
     const { central, writeOnce, read } = await startRegions(stack);
@@ -250,7 +253,7 @@ test("a primary without its agent or its lease yields no position, so reads go t
   }
 });
 
-test("a standby counts only in the cookie's epoch or a later one, and only while it serves reads", async () => {
+test("a read stays local only if the standby is in the cookie's epoch or a later one, and is open for reads", async () => {
   await using stack = new AsyncDisposableStack();
   const { west, central, apply, write, read } = await startRegions(stack);
   await apply({}, { epoch: 2 });

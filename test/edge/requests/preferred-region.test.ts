@@ -47,7 +47,7 @@ test("requests go to a preferred standby region, within sovereignty, affinity an
   assert.equal(await regionOf(), "west");
 });
 
-test("a GET leaves a healthy instance whose edge hangs while the primary is elsewhere", async () => {
+test("a pending GET is retried locally when the preferred region's edge stops responding and the primary is in another region", async () => {
   using state = folder();
   let hasArrived = false;
   await using west = await startOrigin((_, response) => response.end("west"));

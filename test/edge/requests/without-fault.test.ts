@@ -26,7 +26,7 @@ async function start(
   return { edge, get };
 }
 
-test("a rate-limited client lowers no limit, and moves no other session", async () => {
+test("503 responses to one client neither lower the concurrency limit nor move another session to another region", async () => {
   await using stack = new AsyncDisposableStack();
   const { edge, get } = await start(stack, ({ url, headers }, response) => {
     if (url === "/healthz" || headers.cookie) response.end("west");

@@ -1,4 +1,7 @@
-/** A miscounted request leaves a session busy for good: its gate then holds the next request, and no drain finishes. */
+/**
+ * Counting the requests that await a response. After a miscount a session stays busy forever: its gate holds the next
+ * request, and no drain finishes.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ProtocolState } from "../../../src/edge/sql/protocol/postgres-wire.ts";
@@ -13,7 +16,7 @@ for (const [name, ...turns] of [
   ["a query behind a failed request", "BESQ EZCZ"],
   ["a skipped query behind a failed COPY", "PBES 12G", "dcQS EZ"],
 ] as const)
-  test(`only the last response completes ${name}`, () => {
+  test(`with ${name}, the session is idle only after the last response`, () => {
     const protocol = new ProtocolState();
     protocol.fromServer(message("Z", "I"));
     for (const turn of turns) {

@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { until } from "../parts/edges.ts";
 import { startQueriedGate } from "./queried-gate.ts";
 
-test("a lease renewal before the greeting of an edge leaves no connection to PostgreSQL", async (t) => {
+test("a lease renewal that arrives before an edge's first bytes leaves no unused connection to PostgreSQL", async (t) => {
   await using gate = await startQueriedGate();
   t.mock.method(gate.side, "tryAccept", () => true);
   const edge = connect(gate.port, "127.0.0.1");

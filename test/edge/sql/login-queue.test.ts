@@ -34,7 +34,7 @@ test("sessions connect one at a time, in order of arrival", (t) => {
   assert.deepEqual(inside, [0, 1, 2]);
 });
 
-test("a slow session delays the others by one turn, and its login does not end another's turn", (t) => {
+test("a slow session delays the next by only one time slot, and finishing its login does not cut the next one's slot short", (t) => {
   const { entry, entrants, inside, pass } = crowd(t, 3);
   pass(100);
   assert.deepEqual(inside, [0, 1]);
@@ -78,7 +78,7 @@ test("a session that closes or stops waiting blocks no other", (t) => {
   assert.deepEqual(inside, [0, 3]);
 });
 
-test("half a second after the opening all may connect", (t) => {
+test("half a second after the gate opens, all sessions may connect", (t) => {
   const { entry, entrants, inside, ask, pass } = crowd(t, 40);
   pass(99);
   assert.equal(inside.length, 1);

@@ -19,7 +19,7 @@ test("OWNWRITES-1: callers share the next query, and never one that has already 
   assert.equal(await idle, null);
 });
 
-test("a reading for another query is discarded", async () => {
+test("a WAL position that the agent reports for an earlier query is discarded", async () => {
   const feed = new PositionFeed();
   const request = feed.nextRequest(null);
   const reading = feed.read();

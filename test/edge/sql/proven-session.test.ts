@@ -91,7 +91,7 @@ for (const what of ["a renewal of the lease", "a drain"])
     assert.match(told(), /INSERT 0 1/);
   });
 
-test("SESSION-1: a response that is proven after the deadline is held until a renewal", async (t) => {
+test("SESSION-1: a response whose commit proof arrives after the lease deadline is held until the lease is renewed", async (t) => {
   const { side, renew, answer, told } = await beginProof(t);
   await answer(value);
   side.applyCommand({ epoch: 1, mode: "open", holdAt: monotonicNow(), cutAt: monotonicNow() + 60_000 });

@@ -46,7 +46,7 @@ for (const [name, pair] of Object.entries({ TCP: tcpPair, local: async () => Loc
     }
   });
 
-  test(`${name}: a side that has ended still receives`, async () => {
+  test(`${name}: a half-closed socket still receives data`, async () => {
     const [one, other] = await pair();
     one.end();
     await once(other.resume(), "end");
@@ -69,7 +69,7 @@ for (const [name, pair] of Object.entries({ TCP: tcpPair, local: async () => Loc
   });
 }
 
-test("LOCAL-1: bytes arrive after the sender has returned, and before the next read", () => {
+test("LOCAL-1: bytes are delivered after the send call has returned, and before the event loop continues", () => {
   const [one, other] = LocalSocket.pair();
   const events: string[] = [];
   other.on("data", () => events.push("arrived"));

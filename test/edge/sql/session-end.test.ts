@@ -164,7 +164,7 @@ test("a client that finds no primary gets an error, also after an encryption req
   assert.equal(lastError(asking)?.[1], "57P03");
 });
 
-test("a session that has only been refused encryption begins at the next primary", async () => {
+test("a session that has only had its SSLRequest declined logs in at the new primary after a change of primary", async () => {
   using state = folder();
   await using one = await startWireServer("one");
   await using two = await startWireServer("two");

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { SessionGroup } from "../../../src/edge/sql/gate/session-group.ts";
 import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
 
-test("a gate keeps its catalog through renewals, but not until it is primary again", () => {
+test("a gate keeps its cached catalog across lease renewals, and discards it in a new epoch", () => {
   const group = new SessionGroup({
     member: "pg-west",
     target: { host: "127.0.0.1", port: 1 },

@@ -1,4 +1,4 @@
-/** Which sessions a switchover waits for, and which it only names. */
+/** Which sessions a switchover waits for, and which it only reports. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { pinnedBy } from "../../../src/core/sql/move.ts";
@@ -14,7 +14,7 @@ const idle: SessionFacts = {
 };
 const pinned = (what: string, forMs = 0) => ({ ...pinnedBy(what, "x"), forMs });
 
-test("finite work is awaited, lasting state is only named, and a short transaction is neither", () => {
+test("a switchover waits for long-running work, only reports long-lived session state, and ignores short transactions", () => {
   for (const [facts, isWork] of [
     [{ isBusy: true }, undefined],
     [{ sinceStartMs: 5000, hasLongCommand: true }, undefined],

@@ -68,7 +68,7 @@ test("a client receives its last response before the error that closes its sessi
   assert.match(client.received(), /57P03/);
 });
 
-test("a drain waits until the client has its last response and the edge has the offer", async () => {
+test("a drain waits until the client has its last response and the edge has been asked to move the session", async () => {
   await using gate = await startQueriedGate({ hasSlowWrites: true });
   using client = await gate.connect();
   client.socket.write(query("select 1"));

@@ -36,7 +36,7 @@ const names: Readonly<Record<string, readonly string[]>> = {
   "insert into orders values (1) on conflict (id) do update set /* again */ state = 'new'": [],
 };
 for (const [text, expected] of Object.entries(names))
-  test(`custom settings of: ${text}`, () => {
+  test(`the names of custom settings are found in: ${text}`, () => {
     const history = read(text);
     assert.deepEqual(history.settingNames, expected);
     assert.equal(history.mayHaveHiddenState, false);
@@ -59,7 +59,7 @@ for (const text of [
   "do $$ begin execute format('set app.tenant = %L', 7); execute 'update ' || t || ' set ' || c; end $$",
   "select 1 where 'a' like 'b' escape '\\'; reset app.tenant",
 ])
-  test(`sets app.tenant: ${text}`, () =>
+  test(`app.tenant is recognized as set by: ${text}`, () =>
     assert.deepEqual([read(text).settingNames, read(text).mayHaveHiddenState], [["app.tenant"], false]));
 
 for (const text of [
@@ -79,7 +79,8 @@ for (const text of [
   "select set_config('seed', '0.3', false)",
   "load 'auto_explain'",
 ])
-  test(`may hide state: ${text}`, () => assert.equal(read(text).mayHaveHiddenState, true));
+  test(`a session may have hidden state after: ${text}`, () =>
+    assert.equal(read(text).mayHaveHiddenState, true));
 
 test('a quoted column is not a setting: update "User" set "name" = $1', () => {
   assert.equal(read('update "User" set "name" = $1').mayHaveHiddenState, false);
@@ -162,7 +163,8 @@ const levels: Readonly<Record<string, boolean>> = {
   "update pg_settings set setting = 'error' where name = 'client_min_messages'": true,
 };
 for (const [text, expected] of Object.entries(levels))
-  test(`whether it may hide warnings: ${text}`, () => assert.equal(hidesWarnings(text), expected));
+  test(`warnings ${expected ? "may be" : "are not"} hidden by: ${text}`, () =>
+    assert.equal(hidesWarnings(text), expected));
 
 test("a statement may hide warnings for as long as it can be executed", () => {
   const sql = "set local client_min_messages = error";
@@ -189,7 +191,7 @@ test("each execution of a prepared statement that sets holdfast.after is noticed
   }
 });
 
-test("STATEQUERY-2: a read that follows an unchecked holdfast.after is noticed, and a commit is no read", () => {
+test("STATEQUERY-2: a read after SET holdfast.after is flagged if the position has not been checked, but a COMMIT is not", () => {
   const set = "set holdfast.after = '0/1'";
   const isRefused = (...steps: (string | Buffer)[]) => read(...steps).hasUncheckedRead;
   assert.ok(isRefused("begin", set, "table t"));

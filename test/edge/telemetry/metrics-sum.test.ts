@@ -58,7 +58,7 @@ test("the counters of an exited process are retained, and its gauges are dropped
   assert.deepEqual(lines(sum), [`${requests}{service="orders",generation="3",status="2xx"} 7`]);
 });
 
-test("generations that running processes have merged into older are merged for exited processes too", () => {
+test("once running processes count a generation under the label 'older', the counts of exited processes move there too", () => {
   const sum = new MetricsSum();
   sum.addExited(counted(3, 5).read());
   sum.addExited(counted(8, 4).read());

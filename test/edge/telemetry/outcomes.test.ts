@@ -38,7 +38,7 @@ test("a request is overdue, or abandoned early, only if it is stalled", () => {
   }
 });
 
-test("outcomes add up all routing tables of a service, apart from a data store of the same name", () => {
+test("a service's outcomes are summed over all routing tables, and kept separate from those of a data store with the same name", () => {
   const metrics = new Metrics();
   const counters = new TrafficCounters(metrics);
   for (const [generation, status] of [200, 404, 503, 200].entries())

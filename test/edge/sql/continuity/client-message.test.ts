@@ -42,7 +42,7 @@ test("DECODE-1: a message that differs in its type, its length or any byte is de
   assertOwn(encodeMessage("Q", long), encodeMessage("Q", long.slice(1)));
 });
 
-test("the beginning of a long message has unknown effects, even if it equals a complete one", () => {
+test("a partly received message is classified as having unknown effects, even if its bytes equal a complete message", () => {
   const text = query("select 1");
   clientMessage(text);
   const { effects, statements } = observe(text, false);

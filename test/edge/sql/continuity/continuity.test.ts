@@ -1,4 +1,7 @@
-/** The protocol state machine with a scripted server. */
+/**
+ * The protocol state machine of session continuity, with a scripted server. A ticket is a transaction's ID and WAL
+ * position, which the edge reads before the commit to learn its outcome after a failover.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -171,7 +174,7 @@ test("CONTINUITY-3: a write right behind a BEGIN waits for its response, so that
   assert.ok(!lost.session.mayHaveCommitted);
 });
 
-test("a cancellation never refuses a BEGIN without the write behind it", () => {
+test("before a cancellation, a write queued behind a BEGIN is sent, so that the BEGIN is not cancelled alone", () => {
   const write = query("insert into t values (1)");
   const { session, exchange } = start();
   exchange(query("begin") + write, "");
@@ -205,7 +208,7 @@ test("a statement that its client has cancelled does not run again", () => {
   assert.ok("because" in session.interrupt());
 });
 
-test("after a statement with unknown effects the edge asks for a report, and can recover the session once it has one", () => {
+test("after a statement with unknown effects, the session is recoverable only once the gate has reported its state", () => {
   const { session, exchange, clock } = start();
   assert.equal(typesOf(exchange(query("create table t ()"), complete("CREATE TABLE") + ready("I"))), "Q");
   assert.ok("because" in session.interrupt());
@@ -226,7 +229,7 @@ test("after a statement with unknown effects the edge asks for a report, and can
   });
 });
 
-test("UNLISTEN leaves a session recoverable, unless its last report would make the next session listen", () => {
+test("UNLISTEN leaves a session recoverable, unless its last state report contains a LISTEN", () => {
   for (const statements of [[], [{ name: "", text: "listen news", types: [] }]]) {
     const { session, exchange } = start();
     session.report({ settings: [], statements, unnamed: null });
@@ -245,7 +248,7 @@ test("CONTINUITY-7: sequence values are recorded only after a client has queried
   assert.ok(!records(ready("T")));
 });
 
-test("CONTINUITY-7: a recorded value replaces lastval only in a later session, and only until the next statement", () => {
+test("CONTINUITY-7: lastval() returns the recorded value only after a failover, and only until another statement runs", () => {
   const { session, exchange, sequenceUse } = start();
   sequenceUse.calledFunction = "lastval";
   const value = encodeMessage("N", "SINFO\0Mholdfast sequence 0 9007199254740993\0\0");
@@ -366,7 +369,7 @@ test("CONTINUITY-6: a rollback says whether a response differed, and names the s
   assert.partialDeepStrictEqual(causeWith(0), { code: "not-recorded" });
 });
 
-test("CONTINUITY-2: a ticket from before the first changed row is replaced if another statement follows", () => {
+test("CONTINUITY-2: a ticket read before any row changed is read again at COMMIT if another statement ran in between", () => {
   const { exchange } = start();
   exchange(query("begin"), begun);
   exchange(query("delete from t"), complete("DELETE 0") + ready("T") + probed + ready("T"));
@@ -399,7 +402,7 @@ function startLost() {
   return started;
 }
 
-test("CONTINUITY-15: a lost transaction without a waiting request is closed", () => {
+test("CONTINUITY-15: a session whose transaction is lost is closed if no request is waiting for a response", () => {
   assert.equal(
     recover(startLocked().session, {}, noFindings, ownResponse("BEGIN") + ready("T"))?.kind,
     "closed",
@@ -446,7 +449,7 @@ test("CONTINUITY-11: a transaction with a row lock is replayed only with replayA
   );
 });
 
-test("CONTINUITY-12: a failed probe is undone before the commit, and an error outside its savepoint fails the write", () => {
+test("CONTINUITY-12: a failed ticket query is rolled back to its savepoint before the commit, and an error outside the savepoint fails the write", () => {
   for (const [response, ending, types] of [
     [complete("SAVEPOINT") + failure("42501"), closingBatches.undoAndCommit, "12CZ"],
     [failure("57014"), closingBatches.rollback, "12CEZ"],
@@ -484,7 +487,7 @@ test("CONTINUITY-14: a statement runs again only if the other sessions show that
   }
 });
 
-test("a ticket reads the timeline once, and again after a switchover", () => {
+test("the ticket query reads the timeline only for the first write, and again after a change of primary", () => {
   const { session, exchange } = start();
   const readsTimeline = () =>
     exchange(insert, inserted + probed + ready("T") + committed).includes("pg_walfile_name");
@@ -556,7 +559,7 @@ test("CONTINUITY-16: a pipelined write is recovered only with its ticket, or if 
   assert.ok(isRecovered(ticketPrepared + ticketed) && isRecovered("", true));
 });
 
-test("CONTINUITY-16: a denied ticket fails no write, and a failed commit does", () => {
+test("CONTINUITY-16: a permission error fails the write if it comes from the commit, but not if it comes from the ticket query", () => {
   const denied = start({ isBesidePrimary: true });
   denied.session.fromClient(insert);
   denied.session.fromServer(ticketPrepared + failure("42501") + ready("I") + inserted + ready("I"));
@@ -578,7 +581,7 @@ test("CONTINUITY-17: with a deferred trigger, no write gets a transaction block"
   assert.ok(exchange(insert, "").endsWith(pipelines.extended.after));
 });
 
-test("CONTINUITY-17: the check is repeated after an autocommit write, and not after a block", () => {
+test("CONTINUITY-17: the check for deferred triggers is repeated after an autocommit write, but not after a transaction block", () => {
   const { session, exchange, clock } = start();
   session.report({ settings: [], statements: [], unnamed: null });
   clock.now = 60_000;
@@ -588,7 +591,7 @@ test("CONTINUITY-17: the check is repeated after an autocommit write, and not af
   assert.ok(exchange(insert, inserted + probed + ready("T") + committed).endsWith(triggerCheck));
 });
 
-test("CONTINUITY-13: a write whose commit was late runs again without a timer, even after a replay", () => {
+test("CONTINUITY-13: a write whose commit timed out is retried without the timeout, even if it was already replayed once", () => {
   const { session, exchange } = start();
   session.fromClient(insert);
   recover(session, {}, noFindings);
@@ -599,7 +602,7 @@ test("CONTINUITY-13: a write whose commit was late runs again without a timer, e
   assert.equal(session.takeRecoveryOutcome()?.kind, "replayed");
 });
 
-test("CONTINUITY-17: a write that is cancelled during the check fails without another round trip", () => {
+test("CONTINUITY-17: a write that is cancelled during the check for deferred triggers fails without another round trip", () => {
   const { session, exchange } = start();
   exchange(query("show x"), complete("CREATE TRIGGER") + ready("I"));
   exchange(insert, "");

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SessionState } from "../../../../src/edge/sql/continuity/session-state.ts";
 
-test("closing a statement of PREPARE outdates the report, and closing another one does not", () => {
+test("closing a statement created by SQL PREPARE invalidates the reported session state, and closing any other does not", () => {
   const state = new SessionState();
   const statements = ["listen news", "prepare s as select 1"].map((text) => ({ name: "", text, types: [] }));
   state.report({ settings: [], statements, unnamed: null });

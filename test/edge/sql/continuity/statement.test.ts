@@ -34,7 +34,7 @@ const kindsOf: Readonly<Record<string, string>> = {
   "discard sequences; discard temp; discard plans": "local local local",
 };
 for (const [sql, kinds] of Object.entries(kindsOf))
-  test(`statements: ${sql}`, () => {
+  test(`classified as ${kinds}: ${sql}`, () => {
     assert.equal(
       classify(sql)
         .map(({ kind }) => kind)

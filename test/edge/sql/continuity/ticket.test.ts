@@ -1,4 +1,7 @@
-/** Verdicts on commits that were in flight in a failover. */
+/**
+ * Whether a commit that was in flight during a failover took effect, judged from its ticket: the transaction's ID and
+ * WAL position.
+ */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -20,12 +23,15 @@ const verdicts: Readonly<Record<string, readonly [TicketFacts, CommitOutcome]>> 
     { status: "committed", timeline: 2, forks: [first(999)] },
     "not-committed",
   ],
-  "another transaction has its ID, and runs": [
+  "a running transaction has its ID": [
     { status: "in progress", timeline: 2, forks: [first(999)] },
     "not-committed",
   ],
   "only its ticket was replayed": [{ status: "aborted", timeline: 2, forks: [first(2000)] }, "not-committed"],
-  "its ID was not reached": [{ status: "future", timeline: 2, forks: null }, "not-committed"],
+  "the new primary has not assigned its ID yet": [
+    { status: "future", timeline: 2, forks: null },
+    "not-committed",
+  ],
   "it survived two failovers": [
     { status: "committed", timeline: 3, forks: [first(1000), second(3000)] },
     "committed",
@@ -34,14 +40,18 @@ const verdicts: Readonly<Record<string, readonly [TicketFacts, CommitOutcome]>> 
     { status: "committed", timeline: 3, forks: [first(999), second(3000)] },
     "not-committed",
   ],
-  "the second primary was passed over": [
+  "the current timeline does not descend from the second primary's": [
     { status: "committed", timeline: 3, forks: [first(1000), { ...second(999), parent: 1 }] },
     "unknown",
   ],
-  "a promotion is not known": [{ status: "committed", timeline: 3, forks: null }, "unknown"],
-  "the server is ahead of the table": [{ status: "committed", timeline: 3, forks: [first(1000)] }, "unknown"],
+  "the timeline switch points are unknown": [{ status: "committed", timeline: 3, forks: null }, "unknown"],
+  "the server's timeline is newer than the routing table's": [
+    { status: "committed", timeline: 3, forks: [first(1000)] },
+    "unknown",
+  ],
   "the same primary still runs it": [{ status: "in progress", timeline: 1, forks: [] }, "unknown"],
-  "its status is too old": [{ status: "", timeline: 2, forks: [first(1000)] }, "unknown"],
+  "it is too old for pg_xact_status": [{ status: "", timeline: 2, forks: [first(1000)] }, "unknown"],
 };
 for (const [name, [facts, verdict]] of Object.entries(verdicts))
-  test(`${name}: ${verdict}`, () => assert.equal(commitOutcomeOf(ticket, facts), verdict));
+  test(`the outcome of an in-flight commit is ${verdict} if ${name}`, () =>
+    assert.equal(commitOutcomeOf(ticket, facts), verdict));
