@@ -38,7 +38,7 @@ test("a probe tells a closed gate from an open one, and uses no session or Postg
   assert.equal(await round(probe), "open");
 });
 
-test("a port that resets its connections is rejecting as a gate, and not silent", async () => {
+test("a port that resets its connections is reported as rejected by a gate probe, and as open by a replication probe", async () => {
   await using server = createServer((socket) => socket.once("data", () => socket.resetAndDestroy()));
   await once(server.listen(0, "127.0.0.1"), "listening");
   const address = { host: "127.0.0.1", port: (server.address() as AddressInfo).port };

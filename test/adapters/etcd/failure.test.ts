@@ -15,7 +15,7 @@ test("a connection that is closed or reset suggests the other scheme, and a refu
   assert.equal(schemeAdvisedFor("connect ECONNREFUSED", "https://etcd:2379"), undefined);
 });
 
-test("a refused maintenance call names the role root, and a refused key the prefix", async () => {
+test("the advice for a denied maintenance call names the root role, and for a denied key the key prefix", async () => {
   const refusal = new ConnectError("etcdserver: permission denied", Code.PermissionDenied);
   const named = await nameDeniedMaintenance(() => Promise.reject(refusal))({} as never).catch(toFailure);
   assert.ok("advice" in named);

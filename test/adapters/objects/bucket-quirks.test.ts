@@ -58,7 +58,7 @@ test("a store that requires the bucket in the host name keeps the contract with 
   assert.ok(s3.objects.has("db/a/timeline.json"));
 });
 
-test("a key that may only write archives to a store without conditional writes", async () => {
+test("write-only credentials can upload to a store that lacks conditional writes", async () => {
   using s3 = await startFakeS3({
     intercept: (request) =>
       request.method === "PUT" ? withoutNewHeaders(request) : s3Error(403, "AccessDenied"),

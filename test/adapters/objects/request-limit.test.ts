@@ -17,7 +17,7 @@ test("200 reads at once use at most 32 connections", async () => {
   assert.ok(connections.size <= 32, `${connections.size} connections`);
 });
 
-test("a waiting request is cancelled at once, and neither it nor a failed one keeps its place", async () => {
+test("a queued request is cancelled at once, and cancelled and failed requests release their slots", async () => {
   const limit = new RequestLimit(1);
   const [running, waiting] = [new AbortController(), new AbortController()];
   const first = limit.run(

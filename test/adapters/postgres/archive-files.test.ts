@@ -318,7 +318,7 @@ async function restoredInPlace(place: Objects): Promise<void> {
   await addWal(place, "7-00000002-b", restored, [], 2);
 }
 
-test("RESTORE-7: a time is restored from the history that was primary then", async () => {
+test("RESTORE-7: a point in time is restored from the timeline that was active then, even if it was abandoned later", async () => {
   const place = placeIn();
   await restoredInPlace(place);
   const found = [];
@@ -335,7 +335,7 @@ test("RESTORE-7: a time is restored from the history that was primary then", asy
   ]);
 });
 
-test("RESTORE-7: the first commit of restored data does not count, even if no other commit is near it", async () => {
+test("RESTORE-7: a timeline created by a restore is not active from its first commit, even if its next commit is segments away", async () => {
   const place = placeIn();
   const left = new MadeWal();
   left.fill(100);
@@ -355,7 +355,7 @@ test("RESTORE-7: the first commit of restored data does not count, even if no ot
   assert.equal((await planRestore(place, noon + 11_000, within())).branch, id);
 });
 
-test("HISTORY-2: of two branches that were written at the same time, the served or the named one is the latest", async () => {
+test("HISTORY-2: with two concurrent timelines, a restore to the latest point uses the served or the named one, and otherwise fails", async () => {
   const place = placeIn();
   const shared = new MadeWal();
   shared.fill(100);
@@ -740,7 +740,7 @@ test("a time whose WAL was removed after a monthly backup is refused, also befor
   assert.equal((await planRestore(place, noon + 35 * day + 1000, within())).backup.name, "b5");
 });
 
-test("a monthly backup stays restorable and intact if a restore in place went back to just after it", async () => {
+test("a monthly backup stays restorable and intact after an in-place restore to a time just after it", async () => {
   const place = placeIn();
   await restoredInPlace(place);
   const { history = "" } = (await readCatalogue(place, within())).timelines.get("7-00000002-b") ?? {};

@@ -37,7 +37,7 @@ for (const [own, other] of [
   [0, 12_000],
   [12_000, 12_000],
 ] as const)
-  test(`${own} rows here and ${other} there are compared to the end in parts`, async () => {
+  test(`a table with ${own} local and ${other} remote rows is compared in batches of at most 5,000 rows`, async () => {
     const looked: number[] = [];
     const [here, there] = [tableOf(own, looked), tableOf(other, looked)];
     const comparison = new Comparison({

@@ -219,7 +219,7 @@ export function ddlSuite(binDir: string, withSlow: boolean): void {
   });
 
   slowTest(
-    "a value that a migration could not copy is kept, and a constraint waits for the row that violates it",
+    "a value written concurrently to a dropped column is saved as a conflict, and NOT NULL is applied once the violating row is fixed",
     async () => {
       await apart(async () => {
         await run("east", "insert into prices values (4, 400, 'unseen')");
@@ -308,7 +308,7 @@ export function ddlSuite(binDir: string, withSlow: boolean): void {
   });
 
   slowTest(
-    "what was changed while a table was not replicated is recorded when it is overwritten",
+    "changes made while a table was not replicated are saved as conflicts when replication overwrites them",
     async () => {
       const isCaptured = "select count(*)::int from pg_trigger where tgrelid = 'prices'::regclass";
       await apart(async () => Reflect.deleteProperty(tables, "prices"));

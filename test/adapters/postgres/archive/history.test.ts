@@ -1,4 +1,7 @@
-/** Every time that the status calls restorable yields the rows of the model (HISTORY-1 to HISTORY-3, RETAIN-1). */
+/**
+ * Every point in time that the status reports as restorable yields the rows that a reference model expects (HISTORY-1
+ * to HISTORY-3, RETAIN-1).
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -31,12 +34,12 @@ const known: Record<string, string> = {
 };
 
 for (const [title, steps] of Object.entries(known))
-  test(`restores are exact if ${title}`, async () => {
+  test(`restores yield the expected rows if ${title}`, async () => {
     for (const isLegacy of [false, true])
       for (const seed of [1, 2, 3]) assert.ok(5 < (await play(seed, steps.split(" ") as Step[], isLegacy)));
   });
 
-test("restores are exact after random histories", { timeout: 600_000 }, async () => {
+test("restores yield the expected rows after random histories", { timeout: 600_000 }, async () => {
   const seeds = isThorough ? 40 : 15;
   let restores = 0;
   for (let seed = 1; seed <= seeds; seed++) restores += await play(seed, drawHistory(seed, 30), false);

@@ -22,7 +22,7 @@ async function deployWithMonthly(t: TestContext) {
   return { ...store, expiredAt };
 }
 
-test("a monthly backup survives a restore in place to it that is undone", async (t) => {
+test("a monthly backup stays restorable after an in-place restore to it is undone", async (t) => {
   const store = await deployWithMonthly(t);
   const former = await store.copy();
   await store.promote(await store.restore(store.firstBackupAt));
@@ -37,7 +37,7 @@ test("a monthly backup survives a restore in place to it that is undone", async 
   }
 });
 
-test("a monthly backup survives a pruning before the branch restored from it has WAL", async (t) => {
+test("a monthly backup survives pruning while the timeline restored from it has no archived WAL yet", async (t) => {
   const store = await deployWithMonthly(t);
   await store.promote(await store.restore(store.firstBackupAt), { isCutOff: true });
   await store.prune();
@@ -45,7 +45,7 @@ test("a monthly backup survives a pruning before the branch restored from it has
   assert.deepEqual(await store.rowsAt(store.firstBackupAt), [1]);
 });
 
-test("a time on an expired branch is refused, although a monthly backup leads past it", async (t) => {
+test("a restore to a time on an expired timeline is refused, although a monthly backup and a later timeline remain", async (t) => {
   const store = await deployWithMonthly(t);
   await store.promote(await store.restore(store.firstBackupAt));
   // The new branch writes more WAL than the former one had.
@@ -73,7 +73,7 @@ test("a time on an abandoned branch is restored although the latest branch has a
   assert.deepEqual(await store.rowsAt(during), [1, 2, 6]);
 });
 
-test("a branch keeps its WAL while a later abandoned one needs a backup from before it", async (t) => {
+test("a timeline's WAL is retained while a later, abandoned timeline needs it to be restored from an earlier backup", async (t) => {
   const store = await deploy(t, 0);
   const first = await store.write(hour, 0);
   await store.write(hour);
@@ -101,7 +101,7 @@ test("the latest restore has the writes before a promotion whose own WAL was nev
   assert.deepEqual(await store.rowsAt(null), [1, 2, 3]);
 });
 
-test("the reach of an archive is that of the current installation, whose epochs began again", async (t) => {
+test("the end of the archived WAL is taken from the current installation, although an earlier one had higher epochs", async (t) => {
   const store = await deploy(t);
   await store.promote(await store.copy(), { epoch: 7 });
   await store.write(hour);

@@ -1,4 +1,7 @@
-/** Data that a restore set aside, when a member fails to start with it again. */
+/**
+ * Undoing an in-place restore: the previous data, which the restore set aside, is moved back, and the member may fail
+ * to start with it.
+ */
 import assert from "node:assert/strict";
 import {
   existsSync,
@@ -56,7 +59,7 @@ function interrupted(t: TestContext, phase: string, wal: boolean) {
 }
 
 for (const wal of [false, true])
-  test(`RESTORE-6: data that failed to return is set aside again in full${wal ? ", with WAL on a disk of its own" : ""}`, async (t) => {
+  test(`RESTORE-6: if undoing a restore fails, the previous data is set aside again in full${wal ? ", with WAL on a disk of its own" : ""}`, async (t) => {
     const { member, dataDir, stateDir, data } = interrupted(t, "in", wal);
     await moveIntoDataDir(data, dataDir);
     assert.ok(existsSync(join(dataDir, "PG_VERSION")));
@@ -106,7 +109,7 @@ test("data set aside by an earlier restore cannot undo a later restore on anothe
   await assert.rejects(back(17), /\/no\/programs/, "it is taken, and would be started");
 });
 
-test("returning data gets the history files of the timelines that it missed, for its standbys", async (t) => {
+test("undoing a restore gives the previous data the timeline history files that it lacks, for its standbys", async (t) => {
   const { member, dataDir, data } = interrupted(t, "in", false);
   const histories = (...numbers: readonly number[]) => numbers.map((n) => `pg_wal/0000000${n}.history`);
   write(dataDir, histories(2, 3, 5));

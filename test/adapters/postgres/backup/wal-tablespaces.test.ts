@@ -1,4 +1,7 @@
-/** A record that creates a tablespace is redirected wherever it lies: within a page, across two pages, or across two segments. */
+/**
+ * The path in a WAL record that creates a tablespace is removed wherever the record lies: within a page, across two
+ * pages, or across two segments.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -61,7 +64,7 @@ const offsets = [pageBytes, segmentBytes].flatMap((end) =>
 );
 const segmentOf = (wal: Buffer, begin: number) => Buffer.from(wal.subarray(begin - segmentBytes, begin));
 
-test("SCRATCH-1: archived segments lose the path in any order of reading, and each is downloaded once", async () => {
+test("SCRATCH-1: tablespace paths are removed from archived segments in any read order, and each segment is downloaded once", async () => {
   for (const offset of offsets)
     for (const order of [
       [0, 1],
@@ -89,7 +92,7 @@ test("SCRATCH-1: archived segments lose the path in any order of reading, and ea
     }
 });
 
-test("SCRATCH-1: the WAL inside a base backup loses the path, and undoing restores every byte", async (t) => {
+test("SCRATCH-1: tablespace paths are removed from the WAL in a base backup, and undoing that restores every byte", async (t) => {
   const walDir = mkdtempSync(join(tmpdir(), "holdfast-wal-"));
   t.after(() => rmSync(walDir, { recursive: true }));
   const fileOf = (begin: number) => join(walDir, segmentName(1, begin, segmentBytes));

@@ -22,7 +22,7 @@ const history = (timeline: number, switches: readonly (readonly [number, string]
     end,
   );
 
-void test("a prefix of the upstream's history can follow it, and WAL past a switch point has diverged", () => {
+void test("a member whose history is a prefix of the upstream's can follow it, and one with WAL past a switch point has diverged", () => {
   const upstream = history(
     3,
     [

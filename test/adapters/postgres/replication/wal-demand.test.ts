@@ -14,12 +14,12 @@ function demands(lagsMb: readonly number[]) {
   });
 }
 
-test("an hour of load with a small, varying lag keeps one small setting", () => {
+test("the amount of WAL to retain stays small and constant during an hour of small, varying lag", () => {
   const lags = Array.from({ length: 3600 }, (_, second) => (second % 20 === 0 ? 50 : second % 7));
   assert.deepEqual(new Set(demands(lags)), new Set([512]));
 });
 
-test("a growing lag raises the demand at once", () => {
+test("a growing lag raises the amount of WAL to retain at once", () => {
   assert.deepEqual(demands([0, 32, 33, 700, Number.POSITIVE_INFINITY]), [
     1,
     256,
@@ -29,7 +29,7 @@ test("a growing lag raises the demand at once", () => {
   ]);
 });
 
-test("after an absence, the demand stays unlimited for a minute, and then follows the lag", () => {
+test("after an absent standby returns, WAL retention stays unlimited for a minute, and then follows the lag", () => {
   const seen = demands([...Array(60).fill(Number.POSITIVE_INFINITY), ...Array(61).fill(40)]);
   assert.deepEqual(seen.slice(-2), [Number.POSITIVE_INFINITY, 512]);
 });

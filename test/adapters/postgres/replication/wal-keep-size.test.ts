@@ -40,7 +40,7 @@ function primaryIn(dataDir: string, walKeepSizeMb: number, maxWalMb = 64) {
   return { server, inspect };
 }
 
-test("a raise whose measurement fails is tried again after a second", async () => {
+test("an increase of wal_keep_size is retried after a second if its measurement fails", async () => {
   using dir = folder();
   const { server, inspect } = primaryIn(dir.path, 512);
   assert.equal(await inspect(10_000, 40), null);

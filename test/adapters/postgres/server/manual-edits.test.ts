@@ -1,4 +1,7 @@
-/** Manual edits of generated files are found, saved when they are dropped, and forgotten once the topology has them. */
+/**
+ * Manual edits of generated configuration files are detected, saved before they are overwritten, and no longer
+ * reported once the topology has them.
+ */
 import assert from "node:assert/strict";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -22,7 +25,7 @@ function member(t: TestContext) {
   return { write, paths: { member: "pg-a", dataDir: root, stateDir: root, account } };
 }
 
-test("added, changed and removed lines are edits, but comments and the files of others are not", async (t) => {
+test("added, changed and removed lines count as manual edits, but comments and files generated for another member do not", async (t) => {
   const { write, paths } = member(t);
   for (const [text, count] of [
     [`${rules}# a comment\n`, undefined],
@@ -40,7 +43,7 @@ test("added, changed and removed lines are edits, but comments and the files of 
   }
 });
 
-test("a dropped edit is reported until a generated file has it", async (t) => {
+test("an overwritten manual edit is reported until a generated file contains it", async (t) => {
   const { write, paths } = member(t);
   write("pg_hba.conf", `${rules}local\tall  c peer # for c\n`);
   write("postgresql.auto.conf", "work_mem = '7MB'\n");
@@ -53,7 +56,7 @@ test("a dropped edit is reported until a generated file has it", async (t) => {
   assert.deepEqual([...(await reviewSavedEdits(paths)).keys()], ["pg_hba.conf"]);
 });
 
-test("dropped libraries are forgotten once they are preloaded beside Holdfast's own", async (t) => {
+test("an overwritten edit of shared_preload_libraries is reported until the generated file preloads all of its libraries", async (t) => {
   const { write, paths } = member(t);
   write("postgresql.auto.conf", "shared_preload_libraries = 'pg_cron, pgaudit'\n");
   await saveEdits(paths);

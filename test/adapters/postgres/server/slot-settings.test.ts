@@ -26,7 +26,7 @@ test("each member has a distinct slot name that PostgreSQL accepts", () => {
   assert.ok(slotOf("a".repeat(63)).length <= 63);
 });
 
-test("SLOT-2: consumers wait for synchronous standbys, for all while frozen, and never for one without a slot", () => {
+test("SLOT-2: synchronized_standby_slots lists the synchronous standbys, or all standbys while commits are blocked, but none without a slot", () => {
   const counted = syncStandbyNamesFor({ epoch: 7, acknowledgements: 1, standbys: ["pg-c"] });
   const primary = (syncNames: string): RoleSettings => ({ conninfo: "", syncNames });
   assert.equal(slotSettings(primary(counted), known, 17), `synchronized_standby_slots = '${c}'\n`);

@@ -97,7 +97,7 @@ for (const [name, { pattern, folder, except, examples }] of Object.entries(rules
     );
   });
 
-test("a body's tag occurs nowhere in the body, also when bodies are nested", () => {
+test("the dollar-quote tag occurs nowhere in the quoted text, even when quotes are nested", () => {
   for (const body of ["a$holdfast$b", "ends in $holdfast", "$holdfast$ $holdfast1$", quoteBody("inner")]) {
     const quoted = quoteBody(body);
     const tag = /^\$\w+\$/.exec(quoted)?.[0] ?? "";

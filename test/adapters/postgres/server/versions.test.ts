@@ -19,7 +19,7 @@ for (const [major, first] of [
   [18, 180],
   [19, 188],
 ] as const)
-  test(`the coupled settings are read from a control file of PostgreSQL ${major}`, () => {
+  test(`the settings that a hot standby must match are read from pg_control of PostgreSQL ${major}`, () => {
     const control = Buffer.alloc(8192);
     for (const [index, value] of [100, 8, 16, 5, 128].entries())
       control.writeInt32LE(value, first + 4 * index);

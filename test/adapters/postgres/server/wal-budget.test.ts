@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { walBudgetMb, withWalBudget } from "../../../../src/adapters/postgres/server/settings/wal-budget.ts";
 
-test("WAL may take half of the space, however much of it is WAL already", () => {
+test("the WAL budget is half of the sum of free space and existing WAL", () => {
   assert.deepEqual(
     [walBudgetMb(0, 8200), walBudgetMb(4000, 4200), walBudgetMb(4000, 100), walBudgetMb(0, 0)],
     [4096, 4096, 2048, 0],

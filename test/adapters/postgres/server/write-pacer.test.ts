@@ -1,4 +1,4 @@
-/** How far a bulk copy can get ahead of its disk. */
+/** How much data a bulk copy may write before the disk has flushed it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { unpacedBytes, WritePacer } from "../../../../src/adapters/postgres/server/storage/write-pacer.ts";
@@ -27,7 +27,7 @@ async function backlogOf(files: number, megabytesEach: number): Promise<number> 
   return most;
 }
 
-test("a large copy stays close to its disk, in few files or in many", async () => {
+test("the unflushed data of a large copy stays bounded, with few files or with many", async () => {
   assert.ok((await backlogOf(2, 1024)) <= unpacedBytes + 8 * megabyte);
   assert.ok((await backlogOf(700, 3)) <= unpacedBytes + 8 * megabyte);
 });
