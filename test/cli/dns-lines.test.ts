@@ -47,8 +47,13 @@ const file = (text: string) => {
 };
 
 const cases: readonly (readonly [what: string, line: Diagnostic, fit: string, text: RegExp])[] = [
-  ["a whole delegation", servers({}), "ok", /cache it for 24 h/],
-  ["one server is missing", servers({ found: [ns1] }), "warning", /add to the parent zone: .* NS ns2\./],
+  ["a complete delegation", servers({}), "ok", /cache it for 24 h/],
+  [
+    "a delegation that lacks one server",
+    servers({ found: [ns1] }),
+    "warning",
+    /add to the parent zone: .* NS ns2\./,
+  ],
   [
     "no delegation",
     servers({ found: [] }),
@@ -56,46 +61,61 @@ const cases: readonly (readonly [what: string, line: Diagnostic, fit: string, te
     /there is none\n.* NS ns1\..* ns1\.\S+ A 203\.0\.113\.8/,
   ],
   [
-    "the provider before is still named",
+    "a delegation that still lists the previous provider",
     servers({ found: [ns1, ns2, "ns.old.example"] }),
     "warning",
     /remove from the parent zone: .* NS ns\.old\.example\./,
   ],
   [
-    "the zone file names a server that the parent does not",
+    "an NS record in the zone file that the parent zone lacks",
     servers({ own: [ns1, ns2, "ns.old.example"] }),
     "warning",
     /remove the NS record of ns\.old\.example from the zone file/,
   ],
-  ["whole glue", glue(), "ok", /all servers/],
+  ["complete glue records", glue(), "ok", /all servers/],
   ["glue without IPv6", glue(1), "warning", /ns1\.\S+ lacks 2001:db8:0::8\n.*AAAA 2001:db8:0::8/],
   ["no glue", glue(2), "problem", /ns2\.\S+ has no address/],
-  ["a copy as it is", secondarySerialLine("", domain, 7, 7), "ok", /serial 7/],
-  ["an old copy", secondarySerialLine("", domain, 7, 9), "warning", /NOTIFY/],
+  ["a secondary with the current serial", secondarySerialLine("", domain, 7, 7), "ok", /serial 7/],
+  ["a secondary with an older serial", secondarySerialLine("", domain, 7, 9), "warning", /NOTIFY/],
   [
-    "a copy with a higher number",
+    "a secondary with a higher serial",
     secondarySerialLine("", domain, 9, 7),
     "problem",
     /rndc retransfer shop\.example\.com/,
   ],
-  ["no copy", secondarySerialLine("", domain, "code 5", 7), "problem", /no copy: code 5/],
-  ["a good resolver", kept([address("203.0.113.8", 4)]), "ok", /for another 4 s/],
-  ["an old answer", kept([address("192.0.2.1", 4)]), "warning", /stale, and expires in 4 s$/],
-  ["another network", kept([address("192.0.2.1", 4)], ["192.0.2.1"]), "ok", /4 s/],
-  ["a resolver with a shortest TTL", kept([address("203.0.113.8", 3600)]), "warning", /cache-min-ttl/],
   [
-    "a resolver with an old answer for an hour",
+    "a secondary without the zone",
+    secondarySerialLine("", domain, "code 5", 7),
+    "problem",
+    /no copy: code 5/,
+  ],
+  ["a good resolver", kept([address("203.0.113.8", 4)]), "ok", /for another 4 s/],
+  [
+    "a resolver with a stale record",
+    kept([address("192.0.2.1", 4)]),
+    "warning",
+    /stale, and expires in 4 s$/,
+  ],
+  [
+    "a resolver that returns the address meant for another network",
+    kept([address("192.0.2.1", 4)], ["192.0.2.1"]),
+    "ok",
+    /4 s/,
+  ],
+  [
+    "a resolver that enforces a minimum TTL",
+    kept([address("203.0.113.8", 3600)]),
+    "warning",
+    /cache-min-ttl/,
+  ],
+  [
+    "a resolver that caches a stale record for an hour",
     kept([address("192.0.2.1", 3600)]),
     "warning",
     /flushname www/,
   ],
-  ["a resolver that finds no server", kept({ kind: "code", code: 2 }), "problem", /SERVFAIL.*\n.*--parent/],
-  [
-    "a resolver that knows no such name",
-    kept({ kind: "code", code: 3 }),
-    "problem",
-    /NXDOMAIN.*\n.*--parent/,
-  ],
+  ["a resolver that returns SERVFAIL", kept({ kind: "code", code: 2 }), "problem", /SERVFAIL.*\n.*--parent/],
+  ["a resolver that returns NXDOMAIN", kept({ kind: "code", code: 3 }), "problem", /NXDOMAIN.*\n.*--parent/],
   ["a resolver that refuses", kept({ kind: "code", code: 5 }), "problem", /REFUSED/],
   [
     "a resolver that is silent",
@@ -121,15 +141,20 @@ const cases: readonly (readonly [what: string, line: Diagnostic, fit: string, te
   ["an empty zone file", file("; export of\n"), "warning", /no records/],
   ["a mistake in the zone file", file("\nmail A 192.0.2\nx y\n"), "problem", /line 2: .*; line 3: /],
   ["a CNAME for the domain", file("@ CNAME cdn.example.net.\n"), "warning", /aliases/],
-  ["a CNAME beside others", file("x CNAME mail\nx TXT a\n"), "warning", /x\.shop\.example\.com has a CNAME/],
   [
-    "a name without its dot",
+    "a CNAME beside other records of the same name",
+    file("x CNAME mail\nx TXT a\n"),
+    "warning",
+    /x\.shop\.example\.com has a CNAME/,
+  ],
+  [
+    "a name without its trailing dot",
     file(`mail.${domain} A 192.0.2.1\n`),
     "warning",
     /mail\.(shop\.example\.com\.?){2}\n.* dot/,
   ],
   [
-    "a target without its dot",
+    "a target without its trailing dot",
     file(`@ MX 10 mail.${domain}\n`),
     "warning",
     /the MX record of shop\S+ points to .*\n.* dot/,
@@ -151,7 +176,7 @@ const cases: readonly (readonly [what: string, line: Diagnostic, fit: string, te
 ];
 
 for (const [what, line, expected, text] of cases)
-  test(`doctor dns: ${what}`, () => {
+  test(`doctor dns reports the level '${expected}' for ${what}`, () => {
     const { fit, measured, advice } = doctorJson(line);
     assert.equal(fit, expected, measured);
     assert.match(`${measured}\n${advice}`, text);

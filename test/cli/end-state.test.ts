@@ -76,7 +76,7 @@ test("apply --take-back waits until agents run the earlier topology", () =>
 
 const accepted = { "POST /v1/secrets": [{ number: 0, because: "" }] };
 
-test("retire is refused without a rotation, and can be repeated after one", async () => {
+test("`trust retire` is refused without a rotation, and is idempotent after one", async () => {
   await expectExit(exit.refused, "trust retire", { ...accepted, "GET /v1/secrets": [secretsView] });
   const retired = { ...secretsView, number: 3, last: { number: 3, did: "retire authority" } };
   await expectExit(exit.ok, "trust retire", { ...accepted, "GET /v1/secrets": [retired] });

@@ -6,7 +6,7 @@ import { absentAgents, isProtected } from "../../src/cli/setup/follow.ts";
 import { awaitedBy } from "../../src/cli/setup/join-progress.ts";
 import { led, member, region, regions, unprotected } from "../core/review/worlds.ts";
 
-test("the last host waits for a successor, including one that needs an operator's approval", () => {
+test("setup of the last host waits until a standby could take over, even if only with an operator's approval", () => {
   const approved = { region: "north", needs: "approval", text: "" } as const;
   assert.equal(isProtected({ regions, dataStores: [led] }), true);
   assert.equal(isProtected({ regions, dataStores: [{ ...led, takeover: approved }] }), true);
@@ -41,7 +41,7 @@ test("join waits for its own standby, although another one could take over", () 
   assert.deepEqual([awaited(false), awaited(true)], ["standby", undefined]);
 });
 
-test("join leaves a host to the operator only if its agent is down, and always has a reason to wait", () => {
+test("join stops waiting for another host only if it is known to be down, and otherwise names what it waits for", () => {
   const view = {
     regions: [...regions, region("south", { agentAlive: false })],
     dataStores: [{ ...led, primary: null }],

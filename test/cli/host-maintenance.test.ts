@@ -1,4 +1,4 @@
-/** Maintenance and upgrade of one host, in a region of three whose commits survive a zone. */
+/** Maintenance and upgrade of one host, in a region of three hosts whose commits survive the loss of a zone. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { planUpgrade } from "../../src/cli/upgrade/upgrade-plan.ts";
@@ -42,7 +42,7 @@ function viewOf(primary: string, inMaintenance = "", west = ["west", "west-b", "
 const needs = (view: StatusView, scope: string) =>
   shutdownBlockers(view, scope).map(({ because: _because, ...need }) => need);
 
-test("a host is not its region, even with the same name", () => {
+test("maintenance of a host is distinct from maintenance of its region, even if they have the same name", () => {
   const view = viewOf("west-b", "west");
   assert.deepEqual(needs(view, "west:west"), []);
   assert.deepEqual(needs(view, "west"), [{ isPermanent: false, primaryOf: "db" }]);
@@ -50,7 +50,7 @@ test("a host is not its region, even with the same name", () => {
   assert.equal(maintenanceOf(view, "west"), undefined);
 });
 
-test("a standby in another region does not replace the last neighbour", () => {
+test("maintenance of the last standby in the primary's region needs a waiver, although another region has a standby", () => {
   assert.deepEqual(needs(viewOf("west", "west-b"), "west:west-c"), [
     { isPermanent: false, isWaivable: true },
   ]);
@@ -59,12 +59,12 @@ test("a standby in another region does not replace the last neighbour", () => {
   ]);
 });
 
-test("three hosts of one region are one vote", () => {
+test("a region of three hosts counts as one voter when maintenance checks the quorum", () => {
   assert.deepEqual(needs(viewOf("west", "north"), "east"), [{ isPermanent: false }]);
   assert.deepEqual(needs(viewOf("west", "north"), "west:west-c"), []);
 });
 
-test("the primary leaves a host for its neighbour, and returns to that host", () => {
+test("host maintenance moves the primary to another host of its region, and back afterwards", () => {
   const [home, away] = [viewOf("west"), viewOf("west-b", "west")];
   for (const [direction, before, after] of [
     ["leave", home, away],

@@ -1,4 +1,4 @@
-/** `holdfast config apply --layout zones`: the two steps from the layout synchronous. */
+/** `holdfast config apply --layout zones`: the two steps that convert the `synchronous` layout to `zones`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { exit } from "../../src/cli/exit.ts";
@@ -30,7 +30,7 @@ function step(text: string, options: LayoutOptions, streaming = neighbours, prim
   return nextLayoutStep(text, topologyOf(text), [view], options).text;
 }
 
-test("two steps lead to the topology that init writes for the layout zones, and a third changes nothing", () => {
+test("two runs yield the topology that init writes for the `zones` layout, and a third changes nothing", () => {
   const withHosts = step(synchronous, { region, rpo: "8s" }, []);
   const moved = step(withHosts, { region, rpo: "8s" });
   const installed = starterText({ ...starter, layout: "zones", rpo: "8s", regions: [region, ...others] });
@@ -52,7 +52,7 @@ test("two steps lead to the topology that init writes for the layout zones, and 
   }
 });
 
-test("commits wait for another region until every neighbour of the primary streams", () => {
+test("commits keep waiting for another region until every standby in the primary's region is streaming", () => {
   const withHosts = step(synchronous, { region }, []);
   assert.partialDeepStrictEqual(topologyOf(withHosts).dataStores[0]?.walCopy, { region: "north" });
   assert.equal(topologyOf(withHosts).dataStores[0]?.survive, undefined);
@@ -64,7 +64,7 @@ test("commits wait for another region until every neighbour of the primary strea
     assert.throws(() => step(synchronous, { region: parseZones(wrong) }), refused, wrong);
 });
 
-test("strict stays, and the RPO of a service rises only as far as it must", () => {
+test("the layout change keeps `strict`, and raises a service's RPO only if it is below the data store's", () => {
   for (const [declared, rpoMs] of [
     ["0s", 5000],
     ["1m", 60_000],

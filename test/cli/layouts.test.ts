@@ -52,7 +52,7 @@ for (const layout of layouts)
       assert.notEqual(optionsMismatch(topology, other), null);
   });
 
-test("two regions: the three hosts at home vote and run etcd, and stale reads are on unless declined", async () => {
+test("two regions: the three hosts of the primary's region vote and run etcd, and read-only fallback is on unless declined", async () => {
   const topology = await topologyFor(choices["two-regions"]);
   assert.deepEqual(votersByRegionOf(topology), [["west", "west-b", "west-c"]]);
   assert.deepEqual(topology.store, {
@@ -64,7 +64,7 @@ test("two regions: the three hosts at home vote and run etcd, and stale reads ar
   assert.equal(declined.dataStores[0]?.readOnlyFallback, undefined);
 });
 
-test("two regions: a remote region of one host gains and loses its member of etcd with its endpoint", async () => {
+test("two regions: adding or removing the etcd endpoint of a single-host remote region adds or removes its etcd member", async () => {
   const home = await topologyFor(choices["two-regions"]);
   assert.ok(home.store.kind === "etcd");
   const both = {
@@ -128,7 +128,7 @@ test("a commit waits for the nearest synchronous standby, and only the asynchron
   }
 });
 
-test("the costs are those of the first primary, on whichever host init runs", async () => {
+test("the trade-offs of a layout are described for the first primary, on whichever host init runs", async () => {
   const topology = await topologyFor(choices.zones);
   const fromElsewhere = new Map(Object.entries({ west: 70, "west-b": 71, "west-c": 72 }));
   for (const own of ["east", "north", "west-b"]) {
@@ -164,7 +164,7 @@ test("a repeated init names the options that the existing topology does not foll
     assert.deepEqual(ignoredOptions(topology, { ...first, ...other }), [option]);
 });
 
-test("a host that refuses the connection has a round trip too", async () => {
+test("a round trip is measured even to a host that refuses the connection", async () => {
   const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
@@ -172,7 +172,7 @@ test("a host that refuses the connection has a round trip too", async () => {
   assert.notEqual(await measureRoundTrip({ host: "127.0.0.1", port }), null);
 });
 
-test("the archive, the pager and the placement reach the topology, and their secrets only the secrets directory", async (t) => {
+test("the archive, pager and balance options are written to the topology, and their secrets only to the secrets directory", async (t) => {
   const directory = mkdtempSync(join(tmpdir(), "offers-"));
   t.after(() => rmSync(directory, { recursive: true }));
   const [key, credentials] = [join(directory, "key"), join(directory, "credentials")];
@@ -208,7 +208,7 @@ test("the archive, the pager and the placement reach the topology, and their sec
     assert.throws(() => parsePager(wrong), { code: "commander.invalidArgument" }, wrong);
 });
 
-test("the questions suggest mode approve, and repeat after a wrong answer", async () => {
+test("the prompts default to mode `approve`, and are repeated after invalid input", async () => {
   const hosts = ["west", "10.1.1.5", "10.1.2.5", "10.1.2.5, 10.1.3.5", "west", "east", "10.2.1.5"];
   const lines = [
     "shop",

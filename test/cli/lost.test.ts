@@ -1,4 +1,4 @@
-/** Settling row versions that lost a conflict, including when a region does not respond. */
+/** Resolving row versions that lost an active-active conflict, including when a region does not respond. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { AgentClient } from "../../src/adapters/client.ts";
@@ -34,7 +34,7 @@ function regions(t: TestContext, ...fails: readonly boolean[]) {
   return { said, settled, connection: { askEach } };
 }
 
-test("a lost version is rewritten in one region, and settled in the others", async (t) => {
+test("a losing row version is written again in one region, and only marked as resolved in the others", async (t) => {
   const { said, settled, connection } = regions(t, false, false, false);
   await decide(connection, "v1", true);
   assert.deepEqual(settled, ["bring-back", "leave", "leave"]);
@@ -42,7 +42,7 @@ test("a lost version is rewritten in one region, and settled in the others", asy
   assert.deepEqual(said, ["v1 is written again\n"]);
 });
 
-test("a version that could not be rewritten stays unsettled in every region", async (t) => {
+test("a losing row version that could not be written again stays unresolved in every region", async (t) => {
   const { said, settled, connection } = regions(t, true, false);
   await decide(connection, "v1", true);
   t.mock.restoreAll();

@@ -73,7 +73,7 @@ test("GUARD-2: a guardrail against the failback does not keep a region in mainte
   assert.equal(handlers.records.size, 0, "no failback was requested");
 });
 
-test("--end fails while a standby has yet to become able to take over, but not for another cause", async () => {
+test("--end fails while there is no primary or no standby is ready to take over yet, but not because another region is down", async () => {
   const end = (change: Partial<DataStoreView>, dead: readonly string[] = []) => {
     const base = seen({ dead });
     const view = { ...base, dataStores: base.dataStores.map((store) => ({ ...store, ...change })) };

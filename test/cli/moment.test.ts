@@ -20,7 +20,7 @@ test("an ambiguous zone abbreviation is rejected with an example of an offset", 
   assert.throws(() => parseMoment("2026-12-23 14:03:20 IST"), /14:03:20\+01/);
 });
 
-test("a time of day is its last occurrence, also across a change of the clocks", (t) => {
+test("a time without a date means its most recent occurrence, even across a daylight saving change", (t) => {
   const { TZ } = process.env;
   t.after(() => (TZ === undefined ? delete process.env.TZ : Object.assign(process.env, { TZ })));
   process.env.TZ = "Europe/Berlin";

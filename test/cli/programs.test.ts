@@ -50,12 +50,12 @@ test("a host for existing data gets exactly its major version", () => {
   );
 });
 
-test("without lists of packages an installation is tried, unless it has already brought a wrong version", () => {
+test("without package lists an installation is attempted, unless an unsupported version is already installed", () => {
   assert.equal(planFor({ program: "postgresql", installed: [] }, apt({})), "postgresql");
   assert.equal(planFor({ program: "postgresql", installed: ["14.19"] }, apt({})), "manual");
 });
 
-test("a package that the updated lists lack is not tried", () => {
+test("no installation is attempted if up-to-date package lists lack the package", () => {
   const packages: Packages = { manager: "dnf", offered: () => null, hasCurrentLists: true };
   assert.equal(planFor({ program: "etcd", installed: [] }, packages), "manual");
 });
@@ -72,7 +72,7 @@ test("a PostgreSQL that is too old is reported with its version", async (t) => {
   assert.deepEqual([found, unsupported], [null, ["14.19"]]);
 });
 
-test("etcd is usable from 3.4 on, and in a cluster of its own or the previous minor version", (t) => {
+test("etcd must be 3.4 or later, and of the cluster's minor version or the next one", (t) => {
   const { PATH } = process.env;
   t.after(() => Object.assign(process.env, { PATH }));
   const isUsable = (version: string, cluster?: string) => {

@@ -113,7 +113,7 @@ test("the help has every command once, and fits a terminal of 80 by 24", async (
   assertTranscript(new URL("transcripts/help.txt", import.meta.url), stdout);
 });
 
-test("a command runs the same under its noun, and a noun alone lists its commands", async () => {
+test("a grouped command such as `config schema` runs like its ungrouped spelling, and a group name alone lists its commands", async () => {
   assert.deepEqual(withoutNoun(["auth", "users", "add", "ana"]), ["people", "add", "ana"]);
   assert.deepEqual(withoutNoun(["help", "conflicts"]), ["help", "lost"]);
   assert.deepEqual(withoutNoun(["list"]), ["list"]);

@@ -83,7 +83,7 @@ test("every option of every command that takes free text keeps both values or re
   assert.ok(checked > 100);
 });
 
-test("the real command line refuses before it reads anything", async () => {
+test("the CLI process exits with a usage error when `restore` gets --schema twice", async () => {
   const { code, stderr } = await holdfast(["restore", "--schema=a", "--schema=b"], { timeoutMs: 60_000 });
   assert.equal(code, exit.usage);
   assert.match(stderr, /--schema/);

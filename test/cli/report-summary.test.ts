@@ -27,7 +27,7 @@ const twoWriters = reportWith({
   ],
 });
 
-test("the verdict tells late responses from two writers, and names each broken promise once", () => {
+test("the verdict distinguishes late responses from two writers, and names each violated guarantee once", () => {
   assert.deepEqual([lateResponses, twoWriters].map(brokeSafety), [false, true]);
   const texts = [lateResponses, twoWriters].map((report) => summarizeReport(report, (_ink, text) => text));
   assertTranscript(new URL("transcripts/demo-verdict.txt", import.meta.url), texts.join(""));

@@ -23,40 +23,70 @@ const [oldSigns, nextSigns] = [
 ];
 
 const cases: readonly (readonly [string, Partial<Signing>, string, RegExp])[] = [
-  ["one key", { keys: [{ ...old, signs: true }], parents: ds(old.ds) }, "ok", /cache it for 24 h/],
+  [
+    "one key with its DS record",
+    { keys: [{ ...old, signs: true }], parents: ds(old.ds) },
+    "ok",
+    /cache it for 24 h/,
+  ],
   [
     "a new key without DS",
     { keys: oldSigns, parents: ds(old.ds) },
     "warning",
     /add .* DS 2 15 2 bb .*24 h later/,
   ],
-  ["both have one", { keys: oldSigns, parents: ds(old.ds, next.ds) }, "ok", /key 2 has one too/],
-  ["the new key signs", { keys: nextSigns, parents: ds(old.ds, next.ds) }, "ok", /for key 2, which signs/],
   [
-    "the old key is gone, its DS is not",
+    "two keys that both have a DS record",
+    { keys: oldSigns, parents: ds(old.ds, next.ds) },
+    "ok",
+    /key 2 has one too/,
+  ],
+  [
+    "a new signing key with its DS record",
+    { keys: nextSigns, parents: ds(old.ds, next.ds) },
+    "ok",
+    /for key 2, which signs/,
+  ],
+  [
+    "a leftover DS record of a removed key",
     { keys: [{ ...next, signs: true }], parents: ds(old.ds, next.ds) },
     "warning",
     /remove from the parent zone: .* DS 1 15 2 aa/,
   ],
-  ["the new key signs too early", { keys: nextSigns, parents: ds(old.ds) }, "problem", /put key 1 first/],
   [
-    "DS of a lost key",
+    "a new key that signs before it has a DS record",
+    { keys: nextSigns, parents: ds(old.ds) },
+    "problem",
+    /put key 1 first/,
+  ],
+  [
+    "a DS record only for a lost key",
     { keys: [{ ...next, signs: true }], parents: ds(old.ds) },
     "problem",
     /add .* DS 2 15 2 bb/,
   ],
-  ["no DS", { keys: [{ ...old, signs: true }] }, "warning", /no DS record exists/],
-  ["no signatures any more", { isWanted: false, parents: ds(old.ds) }, "problem", /remove the DS record/],
-  ["no signatures yet", { parents: ds(old.ds) }, "problem", /restart the edges/],
+  [
+    "a signed zone without a DS record",
+    { keys: [{ ...old, signs: true }] },
+    "warning",
+    /no DS record exists/,
+  ],
+  [
+    "a DS record after DNSSEC was turned off",
+    { isWanted: false, parents: ds(old.ds) },
+    "problem",
+    /remove the DS record/,
+  ],
+  ["a DS record before the zone is signed", { parents: ds(old.ds) }, "problem", /restart the edges/],
 ];
 
 for (const [what, signing, fit, text] of cases)
-  test(`doctor dns on signatures: ${what}`, () => {
+  test(`doctor dns reports the DNSSEC level '${fit}' for ${what}`, () => {
     const line = signingLine({ domain, isWanted: true, keys: [], parents: [], ...signing });
     assert.equal(line && doctorJson(line).fit, fit);
     assert.match(`${line?.text}\n${line?.advice}`, text);
   });
 
-test("a zone without signatures, and without a DS record, needs no line", () => {
+test("doctor dns reports nothing about DNSSEC for an unsigned zone without a DS record", () => {
   assert.equal(signingLine({ domain, isWanted: false, keys: [], parents: [] }), null);
 });

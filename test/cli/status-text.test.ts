@@ -23,7 +23,7 @@ const situations: readonly (readonly [title: string, level: string, view: Status
 
 const textOf = (view: StatusView) => statusText({ ...view, servedBy: "" }, paintFor({}));
 
-test("the first word is the level of the situation, also from an agent that sends no account", () => {
+test("the status begins with its severity, even if an older agent sends no summary", () => {
   for (const [title, level, view] of situations) {
     const { account: _, ...older } = view;
     for (const sent of [older, { ...view, account: about(view) }])
@@ -31,7 +31,7 @@ test("the first word is the level of the situation, also from an agent that send
   }
 });
 
-test("the wording is that of the transcript", () => {
+test("the status text matches the stored transcript", () => {
   const texts = situations.map(
     ([title, , view]) => `# ${title}\n${textOf({ ...view, account: about(view) })}\n`,
   );

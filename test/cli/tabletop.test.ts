@@ -55,13 +55,13 @@ test("players may type the commands as they would in a shell", async () => {
   assert.equal(events.filter(({ who }) => who === "operator").length, 2);
 });
 
-test("a primary that only restarts needs no checks of a new primary", async () => {
+test("the debrief asks for no post-failover checks if the primary only restarts", async () => {
   const topology = topologyOf(threeRegions.replace("mode: auto", "mode: approve"));
   const { missing } = await played(topology, "crash", () => []);
   assert.deepEqual(missing, ["notification"]);
 });
 
-test("the writes that an asynchronous standby lacked are counted, and no plan reviews them", async () => {
+test("writes that an asynchronous standby lacked are counted as lost, and the debrief notes that no plan reviews them", async () => {
   const text = exampleText("two-regions-and-witness.yaml")
     .replace(/ {4}synchronous:\n.*\n.*\n/, "    asynchronous: { rpo: 5s, strict: false }\n")
     .replace("rpo: 0s", "rpo: 5s");
@@ -79,7 +79,7 @@ const twoRegions = topologyOf(
 );
 
 for (const outage of ["region", "partition"])
-  test(`${outage}: of two regions, the one without a vote pages, and serves only after a recovery of the control store`, async () => {
+  test(`${outage}: with two regions, the non-voting one pages, and serves only after the control store is recovered`, async () => {
     const result = await played(twoRegions, outage, function* (exercise) {
       assert.deepEqual([0 < exercise.pager.pages.length, exercise.canOrder()], [true, false]);
       yield "force";
@@ -90,7 +90,7 @@ for (const outage of ["region", "partition"])
     assert.ok(result.isServed && result.missing.includes("recover"), result.text);
   });
 
-test("players who end before the second fault do not avoid it", async () => {
+test("stopping the exercise before its second fault does not avoid that fault", async () => {
   const { isServed, drill } = await played(topologyOf(threeRegions), "two-regions", () => ["end"]);
   assert.deepEqual([isServed, drill.outcome], [false, "missed"]);
 });
@@ -108,7 +108,7 @@ test("a recovery is refused while the control store has a quorum", async () => {
   assert.ok(!exercise.isStoreRecovered && exercise.isServed() && !missing.includes("recover"));
 });
 
-test("the team's own plan starts after a failover, and the steps after a refused one are missing", async () => {
+test("a user-defined plan starts after a failover, and a declined step and those after it are reported as missing", async () => {
   const steps = `[
     { name: move, do: { leave: {} } },
     { name: scale, do: { command: { run: scale-out } } },

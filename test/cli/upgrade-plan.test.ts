@@ -96,7 +96,7 @@ test("versions are compared by their numbers", () => {
   assert.equal(newest(["1.0.0", "0.99.0"]), "1.0.0");
 });
 
-test("a region in maintenance comes first, since no other can be spared meanwhile", () => {
+test("a region in maintenance is upgraded first, because no other may go down meanwhile", () => {
   const order = { number: 1, percent: 100, forMs: 0, by: "lead", why: "", at: 0, service: null, staying: [] };
   const drains = [{ ...order, maintenance: { led: [] } }];
   const regions = names.map((name) => region(name, name === "north" ? { drains } : {}));

@@ -29,7 +29,7 @@ for (const [regions, reported] of [
     "an upgrade is not finished: 2 in west (agent, fencer pg), east; 1 in west (edge a)",
   ],
 ] as const)
-  test(`${reported || "nothing"} is said of ${JSON.stringify(regions.map(({ agent }) => agent))}`, () => {
+  test(`agent versions ${JSON.stringify(regions.map(({ agent }) => agent))} are reported as: ${reported || "nothing"}`, () => {
     assert.equal(describePartialUpgrade(regions), reported);
   });
 

@@ -37,14 +37,14 @@ function viewOf(
 const stepsIn = (view: StatusView, isUrgent = false) =>
   ["a", "b"].map((host) => nextHandoverStep(view, host, isUrgent).kind);
 
-test("a host takes its turn, gives up its primary or its place in the quorum, and only then stops", () => {
+test("a stopping host enters maintenance, and then switches its primary over or waits until it is no synchronous standby", () => {
   assert.deepEqual(stepsIn(viewOf()), ["begin", "begin"]);
   assert.deepEqual(stepsIn(viewOf({ a: restartMarker })), ["switchover", "wait"]);
   assert.deepEqual(stepsIn(viewOf({ b: restartMarker })), ["wait", "wait"]);
   assert.deepEqual(stepsIn(viewOf({ b: restartMarker }, ["c"])), ["wait", "stop"]);
 });
 
-test("two hosts that began at once both withdraw, but neither ends an operator's maintenance", () => {
+test("two hosts that entered maintenance at once both leave it again, but an operator's maintenance is never cancelled", () => {
   assert.deepEqual(stepsIn(viewOf({ a: restartMarker, b: restartMarker })), ["withdraw", "withdraw"]);
   assert.deepEqual(stepsIn(viewOf({ a: restartMarker, b: "new disks" })), ["wait", "wait"]);
 });

@@ -23,7 +23,7 @@ function newPod(hasAgent: boolean) {
   return { volume, mount };
 }
 
-test("an operator's secrets follow the mount, and what agents have rotated or deleted stays so", () => {
+test("secrets that an operator manages follow the mount, and secrets that agents have rotated or deleted are not restored from it", () => {
   const { volume, mount } = newPod(true);
   mount({ token: "1", "postgres.json": "1", "roles.json": "1", s3: "1", "etcd-ca.key": "1" });
   writeSecretsBundle(volume, { "postgres.json": "rotated" });
@@ -39,7 +39,7 @@ test("an operator's secrets follow the mount, and what agents have rotated or de
   );
 });
 
-test("a volume of 0.4.0 takes the mounted secrets, but keeps edited files and archive keys until the mount changes", () => {
+test("a volume from version 0.4.0 adopts the mounted secrets, but keeps edited files and archive keys until the mount changes", () => {
   const { volume, mount } = newPod(true);
   const kept = { token: "1", edited: "by hand", key: "AGE-SECRET-KEY-1A" };
   writeSecretsBundle(volume, { ...kept, s3: "old" });
@@ -49,13 +49,13 @@ test("a volume of 0.4.0 takes the mounted secrets, but keeps edited files and ar
   assert.deepEqual(mount(mounted("2")), mounted("2"));
 });
 
-test("a pod without an agent takes the mounted token, and gives up the CA's key", () => {
+test("a pod without an agent adopts the mounted token, and deletes the CA's key", () => {
   const { mount } = newPod(false);
   mount({ token: "1", "trust__authority.key": "1" });
   assert.deepEqual(mount({ token: "2", "renewal.key": "2" }), { token: "2" });
 });
 
-test("a topology is applied when the mount changes, unless the cluster has been through it", () => {
+test("a changed mounted topology is applied, unless the cluster has already run it and moved on", () => {
   // Each observation is the mounted and the running topology.
   for (const [observations, isApplied] of [
     ["aa ba", true],

@@ -49,7 +49,7 @@ async function resumeWith(fault: Fault) {
   return { primary, failbacks };
 }
 
-describe("a restarted container's failback", { concurrency: true }, () => {
+describe("a restarted container that hosted the primary", { concurrency: true }, () => {
   for (const [name, fault, primary, failbacks] of [
     ["fails back if the maintenance ended without a response", "end-response-lost", "a", 1],
     ["retries a refused failback", "refused", "a", 2],

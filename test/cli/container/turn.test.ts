@@ -1,4 +1,4 @@
-/** A pod whose region cannot be drained still takes its turn. The agent's rules and status are the real ones. */
+/** Regions are upgraded one at a time, including one that cannot be drained. The agent's rules and status are the real ones. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { viewRegion } from "../../../src/agent/status/region-view.ts";
@@ -62,7 +62,7 @@ describe("the upgrade of a region that cannot be drained", { concurrency: true }
     ["lists no hosts", plain],
     ["lists one host", withListedHosts],
   ] as const)
-    test(`makes the others wait until it is back, if it ${name}`, async () => {
+    test(`makes other regions wait until it has finished, if the region ${name}`, async () => {
       const { status, west } = cluster(topology);
       assert.equal(await takeTurn(west, 60_000, signal), null);
       assert.deepEqual(scopesInMaintenance(status()), ["west:west"]);
@@ -71,7 +71,7 @@ describe("the upgrade of a region that cannot be drained", { concurrency: true }
       assert.deepEqual(scopesInMaintenance(status()), []);
     });
 
-  test("proceeds with agents that are too old to reserve its turn", async () => {
+  test("proceeds if the agents are too old to record its maintenance", async () => {
     assert.equal(await takeTurn(cluster(plain, false).west, 60_000, signal), null);
   });
 });

@@ -1,4 +1,4 @@
-/** The ledger's verdict can fail. */
+/** The check of acknowledged commits against stored rows detects violations. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type Commit, judgeCommits } from "./ledger.ts";
@@ -11,7 +11,7 @@ const commit = (id: string, timeline: number, sentAt: number, acknowledgedAt: nu
   acknowledgedAt,
 });
 
-test("a lost write and a second writer are found, and a late response is neither", () => {
+test("a lost write and a second writer are detected, and a late response counts as neither", () => {
   const commits = [
     commit("a", 1, 0, 1),
     commit("b", 2, 90, 101),

@@ -27,7 +27,7 @@ async function upgrade(from: string, to: string, refusal: string | null, isAlive
   return [kind, ...pods];
 }
 
-test("a pod that is ready, or whose agent is alive, is replaced only in its turn", async () => {
+test("a pod that is ready, or whose agent is alive, is not replaced while the cluster still needs it", async () => {
   assert.deepEqual(await upgrade("ready", "ready-2", null), ["replaced", "ready", "ready-2"]);
   assert.deepEqual(await upgrade("ready", "ready-2", "needed", false), ["refused", "ready"]);
   assert.deepEqual(await upgrade("crashing", "ready", "needed", true), ["refused", "crashing"]);
@@ -35,7 +35,7 @@ test("a pod that is ready, or whose agent is alive, is replaced only in its turn
   assert.deepEqual(await upgrade("pending", "ready", "needed"), ["replaced", "pending", "ready"]);
 });
 
-test("the previous pod returns only if the new one has never run", async () => {
+test("an upgrade is rolled back only if the new pod has never run", async () => {
   assert.deepEqual(await upgrade("ready", "pending", null), ["reverted", "ready", "pending", "ready"]);
   assert.deepEqual(await upgrade("ready", "crashing", null), ["failed", "ready", "crashing"]);
 });

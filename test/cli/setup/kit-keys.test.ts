@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { publicOnlyKeyFiles } from "../../../src/cli/setup/kit.ts";
 import type { DataStore } from "../../../src/core/model/topology.ts";
 
-test("a key file without a secret key is named, because the kit cannot restore with it", (t) => {
+test("a key file without a secret key is reported, because the recovery kit cannot restore with it", (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-kit-keys-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
   const [secretFile, publicFile] = [join(folder, "secret"), join(folder, "public")];
