@@ -145,7 +145,7 @@ const bad: readonly {
       judge(requests, { ...stored, orders: stored.orders.filter(({ id }) => id !== "id-4") }),
   },
   {
-    name: "an order that is there under another id than its client was told",
+    name: "an order stored under a different ID than its client received",
     kind: "lost",
     spoil: (requests, stored) =>
       judge(requests, {
@@ -154,7 +154,7 @@ const bad: readonly {
       }),
   },
   {
-    name: "a repetition that made a second row",
+    name: "a retry that created a second row",
     kind: "doubled",
     spoil: (requests, stored) =>
       judge(requests, {
@@ -163,7 +163,7 @@ const bad: readonly {
       }),
   },
   {
-    name: "an order without a key that somebody repeated",
+    name: "a duplicated order without an idempotency key",
     kind: "doubled",
     spoil: (requests, stored) =>
       judge(requests, {
@@ -235,7 +235,7 @@ const bad: readonly {
     spoil: (requests) => judge([...requests, order({ number: 50, sentAt: 1_410, doneAt: 1_410, by: "a@1" })]),
   },
   {
-    name: "a single acknowledgement inside another's term",
+    name: "a single acknowledgement while another member is primary",
     kind: "overlap",
     spoil: (requests) => judge([...requests, order({ number: 50, sentAt: 500, doneAt: 505, by: "c@2" })]),
   },
@@ -280,7 +280,7 @@ test("each figure has the expected value for a known history", () => {
   assert.equal(judge(good, { ...stored, orders: thrice as OrderRow[] }).orders.doubled, 2);
 });
 
-test("a late response is no overlap only if its row proves a commit before the promotion", () => {
+test("a late response from the old primary counts as a second writer unless its row proves a commit before the promotion", () => {
   const late = [...good, order({ number: 50, sentAt: 905, doneAt: 1_700, by: "a@1" })];
   const sentAfter = [...good, order({ number: 50, sentAt: 1_650, doneAt: 1_700, by: "a@1" })];
   const withoutSuccessor = storedFor(late.filter(({ receipt }) => receipt?.member === "a"));
@@ -337,7 +337,7 @@ test("rows from other runs are ignored", () => {
   assert.deepEqual(found.violations, []);
 });
 
-test("the write gap is the largest that touches the window, from the last acknowledgement before", () => {
+test("the write gap is the longest interval between acknowledgements that overlaps the fault's window", () => {
   const at = (doneAts: readonly number[], window = failover) =>
     judgeRun(
       historyOf(doneAts.map((doneAt, number) => order({ number, sentAt: doneAt - 1, doneAt, by: "a@1" }))),

@@ -28,7 +28,7 @@ test("a request is parsed from the user's notation, and a mistake shows the expe
   assert.match(mistake, /^"todos" is not a valid request: use a form such as GET \/todos/);
 });
 
-test("variants that mark the most strings come first, and meaningful values are kept", () => {
+test("request variants with the most {unique} placeholders come first, and dates, numbers and IDs are unchanged", () => {
   const json = parseRequest(
     'POST /u {"name":"tea","mail":"a@b.c","at":"2030-01-01","n":1}',
   ) as RequestTemplate;

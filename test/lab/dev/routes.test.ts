@@ -65,7 +65,7 @@ test("several named requests to one path are kept, and a write rejected with sta
   assert.deepEqual(refused, ['POST /rpc: 200 "Method not found"']);
 });
 
-test("a named form gets the token of its page, and a login by cookie stays beside the service's cookies", async (t) => {
+test("a form request given by the user gets its page's hidden token, and sends the user's cookie along with the service's", async (t) => {
   const page = '<form method="post" action="/new#top"><input type="hidden" name="token" value="t"></form>';
   const server = serving((request, body, response) => {
     if (request.method === "GET") return response.writeHead(200, { "set-cookie": "token=t" }).end(page);

@@ -31,7 +31,7 @@ function kindsOf(statements: readonly string[], protocol = simple, chunkBytes = 
   return transactions.kinds;
 }
 
-test("each kind of transaction gets its outlook, in both protocols", () => {
+test("the effect of a failover is predicted for each kind of transaction, in the simple and the extended protocol", () => {
   const cases: readonly (readonly [Outlook, ...string[]])[] = [
     ["continues", "select * from notes"],
     ["continues", "insert into notes values (now()) returning id"],
@@ -53,7 +53,7 @@ test("each kind of transaction gets its outlook, in both protocols", () => {
       );
 });
 
-test("transactions that differ in their values are one kind, also after a very long message", () => {
+test("transactions that differ only in their literals are grouped together, even after a very long message", () => {
   const long = `select '${"x".repeat(400_000)}'`;
   const kinds = kindsOf(
     [long, "insert into t2 values (1, 'a')", "insert into t2 values (2.5, 'b')"],
@@ -68,7 +68,7 @@ test("transactions that differ in their values are one kind, also after a very l
   });
 });
 
-test("only a write that repeats in several idle regions is named as a job", () => {
+test("only a write that repeats in several idle regions is reported as a background job", () => {
   const [job, poll] = ["insert into invoices values (now())", "select * from queue"];
   const snapshot = (west: readonly string[], east: readonly string[]) =>
     new Map([
@@ -84,7 +84,7 @@ test("only a write that repeats in several idle regions is named as a job", () =
   assert.deepEqual(named(snapshot([job, job, poll], [job, poll])), [["note", false]]);
 });
 
-test("migrations before a drill are left out, and nothing is called good without session continuity", () => {
+test("migrations before a drill are ignored, and transactions are rated good only with session continuity", () => {
   const before = new Map([["west", kindsOf(["create table notes ()"])]]);
   const after = new Map([["west", kindsOf(["create table notes ()", "select * from notes"])]]);
   assert.deepEqual(

@@ -84,7 +84,7 @@ test("a request with its route's usual latency does not count as held", () => {
   assert.ok(judge(slow).findings.some(({ text }) => text.endsWith("no request had to wait")));
 });
 
-test("a verdict without a write says so", () => {
+test("if no write was sent, the verdict says that it covers only reads", () => {
   const [first] = judge(story([visit("GET /todos", 1100)])).findings;
   assert.match(first?.text ?? "", /^no write was sent, so this result covers reads only/);
 });
@@ -134,7 +134,7 @@ test("a status that a route has always had is no failure", () => {
   assert.deepEqual(hurts(story(visits)), []);
 });
 
-test("a write whose outcome is unknown is a note, and says whether it was done", () => {
+test("a write with an unknown outcome only adds a note, which says whether it was committed", () => {
   const unknown = { status: 502, code: "HOLDFAST_OUTCOME_UNKNOWN" };
   const visits = [
     visit("POST /todos", 1000, { ...unknown, word: "w1" }),
@@ -148,7 +148,7 @@ test("a write whose outcome is unknown is a note, and says whether it was done",
   );
 });
 
-test("a write that gets a 503 by the contract is a note, and a read is not", () => {
+test("a 503 only adds a note for a write, but counts as a failure for a read", () => {
   const busy = [
     visit("POST /todos", 1100, { status: 503, word: "w1" }),
     visit("GET /todos", 1100, { status: 503 }),
@@ -197,7 +197,7 @@ test("over a slow link, a route with many sequential queries is reported with th
   );
 });
 
-test("an external request counts too, compared with its usual status", () => {
+test("an external request counts as failed only if its status differs from that before the fault", () => {
   const guest = visit("GET /cart", 1100, { status: 500 });
   assert.deepEqual(
     hurts(story([guest])).map(([name]) => name),

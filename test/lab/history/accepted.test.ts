@@ -7,7 +7,7 @@ import { historyOf } from "./story.ts";
 
 const good: readonly { readonly name: string; readonly story: string; readonly bank?: BankRules }[] = [
   {
-    name: "one client, one thing after the other",
+    name: "sequential operations of one client",
     story: `
       a 0-10 read r : null
       a 20-30 write r 1 : ok
@@ -16,7 +16,7 @@ const good: readonly { readonly name: string; readonly story: string; readonly b
       a 80-90 read r : 2`,
   },
   {
-    name: "a session that moves to another member, and sees there what it was told",
+    name: "a session that moves to another member, and reads its acknowledged writes there",
     story: `
       a 0-10 append l 1 : ok west@1
       a 20-30 append l 2 : ok north@2
@@ -64,7 +64,7 @@ const good: readonly { readonly name: string; readonly story: string; readonly b
       c 40-50 read r : 2`,
   },
   {
-    name: "a swap refused because of a write that nobody saw and nobody answered",
+    name: "a swap refused because of a write of unknown outcome that no read returned",
     story: `
       a 0-10 write r 1 : ok
       b 20-30 write r 2 : ?
@@ -96,7 +96,7 @@ const good: readonly { readonly name: string; readonly story: string; readonly b
       b 20-30 balances k : -30,230`,
   },
   {
-    name: "a write of what is there already, that was needed later (the search once took it too soon)",
+    name: "two concurrent writes of one value, of which one must be ordered after a swap",
     story: `
       a 0-10 write r 1 : ok
       b 0-10 write r 1 : ok
@@ -120,14 +120,14 @@ const good: readonly { readonly name: string; readonly story: string; readonly b
       c 110-120 read r : 1`,
   },
   {
-    name: "answers and sendings at the same instant are concurrent",
+    name: "a read sent at the instant of a write's response, which counts as concurrent",
     story: `
       a 0-10 write r 1 : ok
       b 10-20 read r : null
       b 30-40 read r : 1`,
   },
   {
-    name: "write skew: each of two read what the other wrote, before it was written (snapshot isolation permits it)",
+    name: "write skew: two clients each read a key before the other writes it (snapshot isolation permits it)",
     story: `
       a 0-10 read x : null
       b 0-10 read y : null
@@ -137,7 +137,7 @@ const good: readonly { readonly name: string; readonly story: string; readonly b
       b 40-50 read y : 1`,
   },
   {
-    name: "write skew in a bank: a rule over two accounts, each kept by whoever looked, broken by both, and the sum kept",
+    name: "write skew in a bank: two transfers together overdraw a pair of accounts, and the total is unchanged",
     bank: { opening: [60, 60, 0], mayOverdraw: true },
     story: `
       a 0-10 balances k : 60,60,0
@@ -147,7 +147,7 @@ const good: readonly { readonly name: string; readonly story: string; readonly b
       a 50-60 balances k : -40,-40,200`,
   },
   {
-    name: "a failover: one term after the other, unknown outcomes between, a read of the old term that was answered late",
+    name: "a failover with an unknown outcome between the epochs, and a late response to a read of the old epoch",
     story: `
       a 0-10 append l 1 : ok west@1
       b 5-15 append l 2 : ok west@1

@@ -26,7 +26,7 @@ const bad: readonly Bad[] = [
     witness: [0, 2, 2],
   },
   {
-    name: "a session that moves to another member, which lacks what it was told",
+    name: "a session that moves to another member, which lacks its acknowledged write",
     kind: "stale-read",
     story: `
       a 0-10 write r 1 : ok west@1
@@ -44,7 +44,7 @@ const bad: readonly Bad[] = [
     witness: [1, 3, 3],
   },
   {
-    name: "an append that was lost, told only by a later one that does not follow it",
+    name: "a lost append, evident only because a later append is read without it",
     kind: "lost-write",
     story: `
       a 0-10 append l 1 : ok
@@ -113,7 +113,7 @@ const bad: readonly Bad[] = [
     witness: [3, 4],
   },
   {
-    name: "two sides of a cut, each with its own append",
+    name: "two sides of a network partition, each with its own append",
     kind: "split-order",
     story: `
       a 0-10 append l 1 : ok
@@ -132,7 +132,7 @@ const bad: readonly Bad[] = [
     witness: [0, 1, 2],
   },
   {
-    name: "a list that was read longer before it was read shorter",
+    name: "a list that shrinks between two reads",
     kind: "not-linearizable",
     story: `
       a 0-100 append l 1 : ok
@@ -325,7 +325,7 @@ const bad: readonly Bad[] = [
       b 20-30 balances k : 40,160`,
   },
   {
-    name: "a transfer that was refused though it was covered",
+    name: "a transfer that was refused despite a sufficient balance",
     kind: "not-linearizable",
     story: `
       a 0-10 transfer k 0 1 30 : no

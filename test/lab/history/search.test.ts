@@ -86,7 +86,7 @@ for (const [name, { ask, check }] of Object.entries(objects))
     );
   });
 
-test("a register whose values are unique is rejected when one read is made stale beyond explanation", () => {
+test("a register history with unique values is rejected when one read is changed to an already overwritten value", () => {
   let mutated = 0;
   fc.assert(
     fc.property(wishesOf(registerAsk, 40), fc.nat(), (wishes, choice) => {
@@ -256,7 +256,7 @@ test("the bank search agrees with exhaustive enumeration", () => {
   agrees(model, (some) => searchBank(some, rules, stepsMax).kind, bankAsk, fc.nat(3));
 });
 
-test("a reported witness is invalid by itself, and minimal", () => {
+test("a reported counterexample is invalid by itself, and minimal", () => {
   let shrunk = 0;
   fc.assert(
     fc.property(

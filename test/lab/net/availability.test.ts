@@ -1,4 +1,4 @@
-/** Which rounds of random faults must keep the limits of availability. */
+/** Which rounds of random faults must meet the availability limits, and which are exempt. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { exemptionChecks, withAvailability } from "../../../src/lab/scenarios/availability.ts";
@@ -52,17 +52,17 @@ interface Outcome {
   readonly count?: number;
 }
 
-test("with faults in one region, a long write gap or one failed request of another region fails the round", () => {
+test("with faults in only one region, a round fails on a long write gap, or on one failed request from another region", () => {
   assert.deepEqual(judged([lost("west")], { writeGapMs: 12_000, near: "west-b" }), []);
   assert.deepEqual(judged([lost("west"), lost("west-b")], { writeGapMs: 12_001, near: "east" }), both);
 });
 
-test("faults in two regions, or one during an outage of etcd, leave no healthy majority", () => {
+test("a round with faults in two regions, or with one during an etcd outage, is exempt because no majority is healthy", () => {
   assert.deepEqual(judged([lost("west"), lost("east")]), ["no-majority"]);
   assert.deepEqual(judged([lost("west"), storeKill]), ["no-majority"]);
 });
 
-test("a lost remote standby, blocked replication or an outage of etcd is exempt from no limit in any layout", () => {
+test("the availability limits apply in every layout to a lost remote standby, blocked replication and an etcd outage", () => {
   const faults: ScenarioFault[] = [lost("east"), replicationCut, storeKill];
   for (const replication of ["synchronous", "asynchronous", "zones"] as const)
     assert.deepEqual(
@@ -71,7 +71,7 @@ test("a lost remote standby, blocked replication or an outage of etcd is exempt 
     );
 });
 
-test("a primary that is lost after its standbys lagged may hold writes, but not reads", () => {
+test("if the primary is lost while asynchronous standbys lag, failed writes are tolerated, but failed reads are not", () => {
   const faults = [replicationCut, lost("west")];
   for (const replication of ["asynchronous", "zones"] as const) {
     assert.deepEqual(judged(faults, { replication, kind: "order", count: 1000 }), ["may-hold-writes"]);

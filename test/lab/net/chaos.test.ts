@@ -66,7 +66,7 @@ test("the second of two network faults finishes no earlier than the first, becau
   }
 });
 
-test("an installed lab also loses whole regions and its witness, and no fault aims at a process that its host may lack", () => {
+test("with --installed, faults also kill whole regions and the witness, and never target a process that a host may lack", () => {
   const chance = seededRandom(1, "faults");
   const faults = Array.from(
     { length: 3000 },

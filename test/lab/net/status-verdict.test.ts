@@ -1,4 +1,4 @@
-/** The lab's check of the status against its clients. */
+/** The lab compares what the agents' status reports with what its clients observed. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Objective } from "../../../src/lab/report/report.ts";
@@ -37,7 +37,7 @@ function missed(change: Partial<StatusEvidence>): readonly string[] {
   return checks.flatMap(({ id, met }) => (met ? [] : id));
 }
 
-test("a reassuring status is wrong while requests fail at an edge that the agent reaches", () => {
+test("a healthy status fails the check while requests fail at an edge that the agent can reach", () => {
   const sample = { agent: "east", at: 30_000, reaches: ["west"], reassurance: "OK" };
   assert.deepEqual(missed({ samples: [sample] }), ["status-true"]);
   for (const change of [{ at: 22_000 }, { at: 51_000 }, { reaches: [] }, { reassurance: null }])
@@ -51,7 +51,7 @@ test("an incident's count of failed requests must be within 5 % of the clients'"
   assert.deepEqual([189, 190, 210, 211].map(isAccepted), [false, true, true, false]);
 });
 
-test("abandoned tries must be counted during a stall, and tries that never connected must not", () => {
+test("abandoned attempts must be counted as failures during a stall, and attempts that never connected must not", () => {
   const bounds = (sentAt: number | null, doneAt: number) => {
     const history = { requests, failedTries: [{ edge: "west", isRead: true, sentAt, doneAt }] };
     const clients = { groups: [{ inside: null, history }], edges: new Map([["west", "west"]]) };

@@ -228,7 +228,7 @@ test("asynchronous loss is judged by its age, measured from the old primary's la
   );
 });
 
-test("a response that the network held until after the failover does not age the lost orders", () => {
+test("a response that the network delayed until after the failover does not increase the measured age of lost orders", () => {
   const late = (sentAt: number) => order(99, { sentAt, doneAt: 20_000, member: "pg-west", epoch: 1 });
   const age = ({ stored, scenario, ...all }: Evidence) => {
     const lostId = requests.find(({ doneAt }) => doneAt === 10_500)?.receipt?.id;
@@ -278,12 +278,12 @@ for (const [what, changed, missed] of [
     "old-primary",
   ],
   [
-    "an acknowledgement to its own region after the next primary's first, of an order that the next lacks",
+    "an acknowledgement by the old primary after the new one's first, of an order that the new one lacks",
     () => evidence(requests, [inDoubt], { stored: evidence(requests).stored }),
     "overlap",
   ],
   [
-    "a request that was sent to the old primary when the next had acknowledged, and was acknowledged",
+    "an acknowledgement by the old primary of a request sent after the new one's first acknowledgement",
     () =>
       evidence([...requests, order(900, { sentAt: 12_700, doneAt: 12_800, member: "pg-west", epoch: 1 })]),
     "overlap",
@@ -299,13 +299,13 @@ for (const [what, changed, missed] of [
     "no-promotion",
   ],
   [
-    "two changes where one was allowed",
+    "two changes of primary where one was allowed",
     () => evidence(requests, [], { epoch: { before: 1, after: 3 } }),
     "leader-changes",
   ],
   ["standbys that never stream again", () => evidence(requests, [], { wholeAt: null }), "whole"],
   [
-    "a repeatable request that failed outside",
+    "a failed idempotent request of an external client",
     () =>
       evidence([
         ...requests,
@@ -319,7 +319,7 @@ for (const [what, changed, missed] of [
     "safe-failed",
   ],
   [
-    "a status that is silent about it",
+    "a status that lacks the text of statusSays",
     () =>
       evidence(requests, [], {
         scenario: scenarioWith(`${required}, statusSays: blind`),
@@ -353,12 +353,12 @@ for (const [what, changed, missed] of [
     "requests",
   ],
   [
-    "a failback that nobody answered",
+    "a failback without a response",
     () => evidence(requests, [], failback("succeeded", { status: "unanswered", detail: "behind" })),
     "requests",
   ],
 ] as const)
-  test(`${what} is not accepted`, () => {
+  test(`a run fails on ${what}`, () => {
     assert.ok(missedIn(judge(changed())).includes(missed), missedIn(judge(changed())).join());
   });
 

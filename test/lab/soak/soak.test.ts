@@ -23,7 +23,7 @@ const cases: readonly [string, Series["resource"], number, (minute: number) => n
 ];
 
 for (const [title, resource, minutes, valueAt, growth] of cases)
-  test(`${title} is ${growth}`, () => {
+  test(`resource growth is classified as ${growth} for ${title}`, () => {
     const samples = Array.from({ length: minutes + 1 }, (_, n) => ({ atMs: n * 60_000, value: valueAt(n) }));
     assert.equal(judgeGrowth({ resource, of: "west", samples }), growth);
   });
