@@ -6,12 +6,12 @@ import * as sdk from "../../src/sdk/sdk.ts";
 
 const guide = readFileSync(new URL("../../docs/guide/sdk.md", import.meta.url), "utf8");
 
-test("the guide's table is the one that the migration makes", () => {
+test("the SQL in the guide equals the SDK's idempotency migration", () => {
   const [, sql] = /```sql\n([\s\S]*?)```/.exec(guide) ?? [];
   assert.equal(sql, sdk.idempotencyMigration());
 });
 
-test("the guide names everything that the SDK exports but its listeners", () => {
+test("the guide mentions every export of the SDK except onRequestContext", () => {
   const untold = Object.keys(sdk).filter((name) => !guide.includes(name));
   assert.deepEqual(untold, ["onRequestContext"]);
 });

@@ -35,7 +35,7 @@ function edgeSays(reported: { level: number; epoch?: number; generation?: number
   );
 }
 
-test("FLAG-1: each request sees the flags of its own level, also side by side", async () => {
+test("FLAG-1: concurrent requests each see the flags of their own degradation level", async () => {
   const { client } = await openClient();
   const rows: readonly [number, boolean, string, number, number][] = [
     [0, true, "full", 50, 10],
@@ -101,7 +101,7 @@ test("FLAG-3: an edge with an older table does not restore an older level", asyn
   assert.equal(changes.length, 3);
 });
 
-test("FLAG-4: features that the topology names are on or off as the edge says, the others as the service lists them", async () => {
+test("FLAG-4: boolean flags from the edge override the service's own, and other flags keep the service's values", async () => {
   const { client, changes } = await openClient();
   const reported = {
     ...edgeSays({ level: 1 }),
@@ -123,7 +123,7 @@ test("FLAG-4: features that the topology names are on or off as the edge says, t
   assert.deepEqual(changes[1], ["recommendations", "search", "lite"]);
 });
 
-test("without levels of its own a service has the features of the topology", async () => {
+test("a service that defines no levels gets the flags that the edge sends from the topology", async () => {
   const domain = randomUUID();
   await OpenFeature.setProviderAndWait(domain, levelFlags());
   const client = OpenFeature.getClient(domain);

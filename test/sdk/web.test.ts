@@ -28,7 +28,7 @@ function throwing(thrown: () => unknown) {
   return { handler, runs };
 }
 
-test("a thrown redirect is the response of the work: it is kept, and a retry gets it without running the work", async () => {
+test("a thrown redirect is stored as the response, and a retry receives it without running the handler again", async () => {
   const response = () => new Response(null, { status: 303, headers: { location } });
   for (const [status, thrown] of [
     [307, () => nextError(`NEXT_REDIRECT;replace;${location};307;`)],
@@ -62,7 +62,7 @@ test("any other throw reaches the framework, and frees the key", async () => {
   }
 });
 
-test("route parameters reach the work and an asynchronous scopeOf", async () => {
+test("route parameters are passed to `work` and to an asynchronous `scopeOf`", async () => {
   type Context = { params: Promise<{ shop: string }> };
   const handler = idempotentWeb(
     memoryIdempotency<SqlSession>(() => null),

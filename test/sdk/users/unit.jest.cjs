@@ -1,7 +1,7 @@
 /** A unit test of a service, with Jest: keys in memory, and a double of the session. */
 const { memoryIdempotency } = require("@holdfast/sdk");
 
-test("an order is made once a key", async () => {
+test("an order is created once per idempotency key", async () => {
   const query = jest.fn(async () => ({ rows: [{ id: 7 }] }));
   const idempotency = memoryIdempotency(() => ({ query }));
   const ask = (body) =>

@@ -2,7 +2,7 @@
 import { memoryIdempotency } from "@holdfast/sdk";
 import { expect, test, vi } from "vitest";
 
-test("an order is made once a key", async () => {
+test("an order is created once per idempotency key", async () => {
   const query = vi.fn(async () => ({ rows: [{ id: 7 }] }));
   const idempotency = memoryIdempotency(() => ({ query }));
   const ask = (body) =>
