@@ -174,7 +174,7 @@ test("every file opens with a sentence that states its purpose", () => {
   );
 });
 
-test("nothing is exported by default, and no type leaves code behind when it is stripped", () => {
+test("no file has a default export, an enum or a namespace", () => {
   assert.deepEqual(
     found(code, /^\s*export default\b|^\s*(export |declare )*(const )?enum \w|^\s*(export )?namespace \w/),
     [],

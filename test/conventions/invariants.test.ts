@@ -80,7 +80,7 @@ test("each rule that code, tests and docs quote is defined", () => {
   );
 });
 
-test("each rule with a number is quoted somewhere; others need none", () => {
+test("each numbered rule is cited somewhere", () => {
   const quoted = new Set(quotes.map(({ id }) => id));
   assert.deepEqual(
     rules.filter(({ id }) => !quoted.has(id)).map(({ id, file }) => `${id} in ${file}`),

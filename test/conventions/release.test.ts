@@ -67,7 +67,7 @@ test("an interrupted attempt keeps the rounds that it has finished", (t) => {
   assert.deepEqual(recorded(), ["interrupted", 1, 1]);
 });
 
-test("a commit repeats the stages that depend on the files that it changes", (t) => {
+test("after a new commit, only the release stages that depend on its changed files run again", (t) => {
   const directory = mkdtempSync(join(tmpdir(), "release-"));
   t.after(() => rmSync(directory, { recursive: true }));
   const stages = releaseStages(directory).map((stage) => ({
