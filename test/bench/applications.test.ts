@@ -16,7 +16,7 @@ const sent = (more: Partial<Sent>): Sent => ({
   ...more,
 });
 
-test("a failed write is excused only in the lost region, or by a difference or lock that its own edge logged", () => {
+test("a failed write is tolerated only in the lost region, or if its edge logged a replay that differed or was refused for a lock", () => {
   const event = { event: "transaction-rolled-back", region: "north", because: "" };
   const events = [
     { ...event, code: "differs" },
@@ -40,7 +40,7 @@ test("a failed write is excused only in the lost region, or by a difference or l
   );
 });
 
-test("without session continuity, a fault excuses any write and no read", () => {
+test("without session continuity, failed writes are tolerated during a fault, and failed reads are not", () => {
   const fault: Fault = { kind: "region-kill", region: "west", at: 10, until: 20, events: [] };
   const requests = [sent({}), sent({ method: "GET" }), sent({ sentAt: 21, doneAt: 22 })];
   assert.deepEqual(

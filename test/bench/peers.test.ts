@@ -28,7 +28,7 @@ test("writes that resume only after the fault is removed have no write gap figur
   assert.equal(figures({ outside: [...steady(old, 990, 1500), ack(next, 20_000)] }).writeGapMs, null);
 });
 
-test("two writers are counted by writes that were sent after the later one's first acknowledgement", () => {
+test("a write that the old primary acknowledges counts as an overlap only if it was sent after the new primary's first acknowledgement", () => {
   const outside = [ack(old, 990), ...steady(next, 3000, 9000)];
   const inFlight = { ...ack(old, 4000), sentAt: 2990 };
   assert.equal(figures({ outside, inside: [ack(old, 990), inFlight] }).overlapWrites, 0);
