@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { hasFailed, noOutcome, sumOf } from "./outcome.ts";
 
-test("a file's leftovers fail its run, and are counted", () => {
+test("a process that a test file leaves behind fails the run, and counts as a failed test", () => {
   const passed = noOutcome();
   passed.counts.tests = 3;
   passed.counts.passed = 3;
