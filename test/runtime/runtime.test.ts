@@ -28,7 +28,7 @@ function controlled(decide: (task: Task<string, string> | undefined) => Decision
   return { runtime, store, tasks };
 }
 
-test("CONTROLLER-1, CONTROLLER-2: a task starts, and its report is forgotten, only after a write that succeeded", async () => {
+test("CONTROLLER-1, CONTROLLER-2: a task is started, and its result is discarded, only after a successful write to the control store", async () => {
   let isWanted = true;
   const { runtime, store, tasks } = controlled((task) => {
     if (isWanted) return task ? {} : { write, start: { id: "t", effect: "e" } };
@@ -56,7 +56,7 @@ test("an error is logged once while it lasts, and again when it returns", async 
   assert.deepEqual(logged, ["a", "b", "b"]);
 });
 
-test("a cached record is updated once although a response is lost, also after it was deleted", async () => {
+test("an update of a cached record is applied once if its response is lost, and also succeeds after the record was deleted", async () => {
   const model = new StoreModel();
   let calls = 0;
   const compareAndSwap: Store["compareAndSwap"] = async (key, expect, value) => {
