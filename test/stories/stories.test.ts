@@ -6,10 +6,10 @@ import { storyText } from "../../src/sim/story-text.ts";
 import { assertTranscript } from "../transcript.ts";
 import { stories } from "./stories.ts";
 
-for (const { name, moral, plan, says, never, gapMaxMs } of stories) {
+for (const { name, summary, plan, says, never, gapMaxMs } of stories) {
   test(`story ${name}`, () => {
     const { violation, story, longestGap } = run(plan);
-    const text = `${wrapped(moral)}\n\n${storyText(story)}\n`;
+    const text = `${wrapped(summary)}\n\n${storyText(story)}\n`;
     assert.equal(violation, null, text);
     assertTranscript(new URL(`${name}.txt`, import.meta.url), text);
     assert.ok(longestGap <= gapMaxMs * 1000, `no write for ${longestGap / 1000} ms`);

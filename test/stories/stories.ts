@@ -11,7 +11,7 @@ import { plainShape, type Shape } from "../../src/sim/shapes.ts";
 export interface Story {
   /** Name of the transcript. */
   readonly name: string;
-  readonly moral: string;
+  readonly summary: string;
   readonly plan: Plan;
   /** Text that the transcript must contain, and text that it must not. */
   readonly says: readonly RegExp[];
@@ -52,8 +52,8 @@ function plan(
 export const stories: readonly Story[] = [
   {
     name: "region-lost",
-    moral:
-      "A region vanishes without a word: two others agree, seal, and one of them leads; the lost one comes back as a standby.",
+    summary:
+      "A region goes silent. The other two vote, seal their standbys and promote one. The lost primary rejoins as a standby.",
     plan: plan([{ kind: "kill-region", lasts: seconds(15) }]),
     says: [/epoch 2 is committed/, /pg-west becomes a standby of /],
     never: [/epoch 3/],
@@ -61,8 +61,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "github-2018-43-seconds",
-    moral:
-      "GitHub, 21 October 2018: 43 seconds without the network became 24 hours, as writes were accepted on both sides. Here the side that is cut off holds its writes, then ends its primary; the other side has one change of leader; and when the network is back the old primary returns as a standby, its tail kept, with nothing acknowledged lost.",
+    summary:
+      "GitHub, 21 October 2018: a partition of 43 seconds became an incident of 24 hours, because both sides accepted writes. Here the isolated side holds its writes and stops its primary, and the other side fails over once. The old primary then rejoins as a standby. Its diverged WAL is saved, and no acknowledged write is lost.",
     plan: plan([{ kind: "isolate", lasts: seconds(43) }], { untilS: 60 }),
     says: [/writes are paused/, /end pg-west/, /epoch 2 is committed/, /pg-west becomes a standby of /],
     never: [/epoch 3/, /is promoted in epoch 1$.*is promoted in epoch 1$/],
@@ -70,8 +70,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "postgres-crash",
-    moral:
-      "PostgreSQL dies and its agent lives: nobody waits for the lease, since the agent fences, confirms and says so (LEASE-4).",
+    summary:
+      "PostgreSQL crashes and its agent lives. The agent fences it and releases the lease, so the failover does not wait for the expiry (LEASE-4).",
     plan: plan([{ kind: "kill-postgres" }], { untilS: 10 }),
     says: [/PostgreSQL of pg-west is stopped/, /epoch 1 is vacant/, /epoch 2 is committed/],
     never: [/has expired/],
@@ -79,8 +79,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "frozen-agent",
-    moral:
-      "The agent stands still and its PostgreSQL runs on: the fencer beside it ends it before anybody else may claim (SAFE-6).",
+    summary:
+      "The agent freezes while PostgreSQL keeps running. The fencer kills PostgreSQL before another region may claim the lease (SAFE-6).",
     plan: plan([{ kind: "pause-agent", lasts: seconds(15) }]),
     says: [/ends pg-west: no keepalive in epoch 1/, /epoch 2 is committed/],
     never: [/epoch 3/],
@@ -88,8 +88,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "frozen-region",
-    moral:
-      "A whole host stands still for 15 seconds and wakes up believing itself primary: gate and fencer go by the clock, not by belief.",
+    summary:
+      "A whole host freezes for 15 seconds and resumes as a stale primary. The gate and the fencer enforce the lease's expiry by their own clock.",
     plan: plan([{ kind: "pause-region", lasts: seconds(15) }]),
     says: [/epoch 2 is committed/, /pg-west is no longer the primary|pg-west stops being primary of epoch 1/],
     never: [/epoch 3/],
@@ -97,8 +97,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "store-lost",
-    moral:
-      "The whole control store is gone for 20 seconds: no traffic moves, nobody is promoted, and writes flow on, as the regions promise each other to wait (LEASE-6, SAFE-9).",
+    summary:
+      "The control store is down for 20 seconds. No traffic moves, no standby is promoted, and writes continue, because the other agents promise not to claim the lease (LEASE-6, SAFE-9).",
     plan: plan([{ kind: "store-down", lasts: seconds(20) }], { store: "embedded", untilS: 25 }),
     says: [/store-down/],
     never: [/epoch 2/, /writes are paused/],
@@ -106,7 +106,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "store-leader-lost",
-    moral: "The store's leader stops: its election costs less than the freeze, and nobody notices (SAFE-8).",
+    summary:
+      "The control store's leader stops. The election ends before writes would freeze, so clients notice nothing (SAFE-8).",
     plan: plan([{ kind: "store-leader", lasts: seconds(10) }]),
     says: [/leads the store/],
     never: [/epoch 2/, /writes are paused/],
@@ -114,8 +115,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "store-elects-late",
-    moral:
-      "The store's leader stops and nobody is elected for twice the lease: the voters that are left say that nothing is new, which is no sign that anything can be written. The other agents promise the primary to wait, and writes go on (LEASE-6).",
+    summary:
+      "The control store has no leader for twice the lease. Its other members still respond to watches, but accept no write. The other agents promise not to claim the lease, and writes continue (LEASE-6).",
     plan: plan([{ kind: "store-leader", lasts: seconds(10), size: 3000 }], { shape: { profile: "fast" } }),
     says: [/leads the store/],
     never: [/epoch 2/, /writes are paused/],
@@ -123,7 +124,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "switchover",
-    moral: "A planned change: announce, hold, drain, stop in order, and the one who is named leads.",
+    summary:
+      "A switchover: the primary announces it, holds and drains its clients, and shuts down cleanly. The named standby is promoted.",
     plan: plan([{ kind: "switchover", a: 2 }], { untilS: 10 }),
     says: [/handed over to pg-east/, /epoch 2 is committed: pg-east/],
     never: [/epoch 3/, /has expired/],
@@ -131,8 +133,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "switchover-of-two",
-    moral:
-      "A planned change between the only two copies: the writes of the new primary wait for the old one, so it comes back at once, and does not rest for a lease as it does beside others.",
+    summary:
+      "A switchover with only two members. The new primary's commits wait for the old one, which therefore restarts at once instead of waiting for one lease.",
     plan: plan([{ kind: "switchover", a: 1 }], {
       shape: { members: 2, witnesses: 1, profile: "cautious" },
       untilS: 10,
@@ -143,8 +145,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "target-lost-in-switchover",
-    moral:
-      "The target of a switchover is lost at the worst moment, after the old primary has stopped: somebody with the last position leads all the same.",
+    summary:
+      "The target of a switchover is lost just after the old primary has stopped. Another member with the final WAL position becomes primary.",
     plan: plan(
       [
         { kind: "switchover", a: 2 },
@@ -164,8 +166,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "claimant-lost",
-    moral:
-      "Whoever takes over is lost between its promotion and its commit: the claim ends by its lease, the evidence of the old primary still counts, and nobody follows what never committed (TRAP-3, TRAP-7, TRAP-10).",
+    summary:
+      "The claimant is lost after its promotion, and before it commits its claim. The claim expires, the old primary's evidence still counts, and no standby follows the uncommitted primary (TRAP-3, TRAP-7, TRAP-10).",
     plan: plan(
       [
         { kind: "kill-region", lasts: seconds(20) },
@@ -185,8 +187,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "damaged-standby",
-    moral:
-      "Pages of a standby's copy fail their checksum: it is no published copy any more, and when the primary's region is lost the other standby leads without it. It is made anew when a person asks (CLAIM-1).",
+    summary:
+      "A standby has pages with wrong checksums, and no longer counts as a copy. When the primary's region is lost, the other standby is promoted. An operator then reseeds the damaged one (CLAIM-1).",
     plan: plan(
       [
         { kind: "damage", a: 1 },
@@ -206,8 +208,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "rolling-restart",
-    moral:
-      "A person asks for all members to be started again: the standbys one after the other, then the primary hands over and comes back as a standby. The agent that leads dies in the middle, and the next one goes on from what stands in the request (RESTART-3).",
+    summary:
+      "An operator restarts all members: the standbys in turn, and then the primary after a switchover. The coordinating agent dies midway, and the next one resumes from the request's record (RESTART-3).",
     plan: plan([{ kind: "restart" }, { kind: "crash-agent", at: at + seconds(1), lasts: seconds(2) }], {
       untilS: 30,
     }),
@@ -217,8 +219,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "restart-in-place",
-    moral:
-      "The same with fewer connections than before: a standby needs as many as its primary has, so the primary is started again first, in its place and in the same epoch, and the standbys after it (RESTART-2).",
+    summary:
+      "A restart that lowers the connection limit. A standby needs at least its primary's limit, so the primary restarts first, in place and in the same epoch (RESTART-2).",
     plan: plan([{ kind: "restart", size: 1 }], { untilS: 20 }),
     says: [
       /restart pg-west[\s\S]*restart pg-central[\s\S]*restart pg-east/,
@@ -229,8 +231,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "advise-host-returns",
-    moral:
-      "Nobody takes over unasked, and the host of the primary is back after 40 seconds. Its agent has seen none of them, and records the whole outage all the same.",
+    summary:
+      "Without automatic failover, the primary's host returns after 40 seconds. Its agent records the whole outage, although it was not running.",
     plan: plan([{ kind: "kill-region", lasts: seconds(40) }], { shape: { mode: "advise" }, untilS: 70 }),
     says: [/restart declared: pg-west is primary in epoch 2, writable after 4\d{4} ms/],
     never: [/epoch 3/],
@@ -238,8 +240,8 @@ export const stories: readonly Story[] = [
   },
   {
     name: "advise-crash",
-    moral:
-      "In mode advise nobody else takes over unasked: PostgreSQL dies, and its own region leads again, as without us. What a person asks for is done all the same.",
+    summary:
+      "In mode advise, no standby is promoted automatically: a crashed primary restarts in its own region. An operator's request still runs.",
     plan: plan(
       [
         { kind: "kill-postgres", lasts: 0 },
