@@ -72,15 +72,12 @@ export function buildHistory(
   const owners = backups.map((backup) => ownerOf(backup, facts));
   const records = new Map(facts.map(({ id, record }) => [id, record]));
   const forks = firstForksOf(facts);
-  const restarts = new Set(facts.flatMap(({ id, record }) => (restartsEpochs(record, records) ? id : [])));
+  const bootstraps = bootstrapTimes(facts, records);
   const late = new Set(
     facts.flatMap(({ record: { parent, epoch } }) =>
       parent !== null && records.get(parent)?.epoch === epoch ? parent : [],
     ),
   );
-  const createdAt = new Map<string, WallMs>();
-  for (const { systemId, startedAt } of records.values())
-    createdAt.set(systemId, Math.min(startedAt, createdAt.get(systemId) ?? startedAt));
   const all = facts.map(
     (one): Branch => ({
       ...one,
@@ -88,10 +85,7 @@ export function buildHistory(
         one.lineage.some(({ id, end }) => backup.end <= end && id === owners[index]),
       ),
       writtenAt: writtenAt(one),
-      bootstrappedAt:
-        records.get(one.lineage.findLast(({ id }) => restarts.has(id))?.id ?? "")?.startedAt ??
-        createdAt.get(one.record.systemId) ??
-        0,
+      bootstrappedAt: bootstraps.get(one.id) ?? 0,
       epochMin: epochMinOf(one.id, records, late),
     }),
   );
@@ -153,7 +147,27 @@ function ownerOf(backup: ArchivedBackup, facts: readonly BranchFacts[]): string 
 
 const writtenAt = ({ record, extent }: BranchFacts) => Math.max(record.startedAt, extent?.storedAt ?? 0);
 
-/** Besides with a new cluster, epochs begin again with a restore after the loss of every member. */
+/** ID -> when its installation began to count epochs. They begin again with a new cluster, unless a major upgrade has made it. */
+function bootstrapTimes(
+  facts: readonly BranchFacts[],
+  records: ReadonlyMap<string, ArchivedTimeline>,
+): ReadonlyMap<string, WallMs> {
+  const restarts = new Set(facts.flatMap(({ id, record }) => (restartsEpochs(record, records) ? id : [])));
+  const [ofBranch, ofCluster] = [new Map<string, WallMs>(), new Map<string, WallMs>()];
+  const sorted = facts.toSorted((a, b) => a.record.startedAt - b.record.startedAt);
+  for (const [index, { id, record, lineage }] of sorted.entries()) {
+    const before = sorted[index - 1];
+    const isUpgrade = before && before.record.major < record.major && before.record.epoch < record.epoch;
+    const inheritedAt = isUpgrade ? ofBranch.get(before.id) : undefined;
+    const clusterAt = ofCluster.get(record.systemId) ?? inheritedAt ?? record.startedAt;
+    ofCluster.set(record.systemId, clusterAt);
+    const restart = lineage.findLast((range) => restarts.has(range.id));
+    ofBranch.set(id, records.get(restart?.id ?? "")?.startedAt ?? clusterAt);
+  }
+  return ofBranch;
+}
+
+/** Epochs also begin again with a restore after the loss of every member. */
 function restartsEpochs(
   { history, epoch, parent }: ArchivedTimeline,
   all: ReadonlyMap<string, ArchivedTimeline>,
