@@ -29,8 +29,16 @@ export interface Catalogue {
   readonly backups: readonly ArchivedBackup[];
 }
 
-/** `served`: the ID of the branch that the deployment serves, if it is known (HISTORY-2). */
-export async function readHistory(place: Objects, signal: AbortSignal, served?: string): Promise<History> {
+/**
+ * `served`: the ID of the branch that the deployment serves, if it is known (HISTORY-2). `onlyLatest` saves one listing per
+ * promotion, and leaves the branches that have a child out of `abandoned`.
+ */
+export async function readHistory(
+  place: Objects,
+  signal: AbortSignal,
+  served?: string,
+  { onlyLatest = false } = {},
+): Promise<History> {
   const catalogue = await readCatalogue(place, signal);
   const lineages = new Map<string, readonly BranchRange[]>();
   const all = [...catalogue.timelines].map(([id, record]) => {
@@ -47,7 +55,8 @@ export async function readHistory(place: Objects, signal: AbortSignal, served?: 
   const extents = new Map<string, Extent | undefined>();
   // Most WAL leads to the latest branch, and need not be listed.
   await forEachConcurrently(all, readsAtATime, signal, async (one) => {
-    const from = contested.includes(one) ? 0 : one === latest ? null : (forks.get(one.id) ?? 0);
+    const isSkipped = one === latest || (onlyLatest && forks.has(one.id));
+    const from = contested.includes(one) ? 0 : isSkipped ? null : (forks.get(one.id) ?? 0);
     if (from !== null) extents.set(one.id, await readExtent(place, one, from, signal));
   });
   const facts = all.map((one) => ({ ...one, extent: extents.get(one.id) }));

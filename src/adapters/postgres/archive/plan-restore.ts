@@ -82,7 +82,8 @@ async function planOnce(
   choice: BranchChoice,
   signal: AbortSignal,
 ): Promise<RestorePlan> {
-  const history = await readHistory(place, signal, choice.served);
+  const onlyLatest = to === null && choice.branch === undefined;
+  const history = await readHistory(place, signal, choice.served, { onlyLatest });
   const monthly = await listMonthly(place, signal);
   const earlier = history.backups.filter(({ endedAt }) => to !== null && endedAt <= to);
   const nearest = earlier.at(-1);
