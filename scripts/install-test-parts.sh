@@ -11,6 +11,7 @@ set -eu
 # knot, bind9, unbound and their tools: DNS; caddy: a CA that speaks ACME
 # chromium: the console; prometheus, prometheus-alertmanager: alert rules and notifications
 # pgbouncer, python3-psycopg, python3-psycopg2, golang-go, golang-github-lib-pq-dev: SQL clients and the services of the guide
+# python3-django, ruby-railties, ruby-activerecord, ruby-pg: the examples for read replicas
 # patroni, python3-etcd: adoption from Patroni; zsh, fish: shell completion; nginx, wrk: benchmarks
 # redis-server: the Valkey recipe, which also runs with Redis; gcc, libc6-dev: an extension that writes its own WAL
 # pgbackrest, and on Debian 12 pg_cron, pg_partman and pgaudit: a DBA's tasks
@@ -23,6 +24,7 @@ set -eu
 parts="etcd-server etcd-client postgresql haproxy nginx wrk openssl git systemd man-db iproute2 nftables util-linux perl-base libfaketime"
 parts="$parts knot knot-dnsutils bind9 bind9-dnsutils unbound chromium prometheus-alertmanager prometheus pgbouncer python3-psycopg python3-psycopg2 patroni python3-etcd tcpdump caddy zsh fish"
 parts="$parts golang-go golang-github-lib-pq-dev redis-server gcc libc6-dev pgbackrest"
+parts="$parts python3-django ruby-railties ruby-activerecord ruby-pg"
 if grep -qs '^12\.' /etc/debian_version; then
   parts="$parts postgresql-15-cron postgresql-15-partman postgresql-15-pgaudit"
 fi
@@ -33,7 +35,7 @@ lifecycle=false
 for option in "$@"; do
   case $option in
     --peers) parts="$parts postgresql-15 pg-auto-failover-cli postgresql-15-auto-failover" ;;
-    --drivers) parts="$parts default-jdk-headless libpostgresql-jdbc-java php-cli php-pgsql ruby-activerecord ruby-pg" ;;
+    --drivers) parts="$parts default-jdk-headless libpostgresql-jdbc-java php-cli php-pgsql" ;;
     --minio) minio=true ;;
     --kubernetes)
       kubernetes=true

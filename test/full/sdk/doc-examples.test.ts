@@ -3,8 +3,8 @@
  * tests: `service-page` and `package-users`.
  */
 import assert from "node:assert/strict";
-import { execFile } from "node:child_process";
-import { globSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { execFile, spawnSync } from "node:child_process";
+import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -17,6 +17,9 @@ import { startPostgres, type TestPostgres } from "../../examples/postgres.ts";
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL("../../..", import.meta.url));
+
+const python = "/usr/bin/python3";
+const replicasPage = "docs/guide/read-replicas.md";
 
 const examples = globSync("{README.md,docs/**/*.md}", { cwd: root })
   .sort()
@@ -39,12 +42,15 @@ after(async () => {
   await postgres?.[Symbol.asyncDispose]();
 });
 
-test("every TypeScript or JavaScript example in the docs is run by a test", () => {
+test("every program in the docs is run by a test", () => {
   const programs = examples.filter(({ language }) => !/^(sh|yaml|json|ini|text|sql)$/.test(language));
   assert.deepEqual(
     programs.map(({ page, language }) => [page, language]),
     [
       ["docs/concepts/history.md", "ts"],
+      [replicasPage, "python"],
+      [replicasPage, "python"],
+      [replicasPage, "ruby"],
       ["docs/guide/transactional-outbox.md", "js"],
     ],
   );
@@ -126,4 +132,80 @@ test("the outbox recipe queues one job for a repeated order, and retries a faile
   assert.deepEqual(await database.sql("SELECT state, data FROM pgboss.job WHERE name = 'order-placed'"), [
     { state: "completed", data: { id, item: "tea" } },
   ]);
+});
+
+/** The blocks of the guide to read replicas, each found by its first comment. */
+function replicaExample(comment: string, replicaPort: number): string {
+  const block = examples.find(({ page, text }) => page === replicasPage && text.startsWith(`# ${comment}`));
+  return (block ?? assert.fail(comment)).text
+    .replace("10.2.0.5, port: 7432, database: shop", `127.0.0.1, port: ${postgres.port}, database: postgres`)
+    .replace("7435", `${replicaPort}`);
+}
+
+/** Starts a second server. On each, the view `servers` tells its role. */
+async function startReplica(): Promise<TestPostgres> {
+  const replica = await startPostgres();
+  const create = (role: string) => `CREATE OR REPLACE VIEW servers AS SELECT 1 AS id, '${role}' AS role`;
+  await Promise.all([postgres.sql(create("primary")), replica.sql(create("replica"))]);
+  return replica;
+}
+
+const lacks = (program: string, ...args: readonly string[]) => spawnSync(program, args).status !== 0;
+
+test("the Django example reads from the replica only in safe requests", {
+  skip: lacks(python, "-c", "import django, psycopg2") && "needs python3-django",
+}, async (t) => {
+  await using replica = await startReplica();
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-example-"));
+  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  writeFileSync(join(folder, "replicas.py"), replicaExample("replicas.py", replica.port));
+  const settings = `
+SECRET_KEY, ROOT_URLCONF, ALLOWED_HOSTS, MIDDLEWARE = "test", "__main__", ["*"], []
+DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "holdfast",
+                         "HOST": "127.0.0.1", "PORT": ${postgres.port}}}
+${replicaExample("settings.py", replica.port)}`;
+  writeFileSync(join(folder, "settings.py"), settings);
+  const program = `
+import django
+django.setup()
+from django import http, test, urls
+from django.db import models
+class Server(models.Model):
+    role = models.TextField()
+    class Meta: app_label, db_table = "shop", "servers"
+urlpatterns = [urls.path("", lambda request: http.HttpResponse(Server.objects.get().role))]
+client = test.Client()
+print(*(send("/").content.decode() for send in (client.get, client.post, client.get)), Server.objects.get().role)`;
+  const env = { ...process.env, DJANGO_SETTINGS_MODULE: "settings" };
+  const { stdout } = await run(python, ["-B", "-c", program], { cwd: folder, env });
+  assert.equal(stdout, "replica primary replica primary\n");
+});
+
+test("the Rails example reads from the replica only in safe requests, even right after a write", {
+  skip: lacks("ruby", "-e", "gem 'railties'; gem 'activerecord'; gem 'pg'") && "needs ruby-railties",
+}, async (t) => {
+  await using replica = await startReplica();
+  const folder = mkdtempSync(join(tmpdir(), "holdfast-example-"));
+  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  mkdirSync(join(folder, "config"));
+  writeFileSync(join(folder, "config/database.yml"), replicaExample("database.yml", replica.port));
+  const [inRecord, inApplication] = replicaExample("app/models", replica.port).split("\n\n");
+  const program = `
+%w[rails active_record/railtie action_controller/railtie].each { require _1 }
+class Shop < Rails::Application
+  config.root, config.eager_load, config.secret_key_base, config.logger = Dir.pwd, false, "test", Logger.new(nil)
+  ${inApplication}
+end
+Shop.initialize!
+class ApplicationRecord < ActiveRecord::Base
+  self.abstract_class = true
+  ${inRecord}
+end
+class Server < ApplicationRecord; end
+Shop.routes.draw { match "/", via: :all, to: ->(_) { [200, {}, [Server.take.role]] } }
+client = ActionDispatch::Integration::Session.new(Rails.application)
+puts %i[get post get].map { client.send(_1, "/"); client.response.body }.join(" ")`;
+  const env = { ...process.env, PGUSER: "holdfast", RAILS_ENV: "production" };
+  const { stdout } = await run("ruby", ["-e", program], { cwd: folder, env });
+  assert.equal(stdout, "replica primary replica\n");
 });
