@@ -31,7 +31,7 @@ function branch(
     record,
     lineage: [...inherited, own],
     extent: { end: 100, storedAt: to * minute },
-  } as BranchFacts;
+  } as unknown as BranchFacts;
 }
 
 function latestOf(...facts: readonly BranchFacts[]) {
