@@ -2,12 +2,14 @@
  * `npm run bench -- upgrade`: an installation of another version is upgraded to this one under load, one region after the other, and
  * back.
  *
- *     npm run bench -- upgrade --from v0.1.0 [--store etcd] [--profile balanced] [--one-way] [--folder FOLDER]
+ *     npm run bench -- upgrade --from v0.1.0 [--store etcd] [--profile balanced] [--rpo SECONDS] [--one-way] [--folder FOLDER]
  *
  * The new version's `holdfast upgrade` says which region is next. Then the primary's region goes through maintenance, so that the
  * older version finds records of the new one, and once more while versions are mixed. With 0.1.0 a drain must be refused instead.
  *
  * `--profile none` has a file without a lease profile, which each version fills in with its own default.
+ *
+ * `--rpo` selects asynchronous replication. Only the loss of a region may then lose writes, and at most that many seconds of them.
  *
  * `--one-way` loses the region of the primary when the first region is upgraded, and does not go back.
  *
@@ -28,16 +30,17 @@ import { startLoad } from "../src/lab/load/load.ts";
 import { judgeRun } from "../src/lab/oracle/oracle.ts";
 import { readOrders } from "../src/lab/oracle/rows.ts";
 import { prepareDirectories } from "../src/lab/world.ts";
-import { benchFlags, refuse } from "./parts/flags.ts";
+import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
 import { writeResults } from "./parts/results.ts";
 import { type Checkout, checkOut, thisCheckout } from "./upgrade-parts/checkout.ts";
-import { startSqlWriter } from "./upgrade-parts/sql-writer.ts";
+import { sqlEveryMs, startSqlWriter } from "./upgrade-parts/sql-writer.ts";
 import { MixedSystem } from "./upgrade-parts/system.ts";
 
 const values = benchFlags(import.meta.url, {
   from: { type: "string" },
   store: { type: "string", default: "embedded" },
   profile: { type: "string", default: "balanced" },
+  rpo: { type: "string", default: "0" },
   folder: { type: "string" },
   "one-way": { type: "boolean", default: false },
   json: { type: "string" },
@@ -48,6 +51,7 @@ if (store !== "embedded" && store !== "etcd") refuse(`--store is embedded or etc
 if (profile !== "fast" && profile !== "balanced" && profile !== "none")
   refuse(`--profile is fast, balanced or none, not ${profile}`);
 
+const rpoMs = 1000 * numberFlag("rpo", values.rpo, 0);
 const begun = performance.now();
 const reportProgress = (text: string) =>
   console.log(`${((performance.now() - begun) / 1000).toFixed(1).padStart(6)} s  ${text}`);
@@ -62,7 +66,7 @@ using before = checkOut(from);
 const now = thisCheckout();
 const root = values.folder ?? mkdtempSync(join(tmpdir(), "hf-upgrade-"));
 const named = profile === "none" ? "balanced" : profile;
-const laidOut = await layOut({ root, profile: named, witness: false, store, rtoMs: 30_000 });
+const laidOut = await layOut({ root, profile: named, witness: false, store, rtoMs: 30_000, rpoMs });
 const text = laidOut.topologyText;
 const layout =
   profile === "none" ? { ...laidOut, topologyText: text.replace(/^ *leaseProfile:.*\n/m, "") } : laidOut;
@@ -118,9 +122,9 @@ try {
 for (const problem of problems) console.log(`✗ ${problem}`);
 if (problems.length === 0)
   console.log(
-    `✓ ${before.version} to ${now.version}${values["one-way"] ? "" : " and back"}: nothing failed, nothing is lost`,
+    `✓ ${before.version} to ${now.version}${values["one-way"] ? "" : " and back"}: nothing failed, nothing is lost${rpoMs > 0 ? " beyond the RPO" : ""}`,
   );
-writeResults(values.json, { from: before.version, to: now.version, store, steps, problems });
+writeResults(values.json, { from: before.version, to: now.version, store, rpoMs, steps, problems });
 process.exitCode = stopping.signal.aborted ? 130 : problems.length > 0 ? 1 : 0;
 
 /** Loses a region while versions are mixed. */
@@ -191,7 +195,7 @@ async function warmUp(): Promise<void> {
   await load.stop();
 }
 
-/** `isLoss`: non-idempotent requests may fail. */
+/** `isLoss`: non-idempotent requests may fail, and writes within the RPO may be lost. */
 async function underLoad(run: string, work: () => Promise<void>, isLoss = false): Promise<void> {
   const recordFile = join(root, `${run}.json`);
   await using load = startLoad({
@@ -210,7 +214,9 @@ async function underLoad(run: string, work: () => Promise<void>, isLoss = false)
   reportProgress(
     `${run}: ${sql.acknowledged} rows over SQL, longest wait ${Math.round(sql.longestWaitMs)} ms, sent again: ${JSON.stringify(sql.repeated)}`,
   );
-  if (sql.lost > 0) problems.push(`${run}: ${sql.lost} rows were acknowledged and are not there`);
+  const lostMaxMs = isLoss ? rpoMs : 0;
+  if (lostMaxMs < sql.lost * sqlEveryMs)
+    problems.push(`${run}: ${sql.lost} rows were acknowledged and are not there`);
   const history = await load.stop();
   const stored = await readOrders(direct, run);
   const { requests, lost, orders, violations, problems: void_ } = judgeRun(history, stored, []);
@@ -221,6 +227,8 @@ async function underLoad(run: string, work: () => Promise<void>, isLoss = false)
   steps.push({ run, sql, requests, orders, lost });
   if (safeFailed > 0 || (unsafeFailed > 0 && !isLoss))
     problems.push(`${run}: ${safeFailed} and ${unsafeFailed} failed: ${JSON.stringify(failures)}`);
-  for (const violation of violations) problems.push(`${run}: ${JSON.stringify(violation)}`);
+  const isWithinRpo = 0 < lostMaxMs && orders.lostAgeMs <= lostMaxMs;
+  for (const violation of violations)
+    if (violation.kind !== "lost" || !isWithinRpo) problems.push(`${run}: ${JSON.stringify(violation)}`);
   for (const why of void_) problems.push(`${run} is inconclusive: ${why}`);
 }

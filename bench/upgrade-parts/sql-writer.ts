@@ -13,7 +13,7 @@ export interface SqlFigures {
   readonly repeated: Readonly<Record<string, number>>;
 }
 
-const everyMs = 100;
+export const sqlEveryMs = 100;
 
 /** `urls`: of all edges; after a failure the next one is tried. */
 export function startSqlWriter(run: string, urls: readonly string[]) {
@@ -57,7 +57,7 @@ export function startSqlWriter(run: string, urls: readonly string[]) {
   const ended = (async () => {
     for (let number = 0; !stopped; number++) {
       await write(`${run}-${number}`);
-      await pause(everyMs);
+      await pause(sqlEveryMs);
     }
   })();
 

@@ -9,7 +9,7 @@ import type { Stage } from "./progress.ts";
 import { summarizeChaos } from "./results.ts";
 import { type Lockfile, type Sbom, withoutDevPackages } from "./sbom.ts";
 
-/** The commit of 0.5.0. */
+/** The commit of 0.6.0. */
 const lastRelease = "c9a134437";
 export const root = join(import.meta.dirname, "../..");
 /** With `CI`, a skipped test fails. `install-test-parts.sh` puts helm in that directory. */
@@ -85,6 +85,10 @@ export function releaseStages(directory: string): readonly Stage[] {
     chaos("chaos-async", "half an hour with asynchronous replication", "--for", "30m", "--rpo", "2s"),
     chaos("chaos-zones", "half an hour with survive: zone", "--for", "30m", "--zones", "--rpo", "2s"),
     once([], script("upgrade", "from the last release and back", "bench", ...upgrade)),
+    once(
+      [],
+      script("upgrade-async", "the same with asynchronous replication", "bench", ...upgrade, "--rpo", "5"),
+    ),
     {
       name: "artifacts",
       summary: "npm and Debian packages, the chart, an SBOM and checksums",
