@@ -67,9 +67,12 @@ const now = thisCheckout();
 const root = values.folder ?? mkdtempSync(join(tmpdir(), "hf-upgrade-"));
 const named = profile === "none" ? "balanced" : profile;
 const laidOut = await layOut({ root, profile: named, witness: false, store, rtoMs: 30_000, rpoMs });
-const text = laidOut.topologyText;
-const layout =
-  profile === "none" ? { ...laidOut, topologyText: text.replace(/^ *leaseProfile:.*\n/m, "") } : laidOut;
+// Before 0.7.0, `asynchronous` has no field `strict`.
+const text = laidOut.topologyText.replace(/(asynchronous:\n.*\n) *strict:.*\n/, "$1");
+const layout = {
+  ...laidOut,
+  topologyText: profile === "none" ? text.replace(/^ *leaseProfile:.*\n/m, "") : text,
+};
 if (profile === "none" && layout.topologyText === text) throw new Error("the lab's file has no leaseProfile");
 prepareDirectories(layout);
 const compiled = compileTopology(
