@@ -153,7 +153,9 @@ test("a backup directory of earlier releases and an archive are listed together,
   const both = await run(true, "list", "--json");
   const { dataStores, archives } = JSON.parse(both.stdout);
   assert.deepEqual([both.code, dataStores[0].backups[0].name], [0, local]);
-  assert.deepEqual(archives, [{ dataStore: "orders-db", place: "near", backups: [record], problem: "" }]);
+  assert.deepEqual(archives, [
+    { dataStore: "orders-db", place: "near", backups: [record], branches: [], problem: "" },
+  ]);
   const alone = await run(false, "list");
   assert.deepEqual([alone.code, alone.stdout.includes(name)], [0, true]);
   const verified = await run(false, "verify");
