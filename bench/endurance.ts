@@ -33,6 +33,8 @@ const values = benchFlags(import.meta.url, {
 });
 const runMs = 60_000 * numberFlag("minutes", values.minutes);
 const sampleEveryMs = Math.max(60_000, runMs / 40);
+/** An agent would measure a forced garbage collection as a delay, and lengthen its lease. */
+const collected = ["edge"];
 const lossMs = 30_000;
 const stop = new AbortController();
 const { signal } = stop;
@@ -79,10 +81,10 @@ function standbyUrlOf(lab: Lab): string {
 async function endure(lab: Lab) {
   const [resources, startedAt, url] = [new Resources(), performance.now(), standbyUrlOf(lab)];
   const samples = [];
-  await resources.sampleWithGarbage(lab);
+  await resources.sample(lab, collected);
   while (performance.now() < startedAt + runMs) {
     const { requests, failed } = await load(url, 500, sampleEveryMs);
-    await resources.sampleWithGarbage(lab);
+    await resources.sample(lab, collected);
     const minute = Math.round((performance.now() - startedAt) / 60_000);
     const etcds = lab.world.processes().filter(({ spec }) => spec.role === "etcd");
     const etcdBytes = Math.max(...etcds.map(({ pid }) => residentBytes(pid ?? 0)));

@@ -19,16 +19,13 @@ export class Resources {
   readonly #series = new Map<string, Series>();
   readonly #startedAt = performance.now();
 
-  /** Call it between rounds, when every process runs and the clients of the round have disconnected. */
-  async sample(lab: Lab): Promise<void> {
-    for (const one of lab.world.processes())
-      if (["agent", "edge"].includes(one.spec.role)) one.signal(collectSignal);
+  /**
+   * Call it between rounds, when every process runs and the clients of the round have disconnected. Processes with one of `roles`
+   * first collect their garbage.
+   */
+  async sample(lab: Lab, roles: readonly string[] = ["agent", "edge"]): Promise<void> {
+    for (const one of lab.world.processes()) if (roles.includes(one.spec.role)) one.signal(collectSignal);
     await sleep(collectMs);
-    await this.sampleWithGarbage(lab);
-  }
-
-  /** Forces no garbage collection, which an agent would measure as a delay and answer with a longer lease. */
-  async sampleWithGarbage(lab: Lab): Promise<void> {
     const atMs = Math.round(performance.now() - this.#startedAt);
     const readings = [...readProcesses(lab), ...readDisks(lab)];
     for (const [of, value] of await etcdBytesInUse(lab.world.layout))
