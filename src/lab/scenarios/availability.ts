@@ -17,10 +17,7 @@ import { objective, type Verdict } from "./verdict.ts";
 /** From the detection to the first commit: an election of etcd, a promotion and new logins, on two shared cores. */
 const failoverMs: SpanMs = 7000;
 
-/** Faults that make a standby lag while its primary keeps the lease. */
-const degrading: readonly ScenarioFault["fault"][] = ["replication-cut", "link", "flap", "loss"];
-
-/** About twice the share that is drawn. With more, a run would show too little. */
+/** Well above the shares that are drawn. With more, a run would show too little. */
 const exemptShareMax = { "no-majority": 0.5, "may-hold-writes": 0.2 } as const;
 /** In a shorter run, chance alone can exceed those shares. */
 const boundedFromRounds = 20;
@@ -53,7 +50,7 @@ export function withAvailability(verdict: Verdict, round: Round): Verdict {
     topology.replication !== "synchronous" &&
     faulty.has(regionOf(primary)) &&
     countEvents(faults.filter(({ fault }) => fault !== "request")) > 1 &&
-    faults.some(({ fault }) => degrading.includes(fault));
+    faults.some(({ fault }) => fault === "replication-cut");
   const places = hosts.filter(({ name }) => !faulty.has(regionOf(name))).map(({ name }) => `near ${name}`);
   const isJudged = (kind: RequestRecord["kind"]) =>
     kind === "read" || kind === "list" || (kind === "order" && !mayHoldWrites);

@@ -78,6 +78,8 @@ test("if the primary is lost while asynchronous standbys lag, failed writes are 
     assert.deepEqual(judged(faults, { replication, count: 1000 }), ["may-hold-writes", "majority-failed"]);
   }
   assert.deepEqual(judged(faults, { kind: "order", count: 1000 }), both);
+  const lossy: ScenarioFault[] = [{ fault: "loss", at: "west", percent: 20, ...lasting }, lost("west")];
+  assert.deepEqual(judged(lossy, { replication: "asynchronous", kind: "order", count: 1000 }), both);
 });
 
 test("a run fails if too many of its rounds were exempt", () => {
