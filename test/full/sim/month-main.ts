@@ -4,7 +4,7 @@
  */
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import { getHeapSpaceStatistics } from "node:v8";
 import { splitKey } from "../../../src/core/model/record.ts";
 import { LongRun, lastingHost } from "../../sim/agents/long-run.ts";
@@ -14,16 +14,25 @@ const auditBytesMax = 512 * 1024;
 const root = process.argv[2] ?? "";
 const run = new LongRun(root, Date.UTC(2026, 0, 1), auditBytesMax);
 
+/** Finalizers and background compilations release objects only after a collection, so the smallest of several samples counts. */
+async function liveHeapBytes(): Promise<number> {
+  const samples: number[] = [];
+  while (samples.length < 10) {
+    await sleep(200);
+    globalThis.gc?.();
+    const spaces = getHeapSpaceStatistics().filter(({ space_name }) => !/code|trusted/.test(space_name));
+    samples.push(spaces.reduce((sum, { space_used_size }) => sum + space_used_size, 0));
+  }
+  return Math.min(...samples);
+}
+
 async function sizesAfter(days: number): Promise<Record<string, number>> {
   await run.live(days, 12);
   await run.settle();
-  const sizes: Record<string, number> = {};
+  const sizes: Record<string, number> = { heap: await liveHeapBytes() };
   const add = (name: string, bytes: number) => {
     sizes[name] = (sizes[name] ?? 0) + bytes;
   };
-  for (let round = 0; round < 3; round++) await nextTurn().then(() => globalThis.gc?.());
-  for (const { space_name, space_used_size } of getHeapSpaceStatistics())
-    if (!/code|trusted/.test(space_name)) add("heap", space_used_size);
   for (const [key, value] of run.records()) add(`store ${splitKey(key)[0]}`, value.length);
   for (const directory of ["audit", "history"])
     for (const name of readdirSync(join(root, lastingHost, directory)))
