@@ -43,6 +43,7 @@ export interface Struck {
 
 export async function strike(fault: Fault): Promise<Struck> {
   const { name, system, region, atMostMs } = fault;
+  const hosts = hostsOf(fault);
   const at = monotonicNow();
   switch (name) {
     case "primary-crash": {
@@ -52,13 +53,16 @@ export async function strike(fault: Fault): Promise<Struck> {
       return { at, end: async () => undefined };
     }
     case "region-kill": {
-      for (const one of system.processes(region.name)) one.kill("SIGKILL");
+      for (const one of hosts.flatMap((host) => system.processes(host))) one.kill("SIGKILL");
       // Processes started in the meantime are missing from the first list.
       while (signalAll(fault, "SIGKILL") > 0) fault.signal.throwIfAborted();
-      return { at, end: () => system.returnRegion(region.name) };
+      return {
+        at,
+        end: async () => void (await Promise.all(hosts.map((host) => system.returnRegion(host)))),
+      };
     }
     case "region-blackhole":
-      cut(system.network, { kind: "blackhole", region: region.name }, atMostMs);
+      for (const host of hosts) cut(system.network, { kind: "blackhole", region: host }, atMostMs);
       return {
         at,
         end: async () => heal([...system.network.regions, system.network.clients]),
@@ -107,10 +111,17 @@ function signalAll(fault: Fault, signal: NodeJS.Signals): number {
   return pids.length;
 }
 
-function processesOf({ system, region, spared }: Fault): number[] {
-  const place = system.network.regions.find(({ name }) => name === region.name);
-  const namespaces = place ? [place.namespace] : [];
-  return processesIn({ ...system.network.record, namespaces }).filter((pid) => !spared.has(pid));
+/** The primary's host, and the others in its region. */
+function hostsOf({ system, region }: Fault): string[] {
+  const home = ({ name, neighbourOf = name }: SystemRegion) => neighbourOf;
+  return system.regions.filter((host) => home(host) === home(region)).map(({ name }) => name);
+}
+
+function processesOf(fault: Fault): number[] {
+  const { regions, record } = fault.system.network;
+  const hosts = hostsOf(fault);
+  const namespaces = regions.filter(({ name }) => hosts.includes(name)).map(({ namespace }) => namespace);
+  return processesIn({ ...record, namespaces }).filter((pid) => !fault.spared.has(pid));
 }
 
 function treeOf({ dataDir }: SystemRegion) {

@@ -25,11 +25,13 @@ interface HoldfastSettings {
 const asynchronousRpoMs = 2000;
 
 export function holdfast(settings: HoldfastSettings): System {
-  const { profile, replication, withDefaults, rpoMs = asynchronousRpoMs } = settings;
+  const { profile, replication, withDefaults, survivesZone, rpoMs = asynchronousRpoMs } = settings;
   const isSynchronous = replication === "synchronous";
+  const layout = survivesZone ? "zones" : isSynchronous ? "sync" : "async";
+  const zones = survivesZone ? "synchronous between two zones of the first region, otherwise " : "";
   return {
-    name: `holdfast-${withDefaults ? "default" : profile}-${isSynchronous ? "sync" : "async"}`,
-    settings: `${withDefaults ? "the defaults of a new installation: TLS, " : ""}profile ${profile}, ${replication}${isSynchronous ? "" : `, RPO ${rpoMs / 1000} s`}`,
+    name: `holdfast-${withDefaults ? "default" : profile}-${layout}`,
+    settings: `${withDefaults ? "the defaults of a new installation: TLS, " : ""}profile ${profile}, ${zones}${replication}${isSynchronous ? "" : `, RPO ${rpoMs / 1000} s`}`,
     family: "holdfast",
     replication,
     rpoMs: isSynchronous ? 0 : rpoMs,

@@ -16,7 +16,7 @@ import { strike } from "./faults.ts";
 import { type Evidence, type Figures, figuresOf } from "./figures.ts";
 import { ask, untilAnswered, untilRow } from "./peer-database.ts";
 import type { RunningSystem, Surroundings, System, SystemRegion } from "./system.ts";
-import { type Term, writesTable } from "./writer-record.ts";
+import { applicationClient, type Term, writesTable } from "./writer-record.ts";
 import { startWriters, type Writers } from "./writers.ts";
 
 /** Before the fault: long enough for a rate to be seen. */
@@ -132,7 +132,7 @@ function startOutside({ network, folder, regions }: RunningSystem, run: string):
   );
 }
 
-/** A writer next to the member that will fail, connected directly to it. */
+/** Writers next to the member that will fail. All but the application connect directly to it. */
 function startInside({ network, folder }: RunningSystem, run: string, region: SystemRegion): Writers {
   const place = network.regions.find(({ name }) => name === region.name);
   const clients = Array.from({ length: insideClients }, (_, index) => ({
@@ -140,6 +140,7 @@ function startInside({ network, folder }: RunningSystem, run: string, region: Sy
     urls: [region.directUrl],
     everyMs: insideEveryMs,
   }));
+  clients.push({ name: applicationClient, urls: [region.writerUrl], everyMs: insideEveryMs });
   return startWriters(
     {
       run,
@@ -217,7 +218,7 @@ async function leader({ regions }: RunningSystem, signal: AbortSignal): Promise<
 
 /** Converts an RPO in time to a number of writes. */
 function writesWithin(spanMs: number, regions: number): number {
-  return Math.ceil(spanMs * (regions / outsideEveryMs + insideClients / insideEveryMs));
+  return Math.ceil(spanMs * (regions / outsideEveryMs + (insideClients + 1) / insideEveryMs));
 }
 
 function regionOf({ regions }: RunningSystem, { member }: Term): SystemRegion {

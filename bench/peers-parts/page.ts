@@ -1,4 +1,5 @@
 /** Formats the figures as a terminal table and as a documentation page. Pure. */
+import { median } from "../parts/median.ts";
 import { type FaultName, faultTexts } from "./faults.ts";
 import type { Figures } from "./figures.ts";
 import { judgeTargets, type Row, summarize } from "./summary.ts";
@@ -74,12 +75,13 @@ ${daysOf(report.runs)}; ${report.machine}; load average ${Math.min(...loads).toF
 
 ## Write gap
 
-Seconds without an acknowledged write for clients outside of the regions: median, and in brackets the longest, of the runs. "-": it was not run; "none": writes did not come back while the fault lasted.
+Seconds without an acknowledged write for clients outside of the regions: median, and in brackets the longest, of the runs. "-": it was not run; "none": writes did not come back while the fault lasted. *Commit*: the median latency of a one-row insert before the fault, through the edge or proxy of the primary's region.
 
 ${table(
-  ["", ...played],
+  ["", "commit", ...played],
   names.map((system) => [
     system,
+    commitLatency(report.runs.filter((run) => run.system === system)),
     ...played.map((fault) => {
       const row = find(system, fault);
       return row ? cell(row) : "-";
@@ -133,7 +135,7 @@ ${Object.entries(report.settings)
 
 \`patroni-fastest-*\` has a ttl of 20, the least that Patroni's versions from 3.2 on permit.
 
-Each of three regions has one member. ${roundTripMs > 0 ? `A round trip takes ${roundTripMs} ms between any two regions, and between the clients and each region.` : "There is no distance between them."} Only \`holdfast-default-sync\` uses TLS. Holdfast is started as \`holdfast test lab\` starts it, its clients enter by the edges. The peers' clients enter by HAProxy in each region, with the checks of Patroni's manual (every 3 s, 3 to fall, 2 to rise) where a system has its defaults, and every 500 ms, 2 to fall and 1 to rise, where it is tuned: no system waits for its proxy. Patroni's HAProxy asks \`/primary\`, that of pg_auto_failover asks PostgreSQL itself. The monitor of pg_auto_failover is in the third region, the primary in the first. PostgreSQL is the same for all, and so is etcd, with elections after 600 ms (for Holdfast without \`fast\`: 1 s, its default).
+Each of three regions has one member, and the first has two with zones. ${roundTripMs > 0 ? `A round trip takes ${roundTripMs} ms between any two regions, and between the clients and each region.` : "There is no distance between them."} Only \`holdfast-default-*\` uses TLS. Holdfast is started as \`holdfast test lab\` starts it, its clients enter by the edges. The peers' clients enter by HAProxy in each region, with the checks of Patroni's manual (every 3 s, 3 to fall, 2 to rise) where a system has its defaults, and every 500 ms, 2 to fall and 1 to rise, where it is tuned: no system waits for its proxy. Patroni's HAProxy asks \`/primary\`, that of pg_auto_failover asks PostgreSQL itself. The monitor of pg_auto_failover is in the third region, the primary in the first. PostgreSQL is the same for all, and so is etcd, with elections after 600 ms (for Holdfast without \`fast\`: 1 s, its default).
 
 The faults: ${faults.map((fault) => `*${fault}*: ${faultTexts[fault]}`).join("; ")}.
 `;
@@ -162,6 +164,11 @@ function commandOf(rows: readonly Row[]): string {
 function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const line = (cells: readonly string[]) => `| ${cells.join(" | ")} |`;
   return [line(head), line(head.map(() => "---")), ...rows.map(line)].join("\n");
+}
+
+function commitLatency(runs: readonly Figures[]): string {
+  const measured = runs.flatMap(({ commitMs }) => commitMs ?? []);
+  return measured.length === 0 ? "-" : `${median(measured).toFixed(1)} ms`;
 }
 
 function cell({ gapMedianMs, gapMaxMs, runs, recovered }: Row): string {
