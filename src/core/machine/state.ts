@@ -327,6 +327,8 @@ export interface HolderState {
   /** Lagging standbys, and when the flush position of each last advanced (SURVIVE-5). */
   readonly behind?: Readonly<Record<MemberName, { readonly flushed: Lsn; readonly since: InstantMs }>>;
   readonly change: PlannedChange | null;
+  /** The result of the last planned change that was cancelled. */
+  readonly cancelled?: Pick<RequestRecord, "id" | "status" | "detail">;
   /** The start of the healthy period that automatic failback waits out, or null if none has begun (FAILBACK-2). */
   readonly healthySince: InstantMs | null;
   /** The current step of a rolling restart, and when it began. */

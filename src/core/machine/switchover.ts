@@ -77,14 +77,12 @@ export function advanceChange(context: TransitionContext, draft: DataStoreDraft,
       if (inPlace === "restart") {
         const kind = isUndone ? "failed" : "unknown";
         recordRestartOutcome(context, draft, id, { kind, op: "restart", because: next.because });
-      } else if (request)
-        writeRequest(
-          context,
-          request.record,
-          request.revision,
-          isUndone ? "failed" : "unknown",
-          isUndone ? `${next.because}; nothing was changed` : next.because,
-        );
+      } else if (request) {
+        const status = isUndone ? "failed" : "unknown";
+        const detail = isUndone ? `${next.because}; nothing was changed` : next.because;
+        writeRequest(context, request.record, request.revision, status, detail);
+        patchHolderState(draft, { cancelled: { id, status, detail } });
+      }
       const changeText = inPlace ? `the ${inPlace} of ${draft.member}` : "the planned change of primary";
       note(context, "warning", draft.dataStore.name, `${changeText} was cancelled: ${next.because}`);
       patchHolderState(draft, { change: null });
@@ -105,6 +103,12 @@ function startNextChange(context: TransitionContext, draft: DataStoreDraft, reco
     // A request that this agent has just created cannot be updated before it is in the store.
     if (request.dataStore !== draft.dataStore.name || revision === 0) continue;
     if (request.kind !== "switchover" && request.kind !== "failback") continue;
+    const cancelled = draft.holderState?.cancelled;
+    if (request.status === "running" && cancelled?.id === request.id) {
+      // The result overtook the update to `running`, and conflicted with it.
+      writeRequest(context, request, revision, cancelled.status, cancelled.detail);
+      continue;
+    }
     if (request.status === "running" && record.handover?.request === request.id)
       // The agent was killed during the change. It undoes nothing, since steps may have taken effect, and starts the change again.
       return beginChange(context, draft, { request: request.id, to: record.handover.to });

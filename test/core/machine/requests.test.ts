@@ -137,9 +137,9 @@ test("a switchover is cancelled if its target is lost before the primary stops",
 });
 
 /** The primary's agent, with a request to switch over to the lagging pg-east. */
-function askedTooEarly() {
+function askedTooEarly(answer?: (key: string) => WriteOutcome["kind"]) {
   const told = startAgent("west");
-  const agent = leadingAgent(told);
+  const agent = leadingAgent(told, answer);
   const request = requestFor("switchover", "east");
   const ahead = 2 ** 25;
   const primary = leadingInspection({ position: ahead, inserted: ahead });
@@ -176,6 +176,26 @@ test("a switchover to a lagging standby waits, reports that once, and starts whe
   east(ahead);
   look(2);
   assert.deepEqual(agent.answers(), ["pending", "running"]);
+});
+
+test("a switchover that is cancelled before the store has confirmed its start reports why it was cancelled", () => {
+  let isConfirmed = true;
+  const { agent, look, east, ahead } = askedTooEarly((to) =>
+    to.startsWith("request/") && !isConfirmed ? "unknown" : "succeeded",
+  );
+  isConfirmed = false;
+  east(ahead);
+  look(2);
+  const started = agent.request();
+  const alone = leadingInspection({ replicas: [] });
+  agent.look(1, "pg-west", alone);
+  agent.done();
+  agent.look(2, "pg-west", alone);
+  isConfirmed = true;
+  agent.tell(recordKeys.request(started.id), started);
+  agent.look(2, "pg-west", alone);
+  assert.deepEqual([started.status, agent.request().status], ["running", "failed"]);
+  assert.match(agent.request().detail, /pg-east does not stream any more/);
 });
 
 test("a waiting switchover does not run in a later epoch", () => {
