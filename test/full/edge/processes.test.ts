@@ -356,7 +356,8 @@ test("starting workers listen together, and only after they have the current sta
   workers.setRoles("db", { storedKeys: {}, isSynchronous: true });
   assert.deepEqual([...sent.values()], [["initialize"], ["initialize"]]);
   late?.emit("message", { kind: "initialized", sequence: 0 });
-  const all = ["initialize", "table", "sql", "roles", "paths", "refuse-clients", "reload", "listen"];
+  const state = ["table", "cache-setting", "log-settings", "sql", "roles", "paths", "refuse-clients"];
+  const all = ["initialize", ...state, "reload", "listen"];
   assert.deepEqual([...sent.values()], [all, all]);
   for (const worker of sent.keys())
     worker.emit("message", { kind: "listening", addresses: { http: anyPort, tcp: {} } });
