@@ -165,20 +165,26 @@ export class Slots {
   ): void {
     const now = this.#now();
     if (isStreaming && this.#interruptedAt !== null && interruptedAfterMs < now - this.#interruptedAt)
-      this.#logicalSync.reset();
+      this.#resetCopies();
     this.#interruptedAt = isStreaming ? null : (this.#interruptedAt ?? now);
     if (epoch !== this.#state.epoch) {
       this.#state = initialState(epoch, now);
       this.pendingSlotSettings = this.pendingSlotCopy = null;
       this.#userSlots.reset();
       // A sealed standby may be the next primary, and one that is being promoted has not finalized its synchronized slots yet.
-      if (epoch !== 0 && role !== "primary") this.#logicalSync.reset();
+      if (epoch !== 0 && role !== "primary") this.#resetCopies();
     }
     const state = this.#state;
     const pollsFast = state.primarySlots !== null && now - state.primarySlots.since < fastPollForMs;
     this.#task.run(pollsFast ? fastPollEveryMs : pollEveryMs, () =>
       this.#reconcile(state, timeoutMs).catch((error: unknown) => this.#logError(error)),
     );
+  }
+
+  /** A promotion would now drop the agent's copies, so the report must not name them any longer. */
+  #resetCopies(): void {
+    this.syncedSlots &&= this.syncedSlots.filter((name) => !this.#server.synchronizedSlots.has(name));
+    this.#logicalSync.reset();
   }
 
   /** Logs each reason once, such as a limit or a missing privilege. Errors of a server that stops or is busy are expected. */
@@ -326,7 +332,7 @@ export class Slots {
     // The standby was sealed or promoted after this check began.
     if (conninfo === "") return this.syncedSlots ?? [];
     // The primary retains no catalog rows for this standby until the standby uses its physical slot.
-    if (slot !== slotOf(member.name)) this.#logicalSync.reset();
+    if (slot !== slotOf(member.name)) this.#resetCopies();
     const upstream = { member: primary.name, address: primary.address, epoch: state.epoch };
     const syncedSlots = await this.#logicalSync.sync(upstream, names, this.#closing.signal);
     const now = this.#now();
