@@ -68,7 +68,7 @@ test("a topology whose endpoints are all wrong reaches one region, and is rolled
       run.stderr,
       /was rolled back: \S+ gets no answer from orders in \S+ since eu-\w+ applied the topology/,
     );
-    assert.match(run.stderr, /the log of the agent of eu-\w+ has the result of its health check/);
+    assert.match(run.stderr, /that agent's log has the result of its health check/);
     assert.match(run.stdout, /\(1 of 3\)/);
     assert.doesNotMatch(run.stdout, /\(2 of 3\)/);
     assert.ok(tookMs < 30_000, `${tookMs} ms`);
