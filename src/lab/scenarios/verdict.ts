@@ -21,6 +21,7 @@ import { type Findings, judgeRun } from "../oracle/oracle.ts";
 import { lostAge } from "../oracle/orders.ts";
 import { type CheckedWriters, checkWriters, type WriterTerm } from "../oracle/writers.ts";
 import type { Objective } from "../report/report.ts";
+import { cutNames } from "./cut.ts";
 import type { Stall, Stalls } from "./machine-watch.ts";
 import { nameOf, type SubmittedRequest } from "./operator-request.ts";
 import { isRecovered, type RecoveredCommit } from "./recovered-commits.ts";
@@ -304,12 +305,18 @@ function isDirect(
   return receipt !== null && region === inside && regionOf[receipt.byMember] === inside;
 }
 
-/** JUDGED-2: a response that crossed a link, and arrived only in a later term, counts from when its request was sent. */
+/**
+ * JUDGED-2: a response that crossed a link counts from when its request was sent, if it arrived only in a later term, or was
+ * still awaited when a cut ended.
+ */
 function ageOfLoss(
-  { groups, regionOf }: Evidence,
+  { groups, regionOf, scenario, faultAt }: Evidence,
   findings: readonly Findings[],
   { writers }: CheckedWriters,
 ): SpanMs {
+  const cutEnds = scenario.faults
+    .filter(({ fault }) => cutNames.some((name) => name === fault))
+    .map((cut) => faultAt + cut.after + cut.for);
   const dated = (requests: readonly RequestRecord[], group: number) =>
     requests.map((request) => {
       const { receipt, doneAt, lastTryAt } = request;
@@ -317,7 +324,8 @@ function ageOfLoss(
       const isLate = writers.terms.some(
         ({ epoch, firstAckAt }) => receipt.byEpoch < epoch && firstAckAt <= doneAt,
       );
-      return isLate ? { ...request, doneAt: lastTryAt } : request;
+      const wasCut = cutEnds.some((at) => lastTryAt < at && at <= doneAt);
+      return isLate || wasCut ? { ...request, doneAt: lastTryAt } : request;
     });
   return lostAge(
     findings.flatMap(({ lost }, group) => dated(lost, group)),

@@ -242,6 +242,10 @@ test("a response that the network delayed until after the failover does not incr
   assert.equal(age(evidence([...requests, late(10_000)])), 500);
   assert.equal(age(evidence([...requests, late(12_000)])), 1500, "its request was sent that late");
   assert.equal(age(evidence(requests, [late(10_000)])), 9500, "no link lies before a client inside");
+  // The cut ends at 18 s, and the next primary acknowledges nothing.
+  const before = requests.filter(({ receipt }) => receipt?.byEpoch === 1);
+  assert.equal(age(evidence([...before, late(10_000)])), 500);
+  assert.equal(age(evidence([...before, late(19_000)])), 9500, "no cut delayed this response");
 });
 
 for (const [what, changed, missed] of [
