@@ -9,9 +9,8 @@
  */
 import type { LoadHistory } from "../../src/lab/load/record.ts";
 import type { Stalls } from "../../src/lab/scenarios/machine-watch.ts";
-import { median } from "../parts/median.ts";
 import type { FaultName } from "./faults.ts";
-import { type Acknowledgement, applicationClient, type Term, type WriterRecord } from "./writer-record.ts";
+import type { Acknowledgement, Term, WriterRecord } from "./writer-record.ts";
 
 export interface Evidence {
   readonly system: string;
@@ -41,8 +40,8 @@ export interface Evidence {
 
 export interface Figures
   extends Pick<Evidence, "system" | "fault" | "round" | "at" | "mayLose" | "loadAverage" | "labsBeside"> {
-  /** The median latency of the application's one-row commits before the fault. Absent in the runs of 0.6.0. */
-  readonly commitMs?: number | undefined;
+  /** The median latency of one-row commits through the edge or proxy beside the primary. Absent in the runs of 0.6.0. */
+  readonly commitMs?: number;
   /** PEERS-1; null: writes did not resume during the fault. */
   readonly writeGapMs: number | null;
   /** From the fault to the first acknowledgement by another primary; null: there was none. */
@@ -79,9 +78,6 @@ export function figuresOf(evidence: Evidence): Figures {
   const unsafeFailed = failed.filter(({ kind }) => kind === "unsafe-order").length;
   const oldInside = inside.acknowledgements.filter((one) => isOf(one, before)).map(({ doneAt }) => doneAt);
   const overlaps = overlapsOf(all);
-  const commits = inside.acknowledgements.filter(
-    (one) => one.client === applicationClient && one.doneAt < faultAt,
-  );
   return {
     system,
     fault,
@@ -90,7 +86,6 @@ export function figuresOf(evidence: Evidence): Figures {
     mayLose,
     loadAverage,
     labsBeside,
-    commitMs: commits.length === 0 ? undefined : median(commits.map(({ sentAt, doneAt }) => doneAt - sentAt)),
     writeGapMs: writeGap(evidence),
     newPrimaryMs: later.length === 0 ? null : least(later.map(({ doneAt }) => doneAt)) - faultAt,
     oldPrimaryAcksMs: positive(most(oldInside) - faultAt),

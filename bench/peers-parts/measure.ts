@@ -11,16 +11,17 @@ import { monotonicNow } from "../../src/host/monotonic.ts";
 import { startLoad } from "../../src/lab/load/load.ts";
 import { findLabs } from "../../src/lab/scenarios/labs.ts";
 import { MachineWatch } from "../../src/lab/scenarios/machine-watch.ts";
+import { median } from "../parts/median.ts";
 import type { FaultName } from "./faults.ts";
 import { strike } from "./faults.ts";
 import { type Evidence, type Figures, figuresOf } from "./figures.ts";
 import { ask, untilAnswered, untilRow } from "./peer-database.ts";
 import type { RunningSystem, Surroundings, System, SystemRegion } from "./system.ts";
-import { applicationClient, type Term, writesTable } from "./writer-record.ts";
+import { type Term, writesTable } from "./writer-record.ts";
 import { startWriters, type Writers } from "./writers.ts";
 
-/** Before the fault: long enough for a rate to be seen. */
-const baselineMs = 3000;
+/** Before the fault: long enough for a rate to be seen, and for the clients' start to be over. */
+const baselineMs = 6000;
 /** After a new primary's first acknowledgement: long enough to detect a second writer. */
 const watchedMs = 8000;
 /** After the fault: the time for a returning member that still acts as primary to reveal itself. */
@@ -65,6 +66,7 @@ async function measureRunning(request: RunRequest, running: RunningSystem): Prom
   await untilAnswered(entry?.writerUrl ?? "", writesTable, signal);
   const before = await leader(running, signal);
   const region = regionOf(running, before);
+  const commitMs = await commitLatency(running, region, signal);
   await using outside = startOutside(running, run);
   await using inside = startInside(running, run, region);
   await using load = startHttp(running, run);
@@ -115,7 +117,24 @@ async function measureRunning(request: RunRequest, running: RunningSystem): Prom
       join(request.evidenceFolder, `${nameOf(request)}.json`),
       JSON.stringify({ ...evidence, stored: [...(evidence.stored ?? [])] }),
     );
-  return figuresOf(evidence);
+  return { ...figuresOf(evidence), commitMs };
+}
+
+/** Runs before the other clients start, because their load on the shared cores would dominate the result. */
+async function commitLatency(
+  { network, folder }: RunningSystem,
+  region: SystemRegion,
+  signal: AbortSignal,
+): Promise<number> {
+  const clients = [{ name: "application", urls: [region.writerUrl], everyMs: 10 }];
+  await using writer = startWriters(
+    { run: "latency", clients, ...times, recordFile: join(folder, "latency.json") },
+    network.regions.find(({ name }) => name === region.name)?.prefix ?? [],
+  );
+  await untilWritten([writer], signal);
+  await sleep(2000, undefined, { signal });
+  const { acknowledgements } = await writer.stop();
+  return median(acknowledgements.map(({ sentAt, doneAt }) => doneAt - sentAt));
 }
 
 /** Three writers outside all regions, each preferring a different region's entry point. */
@@ -132,7 +151,7 @@ function startOutside({ network, folder, regions }: RunningSystem, run: string):
   );
 }
 
-/** Writers next to the member that will fail. All but the application connect directly to it. */
+/** A writer next to the member that will fail, connected directly to it. */
 function startInside({ network, folder }: RunningSystem, run: string, region: SystemRegion): Writers {
   const place = network.regions.find(({ name }) => name === region.name);
   const clients = Array.from({ length: insideClients }, (_, index) => ({
@@ -140,7 +159,6 @@ function startInside({ network, folder }: RunningSystem, run: string, region: Sy
     urls: [region.directUrl],
     everyMs: insideEveryMs,
   }));
-  clients.push({ name: applicationClient, urls: [region.writerUrl], everyMs: insideEveryMs });
   return startWriters(
     {
       run,
@@ -218,7 +236,7 @@ async function leader({ regions }: RunningSystem, signal: AbortSignal): Promise<
 
 /** Converts an RPO in time to a number of writes. */
 function writesWithin(spanMs: number, regions: number): number {
-  return Math.ceil(spanMs * (regions / outsideEveryMs + (insideClients + 1) / insideEveryMs));
+  return Math.ceil(spanMs * (regions / outsideEveryMs + insideClients / insideEveryMs));
 }
 
 function regionOf({ regions }: RunningSystem, { member }: Term): SystemRegion {

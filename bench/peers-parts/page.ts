@@ -75,7 +75,7 @@ ${daysOf(report.runs)}; ${report.machine}; load average ${Math.min(...loads).toF
 
 ## Write gap
 
-Seconds without an acknowledged write for clients outside of the regions: median, and in brackets the longest, of the runs. "-": it was not run; "none": writes did not come back while the fault lasted. *Commit*: the median latency of a one-row insert before the fault, through the edge or proxy of the primary's region.
+Seconds without an acknowledged write for clients outside of the regions: median, and in brackets the longest, of the runs. "-": it was not run; "none": writes did not come back while the fault lasted. *Commit*: the median latency of a one-row insert before the other clients start, through the edge or proxy of the primary's region.
 
 ${table(
   ["", "commit", ...played],

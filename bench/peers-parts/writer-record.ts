@@ -21,9 +21,6 @@ export interface WriterClient {
   readonly everyMs: number;
 }
 
-/** The client in the primary's region that connects as an application does, through the edge or proxy. */
-export const applicationClient = "application";
-
 /** The primary that acknowledged a write. For peers, the epoch is the timeline. */
 export interface Term {
   readonly member: string;

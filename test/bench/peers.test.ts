@@ -17,22 +17,6 @@ test("the write gap runs from the last acknowledgement before the fault to the f
   assert.equal(figures({ outside: steady(old, 900, 990).concat(steady(next, 3000, 9000)) }).writeGapMs, 2010);
 });
 
-test("the commit latency is the median of the application's writes before the fault", () => {
-  const commit = (doneAt: number, ms: number, client = "application") => ({
-    ...ack(old, doneAt),
-    client,
-    sentAt: doneAt - ms,
-  });
-  const inside = [
-    commit(700, 70),
-    commit(800, 72),
-    commit(900, 90),
-    commit(950, 1, "inside 0"),
-    commit(4000, 3000),
-  ];
-  assert.equal(figures({ outside: steady(old, 900, 990), inside }).commitMs, 72);
-});
-
 test("gaps before the fault, and after its removal, are not attributed to it", () => {
   const outside = [ack(old, 100), ...steady(old, 900, 9000), ack(next, 30_000)];
   assert.equal(figures({ outside }).writeGapMs, 10);
