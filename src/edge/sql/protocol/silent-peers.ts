@@ -48,7 +48,7 @@ export class SilentPeers {
     const sockets = [...this.#sockets].filter(({ remoteAddress }) => remoteAddress === address);
     for (const socket of sockets) socket.setKeepAlive(true, quickKeepAliveMs);
     await sleep(quickCheckMs, undefined, { ref: false });
-    const retriesOf = await readRetries();
+    const retriesOf = await readRetries(sockets);
     for (const socket of sockets.filter(({ destroyed }) => !destroyed))
       if (quickRetriesMax <= retriesOf(socket)) reset(socket);
       else socket.setKeepAlive(true, keepAliveMs);
@@ -62,8 +62,9 @@ export class SilentPeers {
 
   async #check(): Promise<void> {
     // Reading the tables is a quarter of an idle edge's work. A socket with an idle timeout, such as a probe's, closes without it.
-    if ([...this.#sockets].some(({ timeout }) => !timeout)) {
-      const retriesOf = await readRetries();
+    const sockets = [...this.#sockets];
+    if (sockets.some(({ timeout }) => !timeout)) {
+      const retriesOf = await readRetries(sockets);
       for (const socket of this.#sockets) if (this.#unacknowledgedMax <= retriesOf(socket)) reset(socket);
     }
     this.#timer = null;

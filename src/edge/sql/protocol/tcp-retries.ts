@@ -13,8 +13,11 @@ export const keepAliveMs: SpanMs = 10_000;
 /** The same while a connection is being checked. Linux counts in whole seconds. */
 export const quickKeepAliveMs: SpanMs = 1000;
 
-/** On a system without these files, no connection has retries. */
-const tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
+/** By address family. On a system without these files, no connection has retries. */
+const tables = new Map([
+  ["IPv4", "/proc/self/net/tcp"],
+  ["IPv6", "/proc/self/net/tcp6"],
+]);
 
 /**
  * Matches an established connection (01) with retransmissions or unacknowledged probes. One expression scans the whole table,
@@ -25,9 +28,10 @@ const retrying =
 
 export type RetriesOf = (socket: Socket) => number;
 
-/** Takes a snapshot of all connections in this network namespace. */
-export async function readRetries(): Promise<RetriesOf> {
-  const texts = await Promise.all(tables.map((file) => readFile(file, "latin1").catch(() => "")));
+/** Takes a snapshot of the tables that list these sockets. Even an empty table takes milliseconds: Linux walks all hash buckets. */
+export async function readRetries(sockets: readonly Socket[]): Promise<RetriesOf> {
+  const needed = [...tables].filter(([family]) => sockets.some((socket) => socket.remoteFamily === family));
+  const texts = await Promise.all(needed.map(([, file]) => readFile(file, "latin1").catch(() => "")));
   const retries = new Map(texts.flatMap(retriesIn));
   return (socket) =>
     retries.size === 0

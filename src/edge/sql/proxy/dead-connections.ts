@@ -106,7 +106,7 @@ export class DeadConnections {
     const probeOf = ({ target }: Watch) => this.#probes.get(authorityOfAddress(target.gate));
     // A response to a probe counts only if it came before the retries were read.
     const gates = quiet.map((watch) => probeOf(watch)?.reachability ?? null);
-    const retriesOf = await readRetries();
+    const retriesOf = await readRetries(quiet.map(({ target }) => target.socket));
     const now = monotonicNow();
     for (const [index, watch] of quiet.entries()) {
       const { socket } = watch.target;
