@@ -1,6 +1,7 @@
 /** Hung members are restarted or reported, but only after a grace period. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { isBlockedByStorage } from "../../../src/core/machine/moves/storage.ts";
 import { localReport } from "../../../src/core/machine/reports.ts";
 import type { DataStoreState } from "../../../src/core/machine/state.ts";
 import { recordKeys } from "../../../src/core/model/record.ts";
@@ -36,4 +37,26 @@ test("a primary that misses inspections is reported as hung only after 2 s", () 
     agent.look("pg-west", inspectionOf("w#1", { state: "hung", streaming: false }));
   assert.equal(reported(), "hung");
   assert.ok(from + 2000 <= agent.at && agent.at < from + 3000);
+});
+
+test("STORAGE-7: a slow sync keeps the lease of a hung primary only if the storage may have caused the hang", () => {
+  const lease = { ...committedLease, durable: { ...committedLease.durable, standbys: [] } };
+  const isExcused = (hungMs: number, waitingMs: number, syncMs: number) => {
+    const agent = startAgent("west");
+    const hung = (storage) => inspectionOf("w#1", { state: "hung", streaming: false, storage });
+    agent.look("pg-west", leadingInspection());
+    agent.look("pg-west", hung({ syncMs: 2, controlMs: 1, waitingMs: 0 }));
+    agent.wait(hungMs);
+    agent.look("pg-west", hung({ syncMs, controlMs: 1, waitingMs }));
+    return isBlockedByStorage({ state: agent.state, at: agent.at }, agent.state.dataStores[storeName], lease);
+  };
+  assert.deepEqual(
+    {
+      frozenVolume: isExcused(4000, 3100, 2),
+      slowVolume: isExcused(4000, 400, 900),
+      laterSlowSync: isExcused(4000, 400, 2),
+      fastSync: isExcused(500, 50, 2),
+    },
+    { frozenVolume: true, slowVolume: true, laterSlowSync: false, fastSync: false },
+  );
 });

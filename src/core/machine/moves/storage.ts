@@ -5,7 +5,8 @@
  *     reason and the limits on to the next holder. Then it gives the lease up as after a crash (HOLDER-2). Processes that wait for a disk
  *     cannot be killed, so the lease usually expires instead of becoming vacant, and the closed gate is the fence.
  * STORAGE-7. A frozen volume may block the agent's queries too. While a sync is outstanding, such a primary does not count as hung: its lease
- *     is renewed, and these rules decide. That needs standbys that report their storage.
+ *     is renewed, and these rules decide. That needs standbys that report their storage. A fast sync during the hang shows that it has
+ *     another cause, so a later slow one does not delay the failover.
  */
 
 import { storageFinding } from "../../decide/storage.ts";
@@ -18,6 +19,8 @@ import { reportsOf } from "../reports.ts";
 
 /** Shorter than an inspection's timeout, so that a sync which starts after one timeout can explain the next. */
 const blockingMs: SpanMs = 200;
+/** The probe's pause between syncs, and an idle agent's between inspections. */
+const nextSyncWithinMs: SpanMs = 2000;
 
 export function detectBadStorage(
   context: TransitionContext,
@@ -41,9 +44,12 @@ export function isBlockedByStorage(
   draft: DataStoreDraft,
   { durable }: LeaseRecord,
 ): boolean {
-  const { inspection } = draft.local;
+  const { inspection, inspectionStartedAt, lastResponsive } = draft.local;
   const { state, storage } = inspection ?? {};
   if (state !== "hung" || !storage || storage.isStarved || storage.waitingMs < blockingMs) return false;
+  const syncStartedAt = inspectionStartedAt - storage.waitingMs;
+  const isLaterSync = lastResponsive !== undefined && lastResponsive.since + nextSyncWithinMs < syncStartedAt;
+  if (isLaterSync && storage.syncMs < blockingMs) return false;
   // HOLDER-8: this agent has not seen its member as primary yet.
   if (draft.holderState?.cloneWatchSince !== undefined) return false;
   const reports = reportsOf(context, draft);
