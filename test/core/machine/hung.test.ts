@@ -1,9 +1,11 @@
 /** Hung members are restarted or reported, but only after a grace period. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { TransitionContext } from "../../../src/core/machine/context.ts";
 import { isBlockedByStorage } from "../../../src/core/machine/moves/storage.ts";
 import { localReport } from "../../../src/core/machine/reports.ts";
 import type { DataStoreState } from "../../../src/core/machine/state.ts";
+import type { StorageSample } from "../../../src/core/model/database/storage.ts";
 import { recordKeys } from "../../../src/core/model/record.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { startAgent } from "../parts/agent.ts";
@@ -43,12 +45,14 @@ test("STORAGE-7: a slow sync keeps the lease of a hung primary only if the stora
   const lease = { ...committedLease, durable: { ...committedLease.durable, standbys: [] } };
   const isExcused = (hungMs: number, waitingMs: number, syncMs: number) => {
     const agent = startAgent("west");
-    const hung = (storage) => inspectionOf("w#1", { state: "hung", streaming: false, storage });
+    const hung = (storage: StorageSample) =>
+      inspectionOf("w#1", { state: "hung", streaming: false, storage });
     agent.look("pg-west", leadingInspection());
     agent.look("pg-west", hung({ syncMs: 2, controlMs: 1, waitingMs: 0 }));
     agent.wait(hungMs);
     agent.look("pg-west", hung({ syncMs, controlMs: 1, waitingMs }));
-    return isBlockedByStorage({ state: agent.state, at: agent.at }, agent.state.dataStores[storeName], lease);
+    const context = { state: agent.state, at: agent.at } as TransitionContext;
+    return isBlockedByStorage(context, { ...(agent.state.dataStores[storeName] as DataStoreState) }, lease);
   };
   assert.deepEqual(
     {
