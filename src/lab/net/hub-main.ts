@@ -5,10 +5,11 @@
  * A line of JSON on its standard input sets the round trip between each two regions, as a matrix.
  * It ends when its standard input closes. Packets to and from the machine's own address pass without delay or loss (NETWORK-3).
  */
-import { read, readFileSync, writeSync } from "node:fs";
+import { readFileSync, writeSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { raiseOwnPriority } from "../../host/priority.ts";
 import { enter, type Line, type LineQuality, leave, newLine, zoneRoundTripMs } from "./hub-line.ts";
+import { readPackets } from "./tun-reader.ts";
 
 export interface HubConfig {
   readonly quality: LineQuality;
@@ -23,10 +24,7 @@ interface Kept {
   readonly leavesAt: number;
 }
 
-/** More than the 1500 of a device, because a kernel may deliver packets before splitting them. */
-const packetMaxBytes = 65_536;
-/** Failed reads in a row before the hub gives up: 20 s. */
-const failuresMax = 400;
+const headerBytes = 20;
 /** Offset of the destination in an IPv4 header. */
 const destinationAt = 16;
 
@@ -40,44 +38,33 @@ const numberOf = new Map(config.addresses.map((address, index) => [toNumber(addr
 const lines = descriptors.map((_, from) =>
   descriptors.map((_, to) => ({ from, to, quality, line: newLine(), kept: [] as Kept[], next: 0 })),
 );
+const ways = lines.flat();
 let timer: NodeJS.Timeout | null = null;
 let timerAt = Number.POSITIVE_INFINITY;
 
 createInterface(process.stdin).on("line", (text) => {
   const roundTripsMs = JSON.parse(text) as number[][];
-  for (const way of lines.flat()) {
+  for (const way of ways) {
     const ms = roundTripsMs[way.from - 1]?.[way.to - 1];
     if (ms === undefined) continue;
     way.quality = { ...quality, delayMs: ms / 2, ...(ms <= zoneRoundTripMs && { rateMbit: 0 }) };
   }
 });
-// SIGKILL, because `exit` would wait for the threads that read.
-process.stdin.on("close", () => process.kill(process.pid, "SIGKILL"));
-for (const from of descriptors.keys()) listen(from);
+process.stdin.on("close", () => process.exit(0));
+for (const [from, fd] of descriptors.entries())
+  readPackets(
+    fd,
+    (packet) => carry(from, packet),
+    () => {
+      process.stderr.write(`hub: cannot read from place ${from}\n`);
+      process.exit(1);
+    },
+  );
 process.stdout.write("hub-started\n");
-
-function listen(from: number): void {
-  const fd = descriptors[from] ?? -1;
-  const buffer = Buffer.allocUnsafe(packetMaxBytes);
-  let failures = 0;
-  const next = () =>
-    read(fd, buffer, 0, packetMaxBytes, null, (error, bytes) => {
-      // A device cannot be read for a moment while it is down or being moved to its namespace.
-      if (error) {
-        if (++failures < failuresMax) return void setTimeout(next, 50);
-        process.stderr.write(`hub: cannot read from place ${from}: ${error.message}\n`);
-        return void process.kill(process.pid, "SIGKILL");
-      }
-      failures = 0;
-      if (bytes >= 20) carry(from, Buffer.from(buffer.subarray(0, bytes)));
-      next();
-    });
-  next();
-}
 
 function carry(from: number, packet: Buffer): void {
   // Drops IPv6, which has no addresses here.
-  if ((packet[0] ?? 0) >> 4 !== 4) return;
+  if (packet.length < headerBytes || (packet[0] ?? 0) >> 4 !== 4) return;
   const to = numberOf.get(packet.readUInt32BE(destinationAt));
   if (to === undefined) return;
   const way = lines[from]?.[to];
@@ -108,7 +95,7 @@ function release(): void {
   // Timers have no finer resolution than a millisecond, so half a millisecond early is better than a whole one late.
   const now = performance.now() + 0.5;
   let earliest = Number.POSITIVE_INFINITY;
-  for (const way of lines.flat()) {
+  for (const way of ways) {
     for (let head = way.kept[way.next]; head && head.leavesAt <= now; head = way.kept[way.next]) {
       way.next++;
       leave(head.line, head.packet.length);

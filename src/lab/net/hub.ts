@@ -22,8 +22,6 @@ export const seedThroughHubMegabytesPerSecond = 2;
 /** Routers commonly buffer about one long round trip. */
 const routerQueueMs = 100;
 const startWithinMs = 20_000;
-/** One thread per device for its reads, and a few for the rest of Node. */
-const threads = 12;
 
 /** TUNSETIFF = 0x400454ca (linux/if_tun.h); 0x1001: IFF_TUN, IFF_NO_PI. Descriptors are kept open over exec. */
 const opener = `
@@ -89,7 +87,7 @@ export async function makeDistantNetwork(
       // In a session of its own, because its priority counts only within a session.
       detached: true,
       stdio: ["pipe", "pipe", "inherit"],
-      env: { ...process.env, NODE_NO_WARNINGS: "1", UV_THREADPOOL_SIZE: String(threads) },
+      env: { ...process.env, NODE_NO_WARNINGS: "1" },
     },
   );
   hub.stdin?.on("error", () => undefined);
