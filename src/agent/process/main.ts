@@ -66,6 +66,8 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   leaveParserUnoptimized();
   // The young generation has 2 MB: waking four threads costs more than collecting it.
   setFlagsFromString("--no-parallel-scavenge");
+  // V8 otherwise lets this heap grow by 3 MB, and marks all of it every five seconds.
+  setFlagsFromString("--heap-growing-percent=40");
   mkdirSync(stateDir, { recursive: true });
   const logExport: LogExport = new LogExport(region, stateDir, (level, text) => logger.log(level, text));
   logExport.follow(options.inForce.topology);
