@@ -78,7 +78,7 @@ export { type Catalogue, readCatalogue, readHistory } from "./postgres/archive/c
 export { listMonthly } from "./postgres/archive/monthly.ts";
 export { findArchiveReach } from "./postgres/archive/newest-wal.ts";
 export { planRestore, type RestorePlan } from "./postgres/archive/plan-restore.ts";
-export { pruneArchive } from "./postgres/archive/prune.ts";
+export { renewBackups } from "./postgres/archive/renew-backups.ts";
 export { restoreFromArchive } from "./postgres/archive/restore.ts";
 export { type RestoreTestResult, testArchiveRestore } from "./postgres/archive/restore-test.ts";
 export { dropRestored, prepareDirectory, stageRestore } from "./postgres/archive/restored.ts";

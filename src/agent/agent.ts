@@ -6,6 +6,7 @@ import type { CheckView } from "../core/model/review/checks.ts";
 import type { StatusView } from "../core/model/status.ts";
 import type { Alerting } from "../features/alerts/controller.ts";
 import type { Archiving } from "../features/archive/controller.ts";
+import { startClocks } from "../features/clocks/controller.ts";
 import type { LiveDrills } from "../features/drills/live-drills.ts";
 import { createDrillRecords, type DrillRecords } from "../features/drills/record.ts";
 import type { MajorUpgrades } from "../features/major-upgrade/controller.ts";
@@ -73,10 +74,13 @@ export function startAgent(options: AgentOptions): Agent {
   const runtime = createRuntime(parts, stopping.signal);
   const healthProblems = new Map<string, string>();
   const view = (): StatusView => assembleStatus(wiring, machine, features, planning, healthProblems);
-  const wiring: Wiring = { ...options, runtime, view };
 
-  const machine = startMachine(wiring);
-  const features = startFeatures(wiring, machine);
+  // The machine reports the host's own clock, and everything else uses the agreed time (CLOCK-1).
+  const machine = startMachine({ ...options, runtime, view });
+  const clocks = startClocks(runtime, machine.controller.state, parts);
+  const clock = clocks.agreed;
+  const wiring: Wiring = { ...options, parts: { ...parts, clock }, runtime: { ...runtime, clock }, view };
+  const features = startFeatures(wiring, machine, clocks);
   const watching = watchRecords(wiring, machine);
   const addMember = startInspections(wiring, machine, (member) => updateRemarksOn(member));
   const probing = startHealthChecks(wiring, machine, features, healthProblems);

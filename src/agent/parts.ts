@@ -8,6 +8,7 @@ import type { CertificateView, LinkView, RevocationListView } from "../core/mode
 import type { AlertParts } from "../features/alerts/controller.ts";
 import type { ArchiveParts } from "../features/archive/controller.ts";
 import type { AccessStatus } from "../features/auth/handlers.ts";
+import type { ClockParts } from "../features/clocks/controller.ts";
 import type { CheckHost } from "../features/host-checks/controller.ts";
 import type { OutcomeParts } from "../features/outcomes/controller.ts";
 import type { PlansOptions } from "../features/plans/catalog.ts";
@@ -33,6 +34,7 @@ export interface AgentParts
   extends Ports,
     ArchiveParts,
     AlertParts,
+    ClockParts,
     OutcomeParts,
     ReadOnlyParts,
     SingletonParts {

@@ -1,6 +1,7 @@
 /** What waits for an operator: each choice with its price, the safe one first. */
 import type { VNode } from "preact";
 import { liveRegions } from "../core/model/liveness.ts";
+import { describeColdStart } from "../core/model/pending-decision.ts";
 import { describeNames, withoutCommand } from "../core/model/primitives/describe.ts";
 import type { SituationView } from "../core/model/situation.ts";
 import { type DataStoreView, lacksPrimary, type RegionView, type StatusView } from "../core/model/status.ts";
@@ -32,7 +33,7 @@ export function Decisions(props: {
     <${OpenRuns} runs=${runs} />
     ${waiting.map(
       (store) => html`<div class="decision" key=${store.name}>
-        <p><b>${store.name}</b>: ${store.asks?.kind === "approval" ? "writes wait for your approval; the standby with the most writes takes over" : withoutCommand(store.holding) || "it has no primary, and this agent does not know why"}</p>
+        <p><b>${store.name}</b>: ${store.asks?.kind === "approval" ? approvalText(store.asks.awaits) : withoutCommand(store.holding) || "it has no primary, and this agent does not know why"}</p>
         ${adviceOn(store) && html`<p>${adviceOn(store)}</p>`}
         ${store.asks?.kind === "approval" && html`<p class="buttons"><${ActionButton} class="main" act=${() => approval(store)}>Approve the failover<//></p>`}
         ${store.asks?.kind === "loss" && html`<${Loss} view=${view} store=${store} />`}
@@ -93,4 +94,10 @@ export function priceOf({ regions }: StatusView, { members, asks }: DataStoreVie
       : `what ${describeNames(awaits)} committed last`;
   const least = known < 2 ** 20 ? `${known} bytes` : `${Math.floor(known / 2 ** 20)} MiB`;
   return known === 0 ? last : `${last}, at least ${least} of it`;
+}
+
+function approvalText(silent: readonly string[]): string {
+  return silent.length === 0
+    ? "writes wait for your approval; the standby with the most writes takes over"
+    : `${describeColdStart(silent)}. Approve only if no operator has: otherwise both sides accept writes`;
 }

@@ -7,7 +7,7 @@ import type { ArchivedUpTo, ArchiveRecord, RestoreRates, RestoreTestResult } fro
 import type { Lsn } from "../core/model/database/lsn.ts";
 import type { HostCheck } from "../core/model/host-requirements.ts";
 import type { Epoch, RegionName } from "../core/model/id.ts";
-import type { SpanMs, WallMs } from "../core/model/time.ts";
+import type { InstantMs, SpanMs, WallMs } from "../core/model/time.ts";
 import type { ArchiveDestination, DataStore } from "../core/model/topology.ts";
 
 interface Order {
@@ -26,6 +26,8 @@ export interface BackUpOrder extends Order {
   readonly epoch: Epoch;
   readonly keepMs: SpanMs;
   readonly dueAfter: WallMs;
+  /** The agreed and the counted time at one instant. The task does not read the wall clock of its host (CLOCK-1, CLOCK-2). */
+  readonly time: { readonly at: InstantMs; readonly agreed: WallMs; readonly counted: WallMs };
   /** The archive has no earlier WAL. */
   readonly walFrom: Lsn;
   /** The backups in the destination's record. Used when the destination is write-only. */

@@ -149,7 +149,11 @@ export class Agent {
     this.state = this.#release.initialState({
       self: this.region,
       boot,
-      ...(!this.#isFirstVersion && { speaks: this.#release.ownVersionInfo, stampsUptime: true }),
+      ...(!this.#isFirstVersion && {
+        speaks: this.#release.ownVersionInfo,
+        stampsUptime: true,
+        isCold: true,
+      }),
       topology: this.#topologyIn(this.boots),
       at,
       delays: { hours, longestMs, ranMs: 0 },

@@ -3,6 +3,7 @@
 import type { LeaseRecord } from "../core/model/record.ts";
 import { recordKeys } from "../core/model/record.ts";
 import { regionOf } from "../core/model/topology.ts";
+import { hasNonVotingRegion } from "../core/model/voters.ts";
 import type { Coverage } from "./coverage.ts";
 import { forever } from "./fault.ts";
 import { FaultInjector } from "./fault-injector.ts";
@@ -45,7 +46,8 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
     for (const site of world.siteList) replaceSlowLeaders(world, site);
     detectLoss(world);
   }
-  if (plan.world.shape.mode === "approve") scheduleApprovals(world, injector);
+  if (plan.world.shape.mode === "approve" || hasNonVotingRegion(world.topology))
+    scheduleApprovals(world, injector);
   if (plan.resumesWithin !== null) expectWrites(world, plan.resumesWithin.after, plan.resumesWithin.span);
   try {
     kernel.run(plan.healAt);
@@ -80,7 +82,7 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
   };
 }
 
-/** Mode `approve`: an operator checks every few seconds, and approves. */
+/** In mode `approve`, and after a cold start (COLD-1), an operator checks every few seconds, and approves. */
 function scheduleApprovals(world: World, injector: FaultInjector): void {
   world.kernel.after(seconds(3), () => {
     const awaitsApproval = world.siteList.some(({ agent }) => {

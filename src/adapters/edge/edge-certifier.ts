@@ -1,5 +1,6 @@
 /** Delivers a certificate to an edge. The private key never leaves the edge. */
 import { createHash, X509Certificate } from "node:crypto";
+import { isRenewalDue } from "../../core/model/clocks.ts";
 import type { SignedTrust } from "../../core/model/secrets.ts";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
 import { AdminClient, type EdgeClientOptions } from "./admin-client.ts";
@@ -107,7 +108,6 @@ export class EdgeCertifier {
   }
 }
 
-/** True after two thirds of the certificate's lifetime. */
 function needsRenewal({ beganAt, endsAt }: CertificateState, at: WallMs): boolean {
-  return beganAt === null || endsAt === null || beganAt + ((endsAt - beganAt) * 2) / 3 <= at;
+  return beganAt === null || endsAt === null || isRenewalDue(beganAt, endsAt, at);
 }

@@ -48,7 +48,8 @@ export class HostTrust {
    */
   async look(): Promise<void> {
     const fileStamps = await this.#readFileStamps();
-    if (fileStamps === this.#fileStamps && performance.now() < this.#checkedAt + renewalCheckMs) return;
+    // By the wall clock, so that a step in either direction causes a check.
+    if (fileStamps === this.#fileStamps && Math.abs(Date.now() - this.#checkedAt) < renewalCheckMs) return;
     try {
       await this.#read();
       this.#lastError = "";
@@ -93,7 +94,7 @@ export class HostTrust {
   }
 
   async #read(): Promise<void> {
-    this.#checkedAt = performance.now();
+    this.#checkedAt = Date.now();
     // Take the stamps first, so that the next check detects a change during this one.
     this.#fileStamps = await this.#readFileStamps();
     const credentials = await openCredentials(this.folder, this.#request);

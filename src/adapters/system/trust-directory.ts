@@ -15,6 +15,7 @@ import { X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import { isIP } from "node:net";
 import { dirname, join } from "node:path";
+import { isRenewalDue } from "../../core/model/clocks.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import { readBytesIfAny, readFileIfAny, replaceFile } from "../../host/files/atomic-file.ts";
@@ -160,7 +161,7 @@ function readCredentials(
 }
 
 /**
- * Whether the certificate has passed two thirds of its validity, was revoked, or no longer matches the
+ * Whether the certificate is due by its dates, was revoked, or no longer matches the
  * request or CA.
  */
 function isDue(
@@ -169,7 +170,7 @@ function isDue(
   authority: Pick<CertificateAuthority, "certificate">,
   at: WallMs,
 ): boolean {
-  if (beganAt + ((endsAt - beganAt) * 2) / 3 <= at) return true;
+  if (isRenewalDue(beganAt, endsAt, at)) return true;
   const names = certificate.subjectAltName ?? "";
   const lacksHost = request.hosts.some((host) =>
     isIP(host) ? !certificate.checkIP(host) : !names.includes(`DNS:${host}`),

@@ -183,7 +183,11 @@ const dataStore = z.looseObject({
   asks: z
     .looseObject({
       kind: openEnum("approval", "loss"),
-      awaits: z.array(text).describe("regions that hold all writes too: once they are back, nothing is lost"),
+      awaits: z
+        .array(text)
+        .describe(
+          "hosts whose return ends the wait. loss: they hold all writes too; approval: an operator may have recovered the service there",
+        ),
     })
     .optional()
     .describe("operator actions available while there is no primary"),

@@ -12,19 +12,19 @@ import {
   longJobOutagePolicy,
   openDestination,
   planRestore,
-  pruneArchive,
   readOwnPasswords,
   readReplicatorPassword,
+  renewBackups,
   stageRestore,
   systemClock,
   takeArchivedBase,
   testArchiveRestore,
 } from "../../adapters/adapters.ts";
 import { defaultRates, describeProgress, ratesOf } from "../../core/archive/estimate.ts";
-import type { ArchivedBackup } from "../../core/model/archive.ts";
 import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
+import type { WallMs } from "../../core/model/time.ts";
 import type { DataStore, Member } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
 import { connectLocally } from "../../host/network/nat.ts";
@@ -45,10 +45,10 @@ const ending = new AbortController();
 
 async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOutcome> {
   const { signal } = ending;
-  const { topology, region, store, dueAfter, walFrom, branch, epoch } = order;
+  const { topology, region, store, walFrom, branch, epoch } = order;
   const place = openDestination(order.place, store.name, order.keyFile, { outage: longJobOutagePolicy });
   const damaged: string[] = [];
-  const take = async () =>
+  const take = async (wall: () => WallMs) =>
     takeArchivedBase(
       {
         place,
@@ -56,7 +56,7 @@ async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOu
         region,
         walFrom,
         served: { branch, epoch },
-        clock: systemClock,
+        clock: { ...systemClock, wall },
         by: version,
         onProgress: () => undefined,
         onDamage: (member) => damaged.push(member),
@@ -65,25 +65,7 @@ async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOu
       },
       signal,
     );
-  const prune = () =>
-    pruneArchive(place, order.keepMs, systemClock.wall(), signal, store.archive?.keepMonths, branch);
-  if (await place.isWriteOnly?.(signal)) {
-    const last = sightOf(await take());
-    // The bucket's own lifecycle rule deletes old backups.
-    const known = [order.before?.first, order.before?.last];
-    const first = known.find((one) => one && last.takenAt - order.keepMs < one.takenAt) ?? last;
-    return { backups: { first, last }, damaged };
-  }
-  // Prune before the backup too: with a full disk, the later pruning would never be reached.
-  if (!(await prune()).some(({ takenAt }) => dueAfter <= takenAt)) await take();
-  const left = await prune();
-  const [first, last] = [left[0], left.at(-1)];
-  if (first === undefined || last === undefined) throw new Error("the new backup is missing");
-  return { backups: { first: sightOf(first), last: sightOf(last) }, damaged };
-}
-
-function sightOf({ name, takenAt, endedAt, bytes, end }: ArchivedBackup) {
-  return { name, takenAt, endedAt, bytes, end };
+  return { backups: await renewBackups(place, order, systemClock, take, signal), damaged };
 }
 
 async function prove(order: RestoreTestOrder, { pgBin, pgUser }: TaskInput): Promise<ArchiveOutcome> {

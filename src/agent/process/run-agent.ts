@@ -57,6 +57,7 @@ import type { AgentSetup } from "./setup.ts";
 import { openStoredFreshness } from "./stored-freshness.ts";
 import { historyEveryMs, openStoredHistory } from "./stored-history.ts";
 import { openRunMarks, storePlans } from "./stored-plans.ts";
+import { openCountedTime } from "./stored-time.ts";
 
 export interface RunAgentOptions extends AgentSetup {
   /** Commands that plans, hooks and singletons may run here. */
@@ -178,6 +179,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     resolveName,
     openPortProbe: (port, address) => new TcpPortProbe(port, address),
     freshness: openStoredFreshness(options.stateDir, systemClock),
+    countedTime: openCountedTime(options.stateDir),
     links: () => beacons.view(),
     hasScatteredLoss: () => beacons.hasScatteredLoss(),
     recentDropsFrom: (host) => beacons.recentDropsFrom(host),

@@ -1,8 +1,8 @@
 /** While an agent pauses its heartbeats (IDLE-1), its beacons show the status that it is alive. */
 import type { AgentState } from "../../core/machine/state.ts";
+import { isKnownAlive } from "../../core/machine/state.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { AgentParts } from "../parts.ts";
-import { isKnownAlive } from "./served-by.ts";
 
 /** Counts each paused agent as seen at its last beacon, or now if it sends none, but no later than the end of its pause. */
 export function withBeacons(state: AgentState, now: InstantMs, silence: AgentParts["silence"]): AgentState {

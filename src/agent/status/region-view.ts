@@ -2,6 +2,7 @@
 
 import { statusObservations } from "../../core/machine/observations.ts";
 import type { AgentState } from "../../core/machine/state.ts";
+import { isKnownAlive } from "../../core/machine/state.ts";
 import { urlOf } from "../../core/model/address.ts";
 import { pendingRestartsOf, versionsOf } from "../../core/model/formats.ts";
 import type { HostName } from "../../core/model/id.ts";
@@ -12,7 +13,7 @@ import type { InstantMs } from "../../core/model/time.ts";
 import type { Region } from "../../core/model/topology.ts";
 import { firstVersion } from "../../core/model/version.ts";
 import { viewDrains } from "./drains-view.ts";
-import { isKnownAlive, lastSeen, silentAfterMs, storeLostFor, wasSeenAlive } from "./served-by.ts";
+import { lastSeen, silentAfterMs, storeLostFor, wasSeenAlive } from "./served-by.ts";
 
 function besideOf({ localProcesses = {} }: AgentState): Readonly<Record<string, string>> {
   return versionsOf(localProcesses);

@@ -3,6 +3,7 @@
 import { isStoreLost } from "../../core/machine/idle/heartbeat-pause.ts";
 import { rankingFacts } from "../../core/machine/reports.ts";
 import type { AgentState, DataStoreState, ObservedAgent } from "../../core/machine/state.ts";
+import { isKnownAlive } from "../../core/machine/state.ts";
 import type { Timing } from "../../core/machine/timing.ts";
 import { writersOf } from "../../core/model/database/active-active.ts";
 import { hostOf, hostOfMember } from "../../core/model/hosts.ts";
@@ -326,8 +327,4 @@ function isAwaited({ agents, startedAt, timing }: AgentState, host: HostName, no
  */
 export function silentAfterMs(seen: ObservedAgent, { silentMs, heartbeatMs }: Timing): SpanMs {
   return isKnownAlive(seen) ? silentMs : 2 * heartbeatMs;
-}
-
-export function isKnownAlive({ aliveSince, seenAt }: ObservedAgent): boolean {
-  return aliveSince < seenAt;
 }

@@ -4,6 +4,7 @@ import { effectiveProfile, expiresAt, isExpired } from "../../core/lease/lease.t
 import { isInPlannedPause } from "../../core/machine/cutover.ts";
 import { localReport } from "../../core/machine/reports.ts";
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
+import { isKnownAlive } from "../../core/machine/state.ts";
 import type { Lsn } from "../../core/model/database/lsn.ts";
 import { hostLocationOf, hostOf, hostOfMember, regionOfHost } from "../../core/model/hosts.ts";
 import type { HostName, MemberName } from "../../core/model/id.ts";
@@ -33,7 +34,7 @@ import { regionsAwaitingTable } from "./drains-view.ts";
 import { asyncCommitsText, lossesOf } from "./loss-view.ts";
 import { diagnoseMember } from "./member-diagnostics.ts";
 import { viewRegion } from "./region-view.ts";
-import { isKnownAlive, lastSeen, servedBy, storeLostFor, wasSeenAlive } from "./served-by.ts";
+import { lastSeen, servedBy, storeLostFor, wasSeenAlive } from "./served-by.ts";
 import { viewServices } from "./service-view.ts";
 import { storageDiagnostics, storageHoldReason, waitingCommits } from "./storage-view.ts";
 import { spareMembers } from "./store-majority.ts";

@@ -252,6 +252,8 @@ const agentRecord = z.object({
     .optional()
     .catch(undefined),
   isExcluded: z.literal(true).optional(),
+  isCold: z.literal(true).optional(),
+  wall: z.number().optional(),
   fit: z.string().max(1000).optional(),
 });
 

@@ -5,6 +5,7 @@ import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { startAlerts } from "../../features/alerts/controller.ts";
 import { startArchiving } from "../../features/archive/controller.ts";
+import type { Clocks } from "../../features/clocks/controller.ts";
 import { createLiveDrills } from "../../features/drills/live-drills.ts";
 import { startFeatureLevel } from "../../features/feature-level/controller.ts";
 import { type HostChecks, startHostChecks } from "../../features/host-checks/controller.ts";
@@ -43,23 +44,23 @@ const ordersEveryMs = 500;
 export type Features = ReturnType<typeof startFeatures>;
 
 /** Starts the features that contribute to the status, except plans. */
-export function startFeatures(wiring: Wiring, machine: Machine) {
+export function startFeatures(wiring: Wiring, machine: Machine, clocks: Clocks) {
   const { topology, region, parts, runtime } = wiring;
   const secrets = startSecrets(runtime, topology, region, {
     ...parts,
     renewTableSignature: (signal) => renewTableSignature(parts, signal),
   });
   const syntheticChecks = startSyntheticChecks(runtime, topology, region, parts.prober);
-  const { dependencies, hostChecks } = startChecks(wiring, machine);
+  const { dependencies, hostChecks } = startChecks(wiring, machine, clocks);
   startFeatureLevel(runtime, machine.controller.state);
-  const dataProtection = startDataProtection(wiring, machine);
+  const dataProtection = startDataProtection(wiring, machine, clocks);
   const traffic = createTrafficControl(wiring, machine);
   const monitoring = startMonitoring(wiring, machine, syntheticChecks);
   return { secrets, syntheticChecks, dependencies, hostChecks, ...dataProtection, ...traffic, ...monitoring };
 }
 
 /** Starts the checks of this host, and of what its services depend on. */
-function startChecks({ topology, region, parts, runtime }: Wiring, { controller }: Machine) {
+function startChecks({ topology, region, parts, runtime }: Wiring, { controller }: Machine, clocks: Clocks) {
   const { checkHost } = parts;
   const external = startDependencies(runtime, topology, parts.prober);
   const resolvers = startResolverChecks(runtime, {
@@ -79,7 +80,12 @@ function startChecks({ topology, region, parts, runtime }: Wiring, { controller 
         const own = await checkHost(data);
         const { problems, ...measurements } = resolvers.findings();
         const suppliers = [...(own.suppliers ?? []), ...external.suppliers()];
-        return { ...own, ...measurements, problems: [...own.problems, ...problems], suppliers };
+        return {
+          ...own,
+          ...measurements,
+          problems: [...own.problems, ...problems, ...clocks.problems()],
+          suppliers,
+        };
       },
     });
   const dependencies = {
@@ -89,13 +95,18 @@ function startChecks({ topology, region, parts, runtime }: Wiring, { controller 
   return { dependencies, hostChecks };
 }
 
-function startDataProtection({ region, parts, runtime, view }: Wiring, { controller }: Machine) {
+function startDataProtection(
+  { region, parts, runtime, view }: Wiring,
+  { controller }: Machine,
+  clocks: Clocks,
+) {
   const losses = createLosses(runtime);
   const archiving = startArchiving(runtime, {
     region,
     parts,
     state: controller.state,
     isAgentAlive: wasSeenAlive,
+    clocks,
   });
   if (parts.runArchiveTask)
     startRestoring(

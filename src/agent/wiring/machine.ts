@@ -38,6 +38,8 @@ export function startMachine(wiring: Wiring) {
     at: parts.clock.now(),
     alignsRenewals: true,
     stampsUptime: true,
+    isCold: true,
+    reportsClock: true,
     ...(wiring.delays && { delays: wiring.delays }),
   };
   wiring.onStart?.(start);

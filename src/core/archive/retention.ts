@@ -2,8 +2,11 @@
  * Decides which base backups and which WAL an archive keeps.
  *
  * RETAIN-1. Every time since the oldest reported backup stays restorable, on whichever branch was active then.
+ * RETAIN-2. The order of the WAL overrides dates. A backup whose date contradicts it, or lies in the future, replaces no other
+ *   backup, and stays until one that follows it in the WAL has expired.
  */
 import type { ArchivedBackup } from "../model/archive.ts";
+import { isInFuture } from "../model/clocks.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { WallMs } from "../model/time.ts";
 import { type Branch, clearlySucceeds, clockErrorMs, type History, ownPartOf } from "./history.ts";
@@ -20,12 +23,29 @@ export interface Retention {
 }
 
 /** `monthly`: the names of the backups whose later WAL was removed. `keptSince`: where the retention period begins. */
-export function retentionOf(history: History, monthly: ReadonlySet<string>, keptSince: WallMs): Retention {
+export function retentionOf(
+  history: History,
+  monthly: ReadonlySet<string>,
+  keptSince: WallMs,
+  now: WallMs,
+  counted: WallMs,
+): Retention {
   const regular = (backups: readonly ArchivedBackup[]) => backups.filter(({ name }) => !monthly.has(name));
   const { latest } = history;
   if (latest === undefined) return { backups: regular(history.backups), reported: [], walFrom: new Map() };
-  const first = regular(latest.backups).findLast(({ endedAt }) => endedAt <= keptSince);
-  const isRecent = ({ takenAt }: ArchivedBackup) => first === undefined || first.takenAt <= takenAt;
+  /** The backups of the latest branch whose dates are plausible if the time is `at`. */
+  const wellDated = (at: WallMs) => {
+    const past = regular(latest.backups).filter(({ endedAt }) => !isInFuture(endedAt, at));
+    return past.filter(
+      (one) => !past.some((other) => precedes(other, one) && isInFuture(other.takenAt, one.endedAt)),
+    );
+  };
+  const first = wellDated(Math.max(now, counted)).findLast(({ endedAt }) => endedAt <= keptSince);
+  const isRecent = (backup: ArchivedBackup) => {
+    if (first === undefined) return true;
+    if (!latest.backups.includes(backup)) return first.takenAt <= backup.takenAt;
+    return precedes(first, backup) || (first.takenAt <= backup.takenAt && !precedes(backup, first));
+  };
   const from = first?.endedAt ?? 0;
   const abandoned = abandonedSince(history, from);
   const bases = abandoned.map((one) =>
@@ -43,9 +63,11 @@ export function retentionOf(history: History, monthly: ReadonlySet<string>, kept
   }
   const isFollowedByHole = (backup: ArchivedBackup) =>
     abandoned.some((one) => hasHoleAfter(history, latest, one, regular(one.backups), backup));
-  const reported = regular(latest.backups).filter((one) => isRecent(one) && !isFollowedByHole(one));
+  const reported = wellDated(now).filter((one) => isRecent(one) && !isFollowedByHole(one));
   return { backups, reported, expiredBefore: first?.name, walFrom };
 }
+
+const precedes = (a: ArchivedBackup, b: ArchivedBackup) => a.begin < b.begin && a.end <= b.begin;
 
 /** The abandoned branches that may have been active at `since` or later. */
 export function abandonedSince({ abandoned }: History, since: WallMs): readonly Branch[] {

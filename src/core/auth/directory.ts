@@ -61,7 +61,7 @@ export function changeUsers(
         return refuse(
           `there are ${accountsMax} accounts already: grant access through groups of the identity provider instead`,
         );
-      const tokens = liveTokens(existing, at);
+      const tokens = keptTokens(existing, at);
       if (tokenForMs > 0 && tokensMax <= tokens.length) return refuse(tooManyTokensMessage(account.name));
       const all = tokenForMs > 0 ? [...tokens, tokenFor(tokenForMs)] : tokens;
       const added: Account = { ...account, by, at, tokens: all };
@@ -71,7 +71,7 @@ export function changeUsers(
     case "new-token": {
       const existing = accounts.find(({ name }) => name === change.name);
       if (!existing) return refuse(unknownAccountMessage(change.name, record));
-      const tokens = liveTokens(existing, at);
+      const tokens = keptTokens(existing, at);
       if (tokensMax <= tokens.length) return refuse(tooManyTokensMessage(existing.name));
       const changed = { ...existing, tokens: [...tokens, tokenFor(change.forMs)] };
       return next({ accounts: accounts.map((one) => (one === existing ? changed : one)) }, true);
@@ -100,7 +100,8 @@ export function changeUsers(
     case "shared-token":
       return next({ sharedToken: change.for });
     case "sign-out":
-      return next({ sessionsSince: at });
+      // It only rises, so that a clock that is behind revives no session.
+      return next({ sessionsSince: Math.max(at, record.sessionsSince + 1) });
     default:
       return change satisfies never;
   }
@@ -161,8 +162,11 @@ function withoutExpiredProposals(record: UsersRecord, at: WallMs): UsersRecord {
   return { ...record, proposals: record.proposals.filter(({ until }) => at < until) };
 }
 
-function liveTokens(account: Account | undefined, at: WallMs): readonly AccountToken[] {
-  return account?.tokens.filter(({ until }) => at < until) ?? [];
+/** The clock may be ahead, so an expired token is removed only when a new one needs its slot. */
+function keptTokens(account: Account | undefined, at: WallMs): readonly AccountToken[] {
+  const { tokens = [] } = account ?? {};
+  const [oldest] = tokens.toSorted((a, b) => a.until - b.until);
+  return tokens.filter((token) => tokens.length < tokensMax || token !== oldest || at < token.until);
 }
 
 function tooManyTokensMessage(name: string): string {

@@ -21,6 +21,7 @@ import type { SpanMs } from "../model/time.ts";
 import { membersAndWalCopy, regionOf, whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
 import { replayArchive, replayingCandidateDelayMs } from "./archive-replay.ts";
+import { awaitsWarmStart } from "./cold-start.ts";
 import {
   type DataStoreDraft,
   isAlive,
@@ -212,6 +213,7 @@ export function claimIfEligible(
     draft.waitReason = `${member} cannot take over: its state is ${inspection?.state ?? "unknown"}`;
     return;
   }
+  if (awaitsWarmStart(context, draft)) return;
   const votes = votesFor(context, draft, lease);
   const approval = approvalFor(context, draft, lease.record);
   const reports = reportsOf(context, draft);

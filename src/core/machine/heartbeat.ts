@@ -213,6 +213,8 @@ function buildAgentRecord(context: TransitionContext, beat: number): AgentRecord
     ...(Object.keys(pendingDecisions).length > 0 && { asks: pendingDecisions }),
     ...(fittedLease && { fit: fittedLease.because }),
     ...(pauseMs > 0 && { pauseMs }),
+    ...(context.state.isCold && { isCold: true }),
+    ...(context.state.reportsClock && { wall: Math.round(context.wall) }),
   };
 }
 

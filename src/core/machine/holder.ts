@@ -18,6 +18,7 @@ import { isChosenByOperator, type LeaseRecord, type MemberRef } from "../model/r
 import type { InstantMs } from "../model/time.ts";
 import { advanceAsynchronous } from "./asynchronous/asynchronous.ts";
 import { whyDataUnusable } from "./bootstrap.ts";
+import { awaitsWarmStart } from "./cold-start.ts";
 import {
   type DataStoreDraft,
   giveUpLease,
@@ -263,6 +264,10 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
   renewIfDue(context, draft);
   if (holderState.renewedAt === Number.NEGATIVE_INFINITY) return;
   if (context.at < holderState.promoteFrom) return scheduleWakeUp(draft, holderState.promoteFrom);
+  if (record.primary && awaitsWarmStart(context, draft)) {
+    giveUpLease(draft, `${draft.member} claimed epoch ${record.epoch} before a cold start`);
+    return relinquish(context, draft);
+  }
   if (local.op || local.fencingOp || !inspection || inspection.state === "unknown") return;
   if (context.at < local.retryAt) return scheduleWakeUp(draft, local.retryAt);
   sendKeepalive(context, draft);

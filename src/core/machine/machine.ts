@@ -21,6 +21,7 @@ import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import { emptyWindow, observe } from "../observe/window.ts";
 import { adaptTiming, measureLateness, settleStoreDelay } from "./adaptive-timing.ts";
+import { noteNewRequest, watchColdStart } from "./cold-start.ts";
 import type { Command } from "./command.ts";
 import {
   clearWakeUp,
@@ -242,6 +243,7 @@ function handleRecord(context: TransitionContext, key: string, revision: number,
     case "request": {
       const before = context.state.requests[name];
       if (before && revision <= before.revision) return;
+      if (record && !before) noteNewRequest(context, record as RequestRecord);
       const { [name]: _, ...others } = context.state.requests;
       context.state.requests = record
         ? {
@@ -399,6 +401,7 @@ function advance(context: TransitionContext, draft: DataStoreDraft): void {
   clearWakeUp(draft);
   if (!context.state.storeLoaded) return;
   const lease = draft.lease;
+  watchColdStart(context, draft);
   savePublication(context, draft);
   const phase = lease?.record.phase;
   const isHolder = draft.member !== null && lease?.record.holder === draft.member;

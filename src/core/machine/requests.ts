@@ -79,7 +79,8 @@ function cacheRequest(context: TransitionContext, cached: ObservedRequest): void
   context.state.requests = { ...context.state.requests, [id]: { ...cached, seenAt } };
 }
 
-const isApproval = ({ kind }: RequestRecord) => kind === "approve" || kind === "allow-data-loss";
+export const isApproval = ({ kind }: RequestRecord): boolean =>
+  kind === "approve" || kind === "allow-data-loss";
 
 /** An operator's pending approval of this failover, or null. Accepting data loss implies approval. */
 export function approvalFor(

@@ -79,6 +79,10 @@ export interface AgentState {
   readonly alignsRenewals?: boolean;
   /** Absent in recordings of versions that applied LEASE-10 only where regions list hosts. */
   readonly stampsUptime?: boolean;
+  /** Whether another site may have taken over before this agent started (COLD-1). */
+  readonly isCold?: boolean;
+  /** Absent in recordings of versions whose heartbeats had no wall time. */
+  readonly reportsClock?: boolean;
   readonly startedAt: InstantMs;
   readonly nextId: number;
   /** When the agent must wake the machine next. */
@@ -448,6 +452,8 @@ export function initialState(options: {
   readonly delays?: StoredDelays;
   readonly alignsRenewals?: boolean;
   readonly stampsUptime?: boolean;
+  readonly isCold?: boolean;
+  readonly reportsClock?: boolean;
 }): AgentState {
   const { self, boot, speaks: versionInfo, topology, at } = options;
   const dataStores: Record<StoreName, DataStoreState> = {};
@@ -496,6 +502,8 @@ export function initialState(options: {
     ...(topology.profile.name === "fitted" && { delays: delaysFrom(options.delays, at) }),
     ...(options.alignsRenewals && { alignsRenewals: true }),
     ...(options.stampsUptime && { stampsUptime: true }),
+    ...(options.isCold && { isCold: true }),
+    ...(options.reportsClock && { reportsClock: true }),
     startedAt: at,
     nextId: 1,
     wakeAt: at,
@@ -528,4 +536,9 @@ export function pendingDecisionOf(
   waitReason: string,
 ): PendingDecision | undefined {
   return pendingDecision?.because === waitReason ? pendingDecision.decision : undefined;
+}
+
+/** Whether the agent has written since this one started. The first record that an agent reads may be of any age. */
+export function isKnownAlive({ aliveSince, seenAt }: ObservedAgent): boolean {
+  return aliveSince < seenAt;
 }

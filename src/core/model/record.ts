@@ -252,6 +252,10 @@ export interface AgentRecord {
   readonly pauseMs?: SpanMs | undefined;
   /** Written by a recovery of the control store, for a host that must join again. */
   readonly isExcluded?: true | undefined;
+  /** The agent cannot rule out a recovery on another site yet (COLD-1). */
+  readonly isCold?: true | undefined;
+  /** The host's wall clock when it sent this record (`clocks.ts`). Absent before 0.8.0. */
+  readonly wall?: WallMs | undefined;
 }
 
 /** The part of a member's inspection that its agent reports to the others. */

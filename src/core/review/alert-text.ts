@@ -97,8 +97,11 @@ export function notificationOf(
   const isOpen = alarm.acknowledged === null && (about === "opened" || about === "worse");
   const acknowledge = isOpen ? (acknowledgeAt?.({ alarm: alarm.id, notifier: notifier.name }) ?? []) : [];
   const { you, now: todos } = summarizeSituation(view, () => ({ regions: [] }));
-  // No condition names the choice about a loss, nor the decision that will be needed when the lease of a silent primary has ended.
-  const deciding = [...unsure, ...view.dataStores.filter(({ asks }) => asks?.kind === "loss")];
+  // No condition names the choice about a loss or a cold start, nor the decision that will be needed when the lease of a silent primary has ended.
+  const deciding = [
+    ...unsure,
+    ...view.dataStores.filter(({ asks }) => asks?.kind === "loss" || asks?.awaits.length),
+  ];
   const decisions = todos.filter(({ key }) => deciding.some(({ name }) => key === `writes-stopped/${name}`));
   return {
     id: `${alarm.id}-${notifier.name}-${number}`,

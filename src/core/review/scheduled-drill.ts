@@ -1,5 +1,6 @@
 /** Scheduled switchover drills: when one may start, and its result. */
 
+import { isInFuture } from "../model/clocks.ts";
 import { lostBySwitchover } from "../model/planned-change.ts";
 import type { DrillBody } from "../model/review/drill.ts";
 import type { OutlookView } from "../model/review/recent.ts";
@@ -22,7 +23,10 @@ export function isScheduledDrillDue(
   incidents: readonly Pick<IncidentRecord, "impactAt">[],
   now: WallMs,
 ): boolean {
-  return incidents.length > 0 && incidents.every(({ impactAt }) => everyMs <= now - impactAt);
+  return (
+    incidents.length > 0 &&
+    incidents.every(({ impactAt }) => everyMs <= now - impactAt || isInFuture(impactAt, now))
+  );
 }
 
 /** Returns why no drill may start, or "" if the installation is healthy and would survive the loss of any region. */

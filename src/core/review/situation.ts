@@ -12,7 +12,7 @@ import { hostOf } from "../model/hosts.ts";
 import type { Epoch, RegionName } from "../model/id.ts";
 import { livenessOf, liveRegions, reportingRegions } from "../model/liveness.ts";
 import { hasError, unresponsiveGateText } from "../model/member-diagnostic.ts";
-import { forcedFailoverCommand } from "../model/pending-decision.ts";
+import { coldStartAdvice, describeColdStart, forcedFailoverCommand } from "../model/pending-decision.ts";
 import { describeNames } from "../model/primitives/describe.ts";
 import type { OutlookView, RegionOutlook } from "../model/review/recent.ts";
 import type { SituationView, Todo } from "../model/situation.ts";
@@ -198,6 +198,12 @@ function decision(
   view: StatusView,
 ): Todo {
   const about = { key: stopped + name, urgency: "page" } as const;
+  if (kind === "approval" && awaits.length > 0)
+    return {
+      ...about,
+      text: `writes to ${name} wait: ${describeColdStart(awaits)}`,
+      advice: coldStartAdvice(name),
+    };
   if (kind === "approval")
     return { ...about, text: `writes to ${name} wait for your approval`, advice: `holdfast approve ${name}` };
   const order = forcedFailoverCommand(name, epoch);

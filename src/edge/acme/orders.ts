@@ -10,6 +10,7 @@
 import { createPrivateKey, generateKeyPairSync } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
+import { isInFuture } from "../../core/model/clocks.ts";
 import type { AcmeOrder } from "../../core/model/topology.ts";
 import { type CertificatePair, pairOf } from "../../host/certificate-pair.ts";
 import { loadBounded } from "../../host/files/bounded-file.ts";
@@ -72,6 +73,7 @@ export class CertificateOrders {
   readonly #onIssued: () => Promise<unknown>;
   readonly #abortController = new AbortController();
   #timer: NodeJS.Timeout | undefined;
+  #checkedAt = 0;
   #checking: Promise<void> | null = null;
 
   /** `onIssued` is called when a new certificate is on disk. */
@@ -129,8 +131,11 @@ export class CertificateOrders {
   }
 
   async #orderAll(): Promise<void> {
+    // CLOCK-4
+    const wasClockSetBack = isInFuture(this.#checkedAt, Date.now());
+    this.#checkedAt = Date.now();
     for (const order of this.#orders) {
-      const isDue = order.isRetryPending || order.nextAt <= Date.now();
+      const isDue = wasClockSetBack || order.isRetryPending || order.nextAt <= Date.now();
       order.isRetryPending = false;
       if (!isDue || this.#abortController.signal.aborted) continue;
       const stored = await readStored(order);

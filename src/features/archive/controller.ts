@@ -21,6 +21,7 @@ import type { MemberWal } from "../../ports/member-wal.ts";
 import type { Objects } from "../../ports/objects.ts";
 import { watchRecords } from "../../runtime/records.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
+import { withoutFutureDates } from "./decisions/future-dates.ts";
 import { walNeededFrom } from "./decisions/progress.ts";
 import {
   claimOf,
@@ -33,7 +34,7 @@ import {
   sourceIn,
 } from "./decisions/turn.ts";
 import { viewArchive } from "./diagnostics.ts";
-import { createShipping, createTaskRunner } from "./effects.ts";
+import { type ClockFacts, createShipping, createTaskRunner } from "./effects.ts";
 import { parseArchiveRecord } from "./record.ts";
 
 /** How far behind the archive is while data is written: each time is one object in a bucket, which costs money. */
@@ -53,6 +54,7 @@ interface Options {
   /** Whether the agent of that region is alive. */
   readonly isAgentAlive: (state: AgentState, region: RegionName) => boolean;
   readonly state: () => AgentState;
+  readonly clocks: ClockFacts;
 }
 
 export interface Archiving {
@@ -63,7 +65,10 @@ export interface Archiving {
   requestBackup(targets: BackupTargets, signal: AbortSignal): Promise<string | null>;
 }
 
-export function startArchiving(runtime: Runtime, { region, parts, state, isAgentAlive }: Options): Archiving {
+export function startArchiving(
+  runtime: Runtime,
+  { region, parts, state, isAgentAlive, clocks }: Options,
+): Archiving {
   const { members, openDestination, runArchiveTask } = parts;
   const { clock, log } = runtime;
   const { dataStores } = state().topology;
@@ -90,7 +95,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, isAgent
         const changed = before && change(before);
         return changed ? { ...before, beat: before.beat + 1, ...changed } : "";
       });
-    const destination = { region, dataStore, place, objects, state, update };
+    const destination = { region, dataStore, place, objects, state, update, clocks };
     const shipping = createShipping(runtime, destination);
     const upkeep = runArchiveTask && createTaskRunner(runtime, destination, own, runArchiveTask, restoreTest);
     const relieves = (record: ArchiveRecord, source: Source) =>
@@ -125,6 +130,7 @@ export function startArchiving(runtime: Runtime, { region, parts, state, isAgent
       const claim = claimOf(record, region, place);
       if (claim !== record && (await records.write(key, revision, claim)).kind !== "succeeded") return;
       const shipped = await shipping.ship(wal, source, claim).catch((error) => shipping.fail(error, now));
+      if (shipped) await update((stored) => withoutFutureDates(stored, clock.wall(), clocks.counted()));
       const after = recordOf(dataStore.name, place);
       if (!shipped || after?.by !== region) return;
       if (!shipped.isComplete) loop.wake();

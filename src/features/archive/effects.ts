@@ -4,7 +4,7 @@ import type { ArchiveRecord, FailedArchiveTask } from "../../core/model/archive.
 import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
-import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import type { InstantMs, SpanMs, WallMs } from "../../core/model/time.ts";
 import type { ArchiveDestination, DataStore, Member } from "../../core/model/topology.ts";
 import type { RunArchiveTask } from "../../ports/archive-tasks.ts";
 import type { MemberWal } from "../../ports/member-wal.ts";
@@ -41,7 +41,14 @@ const shipWithinMs: SpanMs = 120_000;
 
 const placeCodes: readonly string[] = ["HOLDFAST_ARCHIVE_PLACE", "HOLDFAST_ARCHIVE_DAMAGED"];
 
+/** See `core/model/clocks.ts`. */
+export interface ClockFacts {
+  readonly counted: () => WallMs;
+  readonly areUnanimous: () => boolean;
+}
+
 interface Destination {
+  readonly clocks: ClockFacts;
   readonly region: RegionName;
   readonly dataStore: DataStore;
   readonly place: ArchiveDestination;
@@ -139,7 +146,7 @@ export function createTaskRunner(
   run: RunArchiveTask,
   restoreTest: { isRunning: boolean },
 ) {
-  const { region, dataStore: store, place, objects, state, update } = destination;
+  const { region, dataStore: store, place, objects, state, update, clocks } = destination;
   const order = { region, store, place, keyFile: store.archive?.keyFile, topology: state().topology.name };
   let isBusy = false;
   /** For each kind of task whose last attempt failed. A failing restore test must not delay a base backup. */
@@ -152,12 +159,13 @@ export function createTaskRunner(
     switch (task.kind) {
       case "back-up": {
         await update(() => ({ backingUp: { by: region, since: now } }));
+        const time = { at: clock.now(), agreed: clock.wall(), counted: clocks.counted() };
         // A member may be reseeded while the backup runs.
         const incarnations = new Map(
           store.members.map((one) => [one.name, reportOn(state(), store, hostOf(one))?.incarnation]),
         );
         const { backups, damaged: members = [] } = await run(
-          { ...order, ...task, branch, epoch: source.writer.epoch },
+          { ...order, ...task, branch, epoch: source.writer.epoch, time },
           signal,
         );
         const damaged = members.flatMap((member) => incarnations.get(member) ?? []);
@@ -231,6 +239,8 @@ export function createTaskRunner(
       // Only a bucket is shared by several hosts, and the first backup is urgent.
       if (awaitsRelief && place.to.kind === "s3" && restorableFrom(record) !== null)
         paused.push("back-up", "prove");
+      // A restore test compares the times of markers with the clock of the primary.
+      if (!clocks.areUnanimous()) paused.push("mark", "prove");
       const task = nextTask(record, store.archive, {
         self: region,
         now: clock.wall(),

@@ -16,6 +16,7 @@ import { firstLink, isIntact, type Link, lineAfter, parseAuditEntry } from "../.
 import type { AuditDraft } from "../../core/model/access/audit.ts";
 import type { BreakGlassAccess } from "../../core/model/access/users.ts";
 import { recordKeys, splitKey } from "../../core/model/record.ts";
+import { BoundedMap } from "../../host/bounded.ts";
 import { digest } from "../../host/digest.ts";
 import type { AuditCopy, AuditNote } from "../../ports/audit.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -75,7 +76,7 @@ export class Audit {
   #checkedUpTo = 0;
   #hasReportedMismatch = false;
   readonly #breakGlassSessions = new Map<string, BreakGlassAccess>();
-  readonly #revokedBreakGlass = new Map<string, number>();
+  readonly #revokedBreakGlass = new BoundedMap<string, number>(10_000);
 
   constructor(parts: AuditParts) {
     this.#parts = parts;
@@ -372,9 +373,8 @@ export class Audit {
     const { access, until } = evidence;
     if (outcome !== "done" || typeof access !== "string") return;
     for (const { id, until: end } of this.#breakGlassSessions.values()) {
-      if (this.#parts.clock.wall() < end + breakGlassKeptMs) continue;
-      this.#breakGlassSessions.delete(id);
-      this.#revokedBreakGlass.delete(id);
+      // A revocation stays, because the clock may be ahead.
+      if (end + breakGlassKeptMs <= this.#parts.clock.wall()) this.#breakGlassSessions.delete(id);
     }
     if (act === "close-glass") this.#revokedBreakGlass.set(access, at);
     if (act !== "break-glass" || typeof until !== "number" || this.#breakGlassSessions.has(access)) return;

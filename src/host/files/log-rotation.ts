@@ -32,7 +32,8 @@ export function rotateLogIfLarge(path: string, descriptor?: number): void {
     const previous = lstatSync(`${path}.1`, { throwIfNoEntry: false });
     if (previous)
       renameSync(`${path}.1`, `${path}.${previous.mtime.toISOString().replace(/[-:]|\.\d+/g, "")}`);
-    removeOldest(path, mtimeMs);
+    // Two rotations must agree on the time, so that a step of the clock deletes nothing.
+    removeOldest(path, Math.min(mtimeMs, previous?.mtimeMs ?? mtimeMs));
     copyFileSync(path, `${path}.1`, constants.COPYFILE_EXCL);
     if (descriptor === undefined) truncateSync(path);
     else ftruncateSync(descriptor);

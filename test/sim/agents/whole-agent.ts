@@ -36,7 +36,15 @@ export interface Hooks {
   ): { readonly run?: NonNullable<AgentParts["plans"]>["commands"]["run"] } & Partial<
     Pick<
       AgentParts,
-      "runArchiveTask" | "openDestination" | "secrets" | "channels" | "certificates" | "kept" | "outcomes"
+      | "runArchiveTask"
+      | "openDestination"
+      | "secrets"
+      | "channels"
+      | "certificates"
+      | "kept"
+      | "outcomes"
+      | "countedTime"
+      | "checkHost"
     >
   > & { readonly wal?: MemberWal };
   /** For the parts of the agent's process that follow its events and records, such as the audit log. */

@@ -5,6 +5,8 @@
 import assert from "node:assert/strict";
 import { type RecoveryHost, recover } from "../../../src/cli/recovery/procedure.ts";
 import { type LeaseRecord, recordKeys } from "../../../src/core/model/record.ts";
+import { standbysAndFollowers } from "../../../src/core/model/survival.ts";
+import { votingHosts } from "../../../src/core/model/voters.ts";
 import {
   type Membership,
   nextMembership,
@@ -12,7 +14,7 @@ import {
 } from "../../../src/features/store-recovery/decisions.ts";
 import type { Records } from "../../../src/features/store-recovery/record.ts";
 import { nothingAblated } from "../../../src/sim/ablation.ts";
-import { Agent, type AgentOptions, restartAfter } from "../../../src/sim/agent.ts";
+import { Agent, type AgentOptions, type Release, restartAfter } from "../../../src/sim/agent.ts";
 import { fault, forever } from "../../../src/sim/fault.ts";
 import { FaultInjector } from "../../../src/sim/fault-injector.ts";
 import { millis, seconds } from "../../../src/sim/kernel.ts";
@@ -34,15 +36,21 @@ export interface Disaster {
    * - `store-and-primary`: the store and the first host are lost, and only the last host has the newest commits.
    */
   readonly kind: "together" | "later-epochs" | "partitioned" | "store-only" | "store-and-primary";
+  /**
+   * For `partitioned`: the order in which the lost hosts boot (`host N`) and their links to the survivor return (`link N`), with
+   * the seconds between two steps. The old side must then acknowledge nothing (COLD-1).
+   */
+  readonly returns?: { readonly order: readonly string[]; readonly pauseS: number };
 }
 
 const pollEvery = seconds(2);
 
 /** Kills the command at its step number `killAt`, or never for 0, and runs it again. Returns the number of steps. */
 export async function recoveryRun(
-  { shape, at, kind }: Disaster,
+  { shape, at, kind, returns }: Disaster,
   seed: number,
   killAt: number,
+  release?: Release,
 ): Promise<number> {
   const stores = new Map<string, SharedStore>();
   const memberships = new Map<string, Membership>();
@@ -68,7 +76,11 @@ export async function recoveryRun(
       // A proxy has none of its target's private members.
       return typeof value === "function" ? value.bind(target) : value;
     };
-    return new GuardedAgent({ ...options, world: new Proxy<AgentOptions["world"]>(options.world, { get }) });
+    return new GuardedAgent({
+      ...options,
+      releaseIn: () => release,
+      world: new Proxy<AgentOptions["world"]>(options.world, { get }),
+    });
   };
   const world: World = new World({
     seed,
@@ -124,12 +136,12 @@ export async function recoveryRun(
     acks.some(({ at, timeline }) => kernel.now - seconds(1) < at && timeline.epoch === leaseAt(site)?.epoch);
   const isWhole = () =>
     isWriting(survivor) &&
-    leaseAt(survivor)?.voters?.length === siteList.length &&
-    leaseAt(survivor)?.durable.standbys.length === world.members.size - 1;
+    leaseAt(survivor)?.voters?.length === votingHosts(world.topology).length &&
+    standbysAndFollowers((leaseAt(survivor) as LeaseRecord).durable).length === world.members.size - 1;
   const powerOff = (site: Site) =>
     faults.inflict(fault("kill-region", kernel.now, { a: siteList.indexOf(site), lasts: forever }));
-  const links = (change: "cut" | "mend") => {
-    for (const { region } of lost) {
+  const links = (change: "cut" | "mend", sites = lost) => {
+    for (const { region } of sites) {
       network[change](region, survivor.region);
       network[change](survivor.region, region);
     }
@@ -243,11 +255,24 @@ export async function recoveryRun(
 
   if (kind === "store-and-primary") links("mend");
   if (kind === "partitioned") links("cut");
-  for (const site of lost) {
+  const boot = (site: Site) => {
     site.host.boot(1000);
     world.startSite(site, chance.between(50, 2000));
+    network.changed();
+  };
+  if (returns) {
+    for (const step of returns.order) {
+      const site = lost[Number(step.at(-1))] as Site;
+      if (step.startsWith("host")) boot(site);
+      else links("mend", [site]);
+      run(seconds(returns.pauseS));
+    }
+    run(pollEvery);
+    const oldAcks = acks.filter(({ at, timeline }) => oldStopsBy <= at && timeline.epoch < firstEpoch);
+    check(oldAcks.length === 0, "COLD-1: the old majority acknowledged writes");
+    return steps;
   }
-  network.changed();
+  lost.forEach(boot);
   if (kind === "partitioned") {
     until("the old majority must be able to serve", () => isWriting(lost[0] as Site));
     links("mend");

@@ -9,6 +9,7 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { clockErrorMs } from "../../../core/archive/history.ts";
+import { isInFuture } from "../../../core/model/clocks.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
@@ -76,7 +77,10 @@ export async function findRecoveryStop(
   let commits: RecoveryStop["commits"] = [];
   /** The first record that no transaction needs so far. */
   let spare: Pick<RecoveryStop, "lsn" | "end"> | null = null;
+  /** The stop before commits that are dated after their own archiving. It holds unless the primary's clock was set back (CLOCK-4). */
+  let doubtful: { readonly stop: RecoveryStop; readonly date: WallMs } | null = null;
   for (const segment of segments.slice(first)) {
+    const storedBy = Math.min(segment.storedAt, segments.at(-1)?.storedAt ?? 0);
     const bytes = await readArchived(place, segment, segmentBytes, signal);
     loaded.set(segment.begin, bytes.subarray(0, segment.end - segment.begin));
     at ??= findFirstRecord(source, segment.begin);
@@ -85,8 +89,15 @@ export async function findRecoveryStop(
       if (endsTurn(record)) await nextTurn();
       const commit = readCommit(record);
       if (atLeast <= record.lsn) spare ??= { lsn: record.lsn, end: record.end };
-      if (commit && spare && wanted < Date.parse(commit.committedAt))
-        return { ...spare, isIncluded: false, lastCommitAt, commits, nextCommit: record.lsn };
+      const date = Date.parse(commit?.committedAt ?? "");
+      if (doubtful && date <= wanted && isInFuture(doubtful.date, date)) doubtful = null;
+      if (spare && wanted < date) {
+        doubtful ??= {
+          stop: { ...spare, isIncluded: false, lastCommitAt, commits, nextCommit: record.lsn },
+          date,
+        };
+        if (!isInFuture(date, storedBy)) return doubtful.stop;
+      }
       if (commit) {
         lastCommitAt = commit.committedAt;
         commits = [{ lsn: record.lsn, at: Date.parse(lastCommitAt) }, ...commits.slice(0, 1)];
@@ -97,6 +108,7 @@ export async function findRecoveryStop(
     }
     for (const begin of loaded.keys()) if (begin + segmentBytes <= (at ?? 0)) loaded.delete(begin);
   }
+  if (doubtful) return doubtful.stop;
   const end = segments.at(-1)?.end ?? 0;
   // A restore up to here would look complete, and lack everything after it.
   if (at !== null && !isEndOfWal(source, at, end))

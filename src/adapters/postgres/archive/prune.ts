@@ -24,11 +24,14 @@ export async function pruneArchive(
   signal: AbortSignal,
   keepMonths?: number,
   served?: string,
+  counted: WallMs = now,
 ): Promise<readonly ArchivedBackup[]> {
   const history = await readHistory(place, signal, served);
   const marked = await listMonthly(place, signal);
-  const kept = retentionOf(history, marked, now - keepMs);
-  const monthly = keepMonths ? await chooseMonthly(place, history, keepMonths, now, signal) : null;
+  // CLOCK-2
+  const passed = Math.min(now, counted);
+  const kept = retentionOf(history, marked, passed - keepMs, now, counted);
+  const monthly = keepMonths ? await chooseMonthly(place, history, keepMonths, passed, signal) : null;
   const monthlyWal = new Set([...(monthly?.values() ?? [])].flat());
   for (const { name } of history.backups.filter((one) => !kept.backups.includes(one))) {
     if (monthly?.has(name)) {
@@ -42,7 +45,7 @@ export async function pruneArchive(
   for (const { name, pieces, storedAt, isWhole } of await findUnrecorded(place, signal)) {
     // A whole one that has only lost its record can still be restored by hand.
     const isOver =
-      marked.has(name) || name < (kept.expiredBefore ?? "") || (!isWhole && storedAt + abandonedMs < now);
+      marked.has(name) || name < (kept.expiredBefore ?? "") || (!isWhole && storedAt + abandonedMs < passed);
     if (isOver) for (const piece of pieces) await place.remove(piece, signal);
   }
   if (kept.backups.length === 0) return [];

@@ -11,6 +11,7 @@
  */
 import { mkdir, readdir, readFile, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { isInFuture } from "../../../core/model/clocks.ts";
 import type { BackupRecord, BackupTest, StoredBackup } from "../../../core/model/database/backup.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { OsUser } from "../server/os-user.ts";
@@ -59,10 +60,18 @@ async function readBackup(folder: string, name: string): Promise<StoredBackup> {
   return { name, folder: own, record, test };
 }
 
+/** A backup that is dated in the future has an unknown age. It is not the latest, displaces no other, and stays (CLOCK-4). */
+export function pastBackups(all: readonly StoredBackup[]): readonly StoredBackup[] {
+  return all.filter(({ record }) => !isInFuture(record?.takenAt ?? 0, Date.now()));
+}
+
 /** `wanted`: `latest` or a name. Rejects with HOLDFAST_BACKUP_NOT_FOUND. */
 export async function findBackup(folder: string, wanted: string): Promise<StoredBackup> {
   const kept = await listBackups(folder);
-  const found = wanted === "latest" ? kept.at(-1) : kept.find(({ name }) => name === wanted);
+  const found =
+    wanted === "latest"
+      ? (pastBackups(kept).at(-1) ?? kept.at(-1))
+      : kept.find(({ name }) => name === wanted);
   if (found) return found;
   const there = kept.map(({ name }) => name).join(", ") || "none";
   throw new DatabaseError(

@@ -21,6 +21,7 @@ import {
   findBackup,
   listBackups,
   makeBackupDirectory,
+  pastBackups,
   recordFile,
   removeBackup,
   unfinishedName,
@@ -68,13 +69,6 @@ async function takeFrom(
   await clearUnfinished(folder, signal);
   const [startedAt, begin] = [clock.wall(), clock.now()];
   const name = backupName(startedAt);
-  const newest = (await listBackups(folder)).at(-1)?.name ?? "";
-  // Old backups are removed in the order of their names, so a new name must come last.
-  if (name <= newest)
-    throw new DatabaseError(
-      "HOLDFAST_BACKUP_NOT_TAKEN",
-      `an existing backup has a timestamp in the future: ${newest}, while this host's clock says ${name}; correct the clock, or move that backup away`,
-    );
   const making = join(folder, unfinishedName("taking", name));
   await rm(making, { recursive: true, force: true });
   await mkdir(making, { mode: 0o700 });
@@ -114,7 +108,7 @@ async function takeFrom(
 
 /** Removes old backups (SHELF-3); resolves with their names. */
 export async function pruneBackups(folder: string, keep: number): Promise<readonly string[]> {
-  const going = backupsToPrune(await listBackups(folder), keep);
+  const going = backupsToPrune(pastBackups(await listBackups(folder)), keep);
   for (const { name } of going) await removeBackup(folder, name);
   return going.map(({ name }) => name);
 }

@@ -95,5 +95,5 @@ function withoutMeasurements(record: AgentRecord): object {
     storage: { ...storage, syncMs: 0 },
   });
   const members = Object.entries(record.members).map(([name, report]) => [name, ofMember(report)]);
-  return { ...record, beat: 0, pauseMs: 0, storeMs: 0, fit: "", members };
+  return { ...record, beat: 0, wall: 0, pauseMs: 0, storeMs: 0, fit: "", members };
 }

@@ -165,7 +165,7 @@ function serverIn(dataDir: string, { timeline, history }: Data): Server {
   return { dataDir, context: { conf, binaries: { major: 15 } }, files: {} } as unknown as Server;
 }
 
-function memoryObjects(now: () => number): Objects {
+export function memoryObjects(now: () => number): Objects {
   const objects = new Map<string, ObjectInfo & { readonly content: Buffer }>();
   return {
     title: "bucket",

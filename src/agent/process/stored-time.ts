@@ -1,0 +1,16 @@
+/** Keeps the count of elapsed time across restarts (CLOCK-2). */
+import { join } from "node:path";
+import { z } from "zod";
+import type { ClockParts } from "../../features/clocks/controller.ts";
+import { replaceFileAsync } from "../../host/files/atomic-file.ts";
+import { jsonIn } from "../../host/files/best-effort.ts";
+
+const schema = z.object({ at: z.number(), differenceMs: z.number(), lastedMs: z.number() });
+
+export function openCountedTime(stateDir: string): NonNullable<ClockParts["countedTime"]> {
+  const path = join(stateDir, "elapsed-time.json");
+  return {
+    read: () => schema.safeParse(jsonIn(path)).data ?? null,
+    write: (counted) => replaceFileAsync(path, `${JSON.stringify(counted)}\n`),
+  };
+}
