@@ -112,7 +112,6 @@ export { isServerRunning, terminateServer } from "./postgres/server/process/term
 export { memoryFor } from "./postgres/server/settings/sized-settings.ts";
 export { mergeUserSettings } from "./postgres/server/settings/user-settings.ts";
 export { readAdoptedSettings } from "./postgres/server/storage/adopted-settings.ts";
-export { syncDirectory } from "./postgres/server/storage/durable-file.ts";
 export type { Handover } from "./postgres/server/storage/handover.ts";
 export { localRoleOf, superuserShell } from "./postgres/superuser-shell.ts";
 export { type FoundTable, findTable } from "./postgres/table-copy/find-table.ts";

@@ -1,6 +1,7 @@
 /** Settings that keep the host's package tools from disrupting Holdfast. The Debian package ships the same files. */
-import { copyFileSync, existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { replaceFile } from "../host/files/atomic-file.ts";
 import { packageDirectory } from "../host/program-file.ts";
 
 /** Maps each installed file to its source in this package. */
@@ -12,5 +13,6 @@ export const packageSettings = {
 /** Installs the settings of the tools that this host has, and keeps existing files. Needs root. */
 export function installPackageSettings(): void {
   for (const [file, source] of Object.entries(packageSettings))
-    if (existsSync(dirname(file)) && !existsSync(file)) copyFileSync(join(packageDirectory, source), file);
+    if (existsSync(dirname(file)) && !existsSync(file))
+      replaceFile(file, readFileSync(join(packageDirectory, source)), 0o644);
 }

@@ -14,7 +14,6 @@ import {
   mkdirSync,
   readdirSync,
   realpathSync,
-  renameSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -22,6 +21,7 @@ import {
 import { dirname, join } from "node:path";
 import { type Account, findGroupId } from "../host/accounts.ts";
 import { commandLineOf, textIn } from "../host/files/best-effort.ts";
+import { copyTreeSync, moveSync, syncFileSystem, syncPathSync } from "../host/files/durable.ts";
 import { makeId } from "../host/random.ts";
 
 export const vaultDirectory = "/var/lib/holdfast-secrets";
@@ -49,34 +49,30 @@ export function moveIntoVault(secrets: string, owner: Pick<Account, "uid" | "gid
   chmodSync(vaultDirectory, 0o751);
   // A new name never overwrites the archive key that an earlier installation has left.
   const target = join(vaultDirectory, makeId());
-  copyDurably(secrets, target);
+  copyTreeSync(secrets, target);
   replace(secrets, (next) => symlinkSync(target, next));
   // Scripts find Holdfast's account with `stat` on this path.
   lchownSync(secrets, owner.uid, owner.gid);
+  syncFileSystem(dirname(secrets));
 }
 
 export function closeVault(): void {
   chmodSync(vaultDirectory, 0o750);
+  syncPathSync(vaultDirectory);
 }
 
 export function moveOutOfVault(secrets: string): void {
   const source = realpathSync(secrets);
-  replace(secrets, (next) => copyDurably(source, next));
+  replace(secrets, (next) => copyTreeSync(source, next));
   rmSync(source, { recursive: true });
-}
-
-function copyDurably(from: string, to: string): void {
-  execFileSync("cp", ["-a", from, to]);
-  execFileSync("sync", ["--file-system", to]);
 }
 
 /** One rename cannot replace a directory with a link, or the reverse. */
 function replace(path: string, create: (next: string) => void): void {
   const [next, previous] = [`${path}.${makeId()}.new`, `${path}.${makeId()}.old`];
   create(next);
-  renameSync(path, previous);
-  renameSync(next, path);
-  execFileSync("sync", [dirname(path)]);
+  moveSync(path, previous);
+  moveSync(next, path);
   rmSync(previous, { recursive: true });
 }
 

@@ -6,10 +6,11 @@
  */
 
 import { createHash } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { existsSync, lstatSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { preparedConfigFile } from "../agent/prepared-edge.ts";
 import { noInspector } from "../host/exec.ts";
+import { replaceFile } from "../host/files/atomic-file.ts";
 import { findProgram } from "../host/find-program.ts";
 import { packageDirectory, programFile } from "../host/program-file.ts";
 import { groupsOption, isInVault, secretsGroup } from "./secrets-vault.ts";
@@ -53,6 +54,7 @@ export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
     REGION: region === null ? "EnvironmentFile=/etc/holdfast/region" : `Environment=REGION=${region}`,
     TOPOLOGY: word(topology),
     STATE: word(stateDir),
+    MOUNTS: path(/\s/.test(stateDir) ? `"${stateDir}"` : stateDir),
     USER: user,
     EDGE: [process.execPath, ...edgeArguments(preparedConfigFile(stateDir))].map(word).join(" "),
     GROUPS: hasVault ? groupsOption(user) : "--init-groups",
@@ -135,6 +137,8 @@ export function findInstalled({ file, text }: Unit, directory: string): Installe
   const path = join(directory, file);
   if (!existsSync(path)) return "absent";
   const there = readFileSync(path, "utf8");
+  // A power cut could empty the units of earlier releases. A link to /dev/null is an operator's mask.
+  if (there === "" && lstatSync(path).isFile()) return "absent";
   if (there === text) return "current";
   const [first, ...rest] = there.split("\n");
   return first === markOf(file, rest.join("\n")) ? "outdated" : "changed";
@@ -151,6 +155,6 @@ export function findInaccessibleDirectory(): string | null {
 /** Keeps a manually edited unit as a backup, under a name that systemd ignores. */
 export function installUnit(unit: Unit, directory: string): void {
   const path = join(directory, unit.file);
-  if (findInstalled(unit, directory) === "changed") writeFileSync(`${path}.old`, readFileSync(path));
-  writeFileSync(path, unit.text);
+  if (findInstalled(unit, directory) === "changed") replaceFile(`${path}.old`, readFileSync(path), 0o644);
+  replaceFile(path, unit.text, 0o644);
 }

@@ -18,6 +18,7 @@ import { urlOf } from "../../core/model/address.ts";
 import type { RoutingTable, SignedTable } from "../../core/model/routing.ts";
 import type { Capabilities, DataPlaneInspection } from "../../core/model/traffic/data-plane.ts";
 import { loadFileIfAny, replaceFileAsync } from "../../host/files/atomic-file.ts";
+import { withLock } from "../../host/files/lock.ts";
 import { Discovery } from "../../host/instances/discovery.ts";
 import type { ApplyOutcome, Router } from "../../ports/router.ts";
 import { haproxyCapabilities } from "./capabilities.ts";
@@ -31,7 +32,6 @@ import {
   statePathOf,
   targetAddressOf,
 } from "./layout.ts";
-import { withLock } from "./lock.ts";
 import { commandMaxBytes, HaproxyError, RuntimeSocket } from "./runtime-socket.ts";
 
 /** The core's rules, passed in because adapters import only the model. */

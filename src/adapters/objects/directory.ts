@@ -4,6 +4,7 @@ import { link, mkdir, open, readdir, readFile, rm, rmdir, stat } from "node:fs/p
 import { dirname, join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { userName } from "../../host/accounts.ts";
+import { syncPath } from "../../host/files/durable.ts";
 import { ifMissing } from "../../host/files/missing.ts";
 import { makeId } from "../../host/random.ts";
 import type { ObjectInfo, Objects } from "../../ports/objects.ts";
@@ -99,7 +100,7 @@ export class DirectoryObjects implements Objects {
       }
       // Unlike a rename, a link never overwrites.
       await link(temporary, path);
-      await sync(dirname(path));
+      await syncPath(dirname(path));
       await this.#requireBase();
       return "stored";
     } catch (error) {
@@ -164,7 +165,7 @@ export class DirectoryObjects implements Objects {
     await this.#requireBase();
     const created = await mkdir(path, { recursive: true, mode: 0o700 });
     if (created === undefined) return;
-    for (let at = path; at.length >= dirname(created).length; at = dirname(at)) await sync(at);
+    for (let at = path; at.length >= dirname(created).length; at = dirname(at)) await syncPath(at);
   }
 
   async #requireBase(): Promise<void> {
@@ -194,13 +195,4 @@ function withAdvice(error: unknown, base: string): string {
     EACCES: `; let the user ${userName()} write there`,
   }[codeOf(error)];
   return `${error instanceof Error ? error.message : String(error)}${advice ?? ""}`;
-}
-
-async function sync(path: string): Promise<void> {
-  const directory = await open(path, "r");
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
 }

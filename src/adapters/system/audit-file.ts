@@ -1,9 +1,10 @@
 /** A region's copy of the audit log, in rotated JSON Lines files. Every append is synced. */
 import { existsSync, mkdirSync, readFileSync, statSync, truncateSync } from "node:fs";
-import { open, readFile, rename, unlink } from "node:fs/promises";
+import { open, readFile, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { type AuditDraft, auditBytesMax } from "../../core/model/access/audit.ts";
 import { readFileIfAny, replaceFileAsync } from "../../host/files/atomic-file.ts";
+import { move, syncPath } from "../../host/files/durable.ts";
 import type { AuditCopy } from "../../ports/audit.ts";
 import { rotatedFiles } from "./journal.ts";
 
@@ -82,6 +83,7 @@ export class FileAuditCopy implements AuditCopy {
       const text = Buffer.from(`${lines.join("\n")}\n`);
       await file.writeFile(text);
       await file.sync();
+      if (this.#bytes === 0) await syncPath(dirname(this.#path));
       this.#bytes += text.length;
       const line = lines.at(-1) as string;
       this.#last = { n: numberOf(line) || (this.#last?.n ?? 0) + lines.length, line };
@@ -98,7 +100,7 @@ export class FileAuditCopy implements AuditCopy {
     const kept = filesAt(this.#path);
     for (const [at, file] of [...kept.entries()].reverse())
       if (filesMax - 1 <= at) await unlink(file);
-      else await rename(file, `${this.#path}.${at + 1}`);
+      else await move(file, `${this.#path}.${at + 1}`);
     this.#bytes = 0;
   }
 }

@@ -1,7 +1,8 @@
 /** A change of secrets in a restricted installation: signed with the admin key, and only in part readable by a witness. */
-import { existsSync, renameSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { SecretsRecord } from "../../core/model/secrets.ts";
+import { moveSync } from "../../host/files/durable.ts";
 import {
   adminPublicFile,
   hasPasswordsKey,
@@ -42,6 +43,6 @@ export function unsealRestricted({ inner = "" }: Files, number: number, director
   if (!existsSync(join(directory, keyFile))) return null;
   const files = unseal(inner, derivedKey(directory, restrictedPurpose, keyFile), number);
   if (files !== null && keyFile === pendingKeyFile)
-    renameSync(join(directory, keyFile), join(directory, passwordsKeyFile));
+    moveSync(join(directory, keyFile), join(directory, passwordsKeyFile));
   return files;
 }

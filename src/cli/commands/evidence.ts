@@ -2,7 +2,7 @@
  * `holdfast evidence`: one directory for auditors, signed, that opens and can be checked without Holdfast.
  */
 import { createPublicKey, verify } from "node:crypto";
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
 import { parseAuditEntry, verifyAuditCopies } from "../../core/auth/chain.ts";
@@ -10,6 +10,7 @@ import type { AuditEntry } from "../../core/model/access/audit.ts";
 import { evidenceOf, incompleteBefore } from "../../core/review/evidence.ts";
 import { userName } from "../../host/accounts.ts";
 import { digest } from "../../host/digest.ts";
+import { writeOutputFile } from "../../host/files/atomic-file.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
 
@@ -74,10 +75,10 @@ async function run(directory: string, options: Options): Promise<void> {
   const signed = await connection.ask((client) =>
     client.signEvidence({ sums: text, n: end.n, hash: end.hash, by: userName() }),
   );
-  for (const [name, content] of Object.entries(files)) writeFileSync(join(directory, name), content);
-  writeFileSync(join(directory, sums), text);
-  writeFileSync(join(directory, signature), Buffer.from(signed.signature, "base64"));
-  writeFileSync(join(directory, "key.pem"), signed.publicKey);
+  for (const [name, content] of Object.entries(files)) writeOutputFile(join(directory, name), content);
+  writeOutputFile(join(directory, sums), text);
+  writeOutputFile(join(directory, signature), Buffer.from(signed.signature, "base64"));
+  writeOutputFile(join(directory, "key.pem"), signed.publicKey);
   process.stdout.write(
     `${items.length} records from ${from} to ${to}: open ${join(directory, "index.html")}, check with "holdfast security evidence --check ${directory}"\n`,
   );

@@ -1,6 +1,6 @@
 /** `holdfast practice`: an outage in a demo or in the simulator, for an operator to diagnose and resolve. */
 
-import { readFileSync, writeFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { createInterface } from "node:readline";
 import type { Command } from "commander";
@@ -8,6 +8,7 @@ import { AgentClient } from "../../adapters/client.ts";
 import { parseAuditEntry } from "../../core/auth/chain.ts";
 import { version } from "../../core/model/version.ts";
 import { userName } from "../../host/accounts.ts";
+import { writeOutputFile } from "../../host/files/atomic-file.ts";
 import { type Demo, startDemo } from "../../lab/demo.ts";
 import { runningDemoOf } from "../../lab/net/state-file.ts";
 import { type PracticeDns, startDnsServer } from "../../lab/practice/dns-server.ts";
@@ -111,7 +112,7 @@ async function run(number: string | undefined, options: { readonly json?: string
     });
     process.stdout.write(practiceReview(outage, done));
     if (options.json)
-      writeFileSync(options.json, `${JSON.stringify(practiceReport(outage, done, userName()), null, 2)}\n`);
+      writeOutputFile(options.json, `${JSON.stringify(practiceReport(outage, done, userName()), null, 2)}\n`);
     if (done.servedAfterMs === null) exitWith(exit.interrupted);
   } catch (error) {
     if (stop.signal.aborted) exitWith(exit.interrupted);

@@ -1,10 +1,9 @@
-/** `holdfast incident review`: an incident's review from the evidence of all regions, with notes, actions and roles. */
-import { writeFileSync } from "node:fs";
 import type { Command } from "commander";
 import type { ReviewBody } from "../../core/model/review/review.ts";
 import { reviewMarkdown } from "../../core/review/review.ts";
 import { describeBudget, describeSpread } from "../../core/review/trends.ts";
 import { userName } from "../../host/accounts.ts";
+import { writeOutputFile } from "../../host/files/atomic-file.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
 import { columns } from "../output/columns.ts";
@@ -81,7 +80,7 @@ async function run(id: string | undefined, options: Options): Promise<void> {
   const review = await connection.ask((client) => client.review(id));
   const { reviewPage } = await import("../output/review-page.ts");
   try {
-    writeFileSync(options.html, reviewPage(review));
+    writeOutputFile(options.html, reviewPage(review));
   } catch (error) {
     reportError(`cannot write ${options.html}: ${(error as Error).message}`, exit.failed);
   }

@@ -1,5 +1,3 @@
-/** `holdfast run`: run all processes of a host, for containers and hosts without systemd. */
-import { rmSync, writeFileSync } from "node:fs";
 import { type Command, Option } from "commander";
 import { membersIn } from "../../agent/units.ts";
 import { setProcessName } from "../../host/process-name.ts";
@@ -7,7 +5,7 @@ import { exit, reportError } from "../exit.ts";
 import { orReportError } from "../failure.ts";
 import { absolutePath, requireHost } from "../host-options.ts";
 import { parseSpan } from "../input/span.ts";
-import { keepLogRotated, pidFile, runningIn, stopRunning } from "../setup/background.ts";
+import { keepLogRotated, lockHost, runningIn, stopRunning } from "../setup/background.ts";
 import { filesIn, hostOptions, missingStateProblem, regionOf, serviceUserOf } from "../setup/host.ts";
 import { commandsOf } from "../setup/processes.ts";
 import { supervise } from "../setup/supervisor.ts";
@@ -93,7 +91,8 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
   if (stateless !== null) return reportError(stateless, exit.invalid);
   const loaded = effectiveTopology(filesIn(configDir).topology, stateDir).loaded;
   requireHost(loaded.topology, region, loaded.file);
-  writeFileSync(pidFile(stateDir), `${process.pid}\n`);
+  const unlock = await lockHost(stateDir);
+  if (unlock === null) return reportError("Holdfast is already running on this host", exit.refused);
   keepLogRotated(stateDir, process.stderr.fd);
   const ending = new AbortController();
   for (const signal of ["SIGTERM", "SIGINT"] as const) process.on(signal, () => ending.abort());
@@ -115,6 +114,6 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
       ending.signal,
     );
   } finally {
-    rmSync(pidFile(stateDir), { force: true });
+    unlock();
   }
 }

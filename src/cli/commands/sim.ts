@@ -1,10 +1,10 @@
 /** `holdfast sim`: run the agents' state machine in a simulated world with faults, and report broken invariants. */
 
-import { writeFileSync } from "node:fs";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { leaseProfiles, type ProfileName } from "../../core/model/profile.ts";
 import { firstVersion, version } from "../../core/model/version.ts";
+import { writeOutputFile } from "../../host/files/atomic-file.ts";
 import { parseJson } from "../../host/files/json.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { type HuntReport, hunt } from "../../sim/hunt.ts";
@@ -141,7 +141,7 @@ function searchSeeds(options: Options): void {
   );
   print(storyText(story.slice(-40)));
   if (options.keep !== undefined)
-    writeFileSync(options.keep, `${JSON.stringify({ version, ...small } satisfies KeptPlan, null, 2)}\n`);
+    writeOutputFile(options.keep, `${JSON.stringify({ version, ...small } satisfies KeptPlan, null, 2)}\n`);
 }
 
 function reportText(report: HuntReport, tookS: number, options: Options): string {

@@ -1,12 +1,8 @@
 /** The lock and the permissions of a container's volume. */
-import { execFileSync, spawn } from "node:child_process";
-import { once } from "node:events";
+import { execFileSync } from "node:child_process";
 import { existsSync, openSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
-import { HoldfastError } from "../../core/model/error-code.ts";
-
-const lockedExitCode = 75;
+import { lockOpenFile } from "../../host/files/lock.ts";
 
 /**
  * Waits until no other container uses the volume, and holds it until this process exits.
@@ -21,21 +17,7 @@ export async function lockVolume(
   name = "container.lock",
 ): Promise<void> {
   const descriptor = openSync(join(stateDir, name), "a", 0o600);
-  for (;;) {
-    // The lock belongs to the open file, so it outlives flock(1).
-    const flock = spawn("flock", ["--nonblock", "--conflict-exit-code", String(lockedExitCode), "3"], {
-      stdio: ["ignore", "inherit", "inherit", descriptor],
-    });
-    const [code] = await once(flock, "exit");
-    if (code === 0) return;
-    if (code !== lockedExitCode)
-      throw new HoldfastError(
-        "HOLDFAST_PROCESS_NOT_STARTED",
-        `cannot lock ${stateDir}: use a volume whose file system supports flock`,
-      );
-    onWait();
-    await sleep(500, undefined, { signal });
-  }
+  while (!(await lockOpenFile(stateDir, descriptor, 500, signal))) onWait();
 }
 
 /** Kubernetes may make a whole volume writable for its `fsGroup`. PostgreSQL then refuses its data directory and its TLS key. */

@@ -1,7 +1,8 @@
 /** Runs a scenario, prints its verdict, keeps logs of a failure, and chooses the exit code. */
 
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { dirname, resolve } from "node:path";
+import { writeOutputFile } from "../../host/files/atomic-file.ts";
 import type { Lab } from "../../lab/scenarios/lab.ts";
 import { executeScenario, type ScenarioOptions } from "../../lab/scenarios/play.ts";
 import { saveLogs } from "../../lab/scenarios/save-logs.ts";
@@ -52,5 +53,5 @@ export function codeOf(results: readonly Played[]): ExitCode {
 
 export function writeJson(file: string, results: readonly Played[], more: object = {}): void {
   mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(file, `${JSON.stringify({ schema: 1, played: results, ...more }, null, 2)}\n`);
+  writeOutputFile(file, `${JSON.stringify({ schema: 1, played: results, ...more }, null, 2)}\n`);
 }

@@ -1,11 +1,12 @@
 /** A point-in-time copy of a data store, which runs beside the live one until it is removed. */
-import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { rmdir } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { dumpFiles, terminateServer } from "../../adapters/adapters.ts";
 import { defaultDatabase } from "../../core/model/database/postgres.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
+import { writeOutputFile } from "../../host/files/atomic-file.ts";
 import { chooseDestination, executeRestore, printPlan, printProgress } from "./from-archive.ts";
 import { defaultDirectory, type RestoreJob } from "./options.ts";
 
@@ -34,7 +35,7 @@ export async function restoreSideCopy(job: RestoreJob, directory: string): Promi
   if (options.plan) return;
   const { server, copyMs, recoveryMs } = await executeRestore(chosen, directory, options, signal);
   const info: SideCopyInfo = { store: store.name, to: until, socketDir: server.socketDir, port: server.port };
-  writeFileSync(join(directory, infoFile), `${JSON.stringify(info)}\n`);
+  writeOutputFile(join(directory, infoFile), `${JSON.stringify(info)}\n`);
   process.stdout.write(
     [
       `${store.name} as it was at ${until} runs beside the live data store, after ${describeSpan(copyMs + recoveryMs)} (last commit: ${chosen.plan.stop.lastCommitAt ?? "none near the target time"})`,

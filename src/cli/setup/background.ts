@@ -1,8 +1,19 @@
 /** The `holdfast run` of a host: whether it runs, and its start in the background. */
 
 import { spawn } from "node:child_process";
-import { closeSync, existsSync, fstatSync, lstatSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  lstatSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
+import { textIn } from "../../host/files/best-effort.ts";
+import { isLocked, lockOpenFile } from "../../host/files/lock.ts";
 import { rotateLogIfLarge } from "../../host/files/log-rotation.ts";
 import { poll } from "../../host/poll.ts";
 import { packageDirectory } from "../../host/program-file.ts";
@@ -12,11 +23,24 @@ export const pidFile = (stateDir: string) => join(stateDir, "run.pid");
 
 export const logFileIn = (stateDir: string) => join(stateDir, "holdfast.log");
 
+const lockFile = (stateDir: string) => join(stateDir, "run.lock");
+
+/** Makes this process the only one that runs the host. Resolves with a function for its exit, or null if another one runs. */
+export async function lockHost(stateDir: string): Promise<(() => void) | null> {
+  const path = lockFile(stateDir);
+  if (!(await lockOpenFile(path, openSync(path, "a", 0o600), 1000))) return null;
+  writeFileSync(pidFile(stateDir), `${process.pid}\n`);
+  return () => {
+    for (const file of [pidFile(stateDir), path]) rmSync(file, { force: true });
+  };
+}
+
 /** Returns the process ID, or null if none is running. */
 export function runningIn(stateDir: string): number | null {
-  const file = pidFile(stateDir);
-  const pid = existsSync(file) ? Number(readFileSync(file, "utf8")) : 0;
-  return pid > 0 && pid !== process.pid && isHoldfastRun(wordsOf(pid)) ? pid : null;
+  const pid = Number(textIn(pidFile(stateDir)));
+  if (!(pid > 0) || existsSync(`/proc/self/task/${pid}`)) return null;
+  // A process that is still starting has no lock, and neither has one before 0.8.0.
+  return isLocked(lockFile(stateDir)) !== false && isHoldfastRun(wordsOf(pid)) ? pid : null;
 }
 
 /** After a restart of the host another process may have its id, such as "npm run start". */
@@ -40,6 +64,7 @@ export function runInBackground({ configDir, stateDir }: HostDirectories): strin
   const logFile = logFileIn(stateDir);
   const log = openSync(logFile, "a", 0o600);
   const place = ["--config-dir", configDir, "--state-dir", stateDir];
+  if (isLocked(lockFile(stateDir)) === false) rmSync(lockFile(stateDir));
   const child = spawn(process.execPath, [join(packageDirectory, "bin", "holdfast.mjs"), "run", ...place], {
     detached: true,
     stdio: ["ignore", log, log],

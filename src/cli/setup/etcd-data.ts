@@ -1,13 +1,14 @@
 /** Replaces the data of this host's etcd member, under systemd, under `holdfast server run` or in a pod. */
 import { spawnSync } from "node:child_process";
-import { existsSync, renameSync, rmSync } from "node:fs";
+import { existsSync, rmSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { probeListener, syncDirectory } from "../../adapters/adapters.ts";
+import { probeListener } from "../../adapters/adapters.ts";
 import type { LocalEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
+import { moveSync } from "../../host/files/durable.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { poll } from "../../host/poll.ts";
 import { unitDirectory } from "../systemd-units.ts";
@@ -34,9 +35,8 @@ export async function replaceEtcdData(
   const kept = existsSync(member)
     ? `${member}.until-${new Date().toISOString().replace(/[-:.]/g, "")}`
     : null;
-  if (kept !== null) renameSync(member, kept);
-  if (replacement !== undefined) renameSync(replacement, member);
-  await syncDirectory(join(host.stateDir, "etcd"));
+  if (kept !== null) moveSync(member, kept);
+  if (replacement !== undefined) moveSync(replacement, member);
   return kept;
 }
 

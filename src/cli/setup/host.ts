@@ -1,12 +1,13 @@
 /** Where Holdfast keeps its files on this host, and the user that owns them and runs everything. */
 import { execFileSync } from "node:child_process";
-import { accessSync, chownSync, constants, existsSync, lstatSync, mkdirSync, readdirSync } from "node:fs";
+import { accessSync, chownSync, constants, existsSync, lstatSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { Option } from "commander";
 import { nearestDirectory } from "../../adapters/adapters.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { readAccounts } from "../../host/accounts.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
+import { makeDirectorySync, syncFileSystem } from "../../host/files/durable.ts";
 import { readEnvironment } from "../../host/files/text-file.ts";
 import { absolutePath } from "../host-options.ts";
 import { networkFile } from "../topology/host-network.ts";
@@ -119,8 +120,8 @@ export function missingStateProblem({ stateDir }: Pick<HostDirectories, "stateDi
 export function prepareHost({ configDir, stateDir, user }: HostOptions): void {
   // With the umask 077 of hardened hosts, the service user could not traverse its parent directories.
   process.umask(0o022);
-  mkdirSync(configDir, { recursive: true, mode: 0o755 });
-  mkdirSync(stateDir, { recursive: true, mode: 0o755 });
+  makeDirectorySync(configDir, 0o755);
+  makeDirectorySync(stateDir, 0o755);
   if (!isRoot()) return;
   const owner = ensureUser(user, stateDir);
   // A disk from another host has that host's user IDs. Files owned by root are left alone, because the
@@ -128,6 +129,7 @@ export function prepareHost({ configDir, stateDir, user }: HostOptions): void {
   const former = lstatSync(stateDir).uid;
   if (former !== 0 && isOfElsewhere({ configDir, stateDir })) chownTree(stateDir, owner, former);
   chownSync(stateDir, owner.uid, owner.gid);
+  syncFileSystem(stateDir);
 }
 
 /**
@@ -138,8 +140,10 @@ export function chownToServiceUser({ configDir, stateDir }: HostDirectories): vo
   const owner = serviceUserOf(stateDir);
   if (owner === null) return;
   // Data directories belong to PostgreSQL's user already, and may be large.
-  for (const directory of [join(stateDir, "invitations"), configDir, `${filesIn(configDir).secrets}/.`])
+  for (const directory of [join(stateDir, "invitations"), configDir, `${filesIn(configDir).secrets}/.`]) {
     chownTree(directory, owner);
+    if (existsSync(directory)) syncFileSystem(directory);
+  }
 }
 
 /** With `former`, changes only that user's files. By default, changes all files. */
@@ -187,6 +191,7 @@ export function ensureUser(name: string, home: string): ServiceUser {
   ];
   try {
     execFileSync("useradd", [...args, name], { stdio: ["ignore", "ignore", "pipe"] });
+    syncFileSystem("/etc");
   } catch (error) {
     throw new HoldfastError(
       "HOLDFAST_PG_USER",

@@ -4,10 +4,11 @@
  */
 
 import { spawnSync } from "node:child_process";
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { writeOutputFile } from "../../host/files/atomic-file.ts";
 import { findProgram } from "../../host/find-program.ts";
 import { promptUser } from "../input/prompt.ts";
 import { type HostArguments, isRoot, withUser } from "./host.ts";
@@ -53,7 +54,7 @@ function install([program = "", ...args]: readonly string[]): void {
   const isApt = program === "apt-get";
   if (isApt) {
     mkdirSync(clusterSettings, { recursive: true });
-    writeFileSync(noCluster, "create_main_cluster = false\n");
+    writeOutputFile(noCluster, "create_main_cluster = false\n");
   }
   try {
     // In its first minutes a new host installs updates by itself.

@@ -1,5 +1,5 @@
 /** Writes the two files that restrict PostgreSQL on a host: its allow list and its sandbox policy. Existing files stay as they are. */
-import { existsSync, readdirSync, realpathSync, renameSync, rmSync, statSync } from "node:fs";
+import { existsSync, readdirSync, realpathSync, rmSync, statSync } from "node:fs";
 import { join } from "node:path";
 import {
   hasSandbox,
@@ -15,6 +15,7 @@ import { hostOf } from "../../core/model/hosts.ts";
 import type { HostLocation, Topology } from "../../core/model/topology.ts";
 import { homeOf } from "../../host/accounts.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
+import { moveSync } from "../../host/files/durable.ts";
 import { vaultDirectory } from "../secrets-vault.ts";
 import { filesIn, type HostDirectories } from "./host.ts";
 
@@ -42,13 +43,13 @@ export const inactivePathOf = (file: string) => `${file}.inactive`;
 export const policyFilesIn = (configDir: string) => [allowListIn(configDir), sandboxFileIn(configDir)];
 
 export function deactivatePolicies(configDir: string): void {
-  for (const file of policyFilesIn(configDir).filter(existsSync)) renameSync(file, inactivePathOf(file));
+  for (const file of policyFilesIn(configDir).filter(existsSync)) moveSync(file, inactivePathOf(file));
 }
 
 export function writeAllowList(configDir: string, more = ""): void {
   const file = allowListIn(configDir);
   if (existsSync(file)) return;
-  if (existsSync(inactivePathOf(file))) renameSync(inactivePathOf(file), file);
+  if (existsSync(inactivePathOf(file))) moveSync(inactivePathOf(file), file);
   else replaceFile(file, defaultAllowList + more, 0o644);
 }
 

@@ -1,10 +1,11 @@
 /** What an earlier installation has left on a host, and a new one would neither use nor touch. */
-import { existsSync, renameSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { LocalEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { membersIn } from "../../agent/units.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { moveSync } from "../../host/files/durable.ts";
 import type { HostDirectories } from "./host.ts";
 
 /**
@@ -16,7 +17,7 @@ export function setEarlierWalAside({ dataStores }: Topology, hostName: string): 
     const path = walCopy && hostOf(walCopy) === hostName ? join(walCopy.folder, name) : "";
     if (!existsSync(path)) return [];
     const aside = `${path}.of-cluster-until-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}`;
-    renameSync(path, aside);
+    moveSync(path, aside);
     return [`${path} to ${aside}: WAL from before this host joined; remove it when you do not need it`];
   });
 }

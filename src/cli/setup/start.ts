@@ -5,6 +5,7 @@ import { existsSync } from "node:fs";
 import { setTiming } from "../../agent/process/etcd-settings.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { syncFileSystem } from "../../host/files/durable.ts";
 import { installPackageSettings } from "../package-settings.ts";
 import { findInstalled, installUnit, makeUnits, type UnitName, unitDirectory } from "../systemd-units.ts";
 import { runInBackground, runningIn } from "./background.ts";
@@ -67,6 +68,7 @@ export function startHost(topology: Topology, region: string, host: HostOptions)
 export function systemctl(...args: readonly string[]): void {
   try {
     execFileSync("systemctl", args, { stdio: ["ignore", "ignore", "pipe"] });
+    if (args[0] === "enable" || args[0] === "disable") syncFileSystem(unitDirectory);
   } catch (error) {
     throw new HoldfastError(
       "HOLDFAST_PROCESS_NOT_STARTED",

@@ -1,6 +1,6 @@
 /** The steps of `holdfast uninstall`. Each can be repeated after an interruption. */
 import { spawnSync } from "node:child_process";
-import { existsSync, rmdirSync, writeFileSync } from "node:fs";
+import { existsSync, rmdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { terminateServer } from "../../adapters/adapters.ts";
 import { hasManagedEtcd } from "../../agent/process/local-etcd-member.ts";
@@ -10,6 +10,7 @@ import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { isVoteQuorum, votersByRegionOf } from "../../core/model/voters.ts";
+import { writeOutputFile } from "../../host/files/atomic-file.ts";
 import { findProgram } from "../../host/find-program.ts";
 import { connect } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
@@ -95,7 +96,7 @@ export async function uninstall(given: UninstallArguments): Promise<void> {
       exit.refused,
     );
   // Write the list now, so that the package manager gets it even if a later step fails.
-  if (purgeList !== undefined) writeFileSync(purgeList, listFor(belongings), { mode: 0o600 });
+  if (purgeList !== undefined) writeOutputFile(purgeList, listFor(belongings), 0o600);
   await endAll(units, dataDirs, host);
   if (purge && process.exitCode !== exit.ok)
     return reportError("Nothing was removed, since some processes are still running.", exit.failed);

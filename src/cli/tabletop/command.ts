@@ -1,12 +1,13 @@
 /** `holdfast test practice --topology`: a tabletop exercise in the simulator, which contacts no host. */
 import { randomInt } from "node:crypto";
-import { accessSync, constants, statSync, writeFileSync } from "node:fs";
+import { accessSync, constants, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { describeNames } from "../../core/model/primitives/describe.ts";
 import { Random } from "../../core/model/primitives/random.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { userName } from "../../host/accounts.ts";
+import { writeOutputFile } from "../../host/files/atomic-file.ts";
 import { exit, exitWith, fail } from "../exit.ts";
 import { paintFor } from "../output/paint.ts";
 import { requireTopology } from "../topology/topology-file.ts";
@@ -65,7 +66,7 @@ export async function runTabletop(chosen: string | undefined, options: TabletopO
   const conduct = await play(exercise, terminal).finally(terminal.close);
   const report = reportOf(exercise, conduct, { by: userName(), at, seed });
   terminal.print(debriefText(report));
-  writeFileSync(file, `${JSON.stringify(report, null, 2)}\n`);
+  writeOutputFile(file, `${JSON.stringify(report, null, 2)}\n`);
   terminal.print(`\nTo file this as a simulated drill: holdfast test drill record ${file}`);
   if (terminal.isInterrupted()) exitWith(exit.interrupted);
   else if (report.problems.length > 0) exitWith(exit.failed);

@@ -2,6 +2,7 @@
 import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import type { RoutingTable } from "../../core/model/routing.ts";
+import { closeInBackground } from "../../host/files/durable.ts";
 
 /** Several tables are stored, because the newest may be faulty, as in the Azure Front Door outage of October 2025. */
 const storedMax = 5;
@@ -133,11 +134,6 @@ export class StagedFile {
       return create();
     }
   }
-}
-
-/** Closes a file in the background. Errors no longer matter, because its work is done or was given up. */
-function closeInBackground(opened: Promise<FileHandle>): void {
-  void opened.then((file) => file.close()).catch(() => undefined);
 }
 
 export async function readIfExists(path: string): Promise<Uint8Array | null> {

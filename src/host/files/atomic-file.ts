@@ -3,17 +3,21 @@ import {
   closeSync,
   fsyncSync,
   linkSync,
-  mkdirSync,
   openSync,
   readFileSync,
+  realpathSync,
   renameSync,
   rmSync,
+  statSync,
+  writeFileSync,
   writeSync,
 } from "node:fs";
 import { open, readFile, rename, rm } from "node:fs/promises";
 import { dirname } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { makeId } from "../random.ts";
+import { closeInBackground, makeDirectorySync, syncPath, syncPathSync } from "./durable.ts";
+import { noFollow } from "./no-follow.ts";
 import { readTextIfAny } from "./text-file.ts";
 
 /**
@@ -26,26 +30,48 @@ export function replaceFile(path: string, text: string | Uint8Array, mode = 0o60
 
 /** The same without blocking the process on a slow disk. */
 export async function replaceFileAsync(path: string, text: string, mode = 0o600): Promise<void> {
-  const temporary = `${path}.${makeId()}.tmp`;
   try {
-    const file = await open(temporary, "wx", mode);
-    try {
-      await file.writeFile(text);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await rename(temporary, path);
-    const directory = await open(dirname(path), "r");
-    try {
-      await directory.sync();
-    } finally {
-      await directory.close();
-    }
+    await replaceVia(`${path}.${makeId()}.tmp`, path, text, { mode, owner: null, isSynced: true });
+    await syncPath(dirname(path));
   } catch (error) {
-    await rm(temporary, { force: true });
     throw unwritable(path, error);
   }
+}
+
+interface Replacement {
+  readonly mode: number;
+  readonly owner: { readonly uid: number; readonly gid: number } | null;
+  /** Without this, the file may be empty after a power cut. */
+  readonly isSynced: boolean;
+}
+
+/** Writes `temporary`, and renames it to `path`. The new name survives a power cut only once the caller has synced the directory. */
+export async function replaceVia(
+  temporary: string,
+  path: string,
+  text: string | Uint8Array,
+  { mode, owner, isSynced }: Replacement,
+): Promise<void> {
+  const opened = open(temporary, noFollow.create, mode);
+  try {
+    const file = await opened;
+    await Promise.all([file.writeFile(text), owner && file.chown(owner.uid, owner.gid)]);
+    if (isSynced) await file.sync();
+    await rename(temporary, path);
+  } catch (error) {
+    await rm(temporary, { force: true });
+    throw error;
+  } finally {
+    closeInBackground(opened);
+  }
+}
+
+/** Writes a file that the user has named. It may be a link, a pipe or a device, so it is not replaced. */
+export function writeOutputFile(path: string, text: string | Uint8Array, mode = 0o666): void {
+  writeFileSync(path, text, { mode });
+  if (!statSync(path).isFile()) return;
+  syncPathSync(path);
+  syncPathSync(dirname(realpathSync(path)));
 }
 
 /**
@@ -75,7 +101,7 @@ function write(
 ): void {
   const temporary = `${path}.${makeId()}.tmp`;
   try {
-    mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+    makeDirectorySync(dirname(path), 0o700);
     const file = openSync(temporary, "wx", mode);
     try {
       const bytes = typeof text === "string" ? Buffer.from(text) : text;
@@ -85,7 +111,7 @@ function write(
       closeSync(file);
     }
     put(temporary, path);
-    syncDirectory(dirname(path));
+    syncPathSync(dirname(path));
   } catch (error) {
     rmSync(temporary, { force: true });
     throw unwritable(path, error);
@@ -129,14 +155,5 @@ export function readBytesIfAny(path: string): Buffer | null {
       `cannot read ${path}: ${(error as Error).message}`,
       error,
     );
-  }
-}
-
-function syncDirectory(path: string): void {
-  const directory = openSync(path, "r");
-  try {
-    fsyncSync(directory);
-  } finally {
-    closeSync(directory);
   }
 }

@@ -2,10 +2,11 @@
  * The steps of `holdfast adopt`: inspect a cluster, write the adoption marker for its agent, or remove the
  * marker.
  */
-import { mkdir, readdir, readFile, realpath, rm, rmdir, stat, symlink } from "node:fs/promises";
+import { mkdir, readdir, readFile, realpath, rm, rmdir, stat } from "node:fs/promises";
 import { connect } from "node:net";
 import { basename, dirname, join } from "node:path";
 import type { Member } from "../../../core/model/topology.ts";
+import { makeSymlink } from "../../../host/files/durable.ts";
 import { DatabaseError } from "../database-error.ts";
 import { findOsUser, type OsUser } from "../server/os-user.ts";
 import { type Adoption, readAdoption, writeAdoption } from "../server/storage/adoption.ts";
@@ -153,7 +154,7 @@ export async function markForAdoption(
   if (adoption.isLinked) {
     await mkdir(dirname(member.dataDir), { recursive: true, mode: 0o755 });
     await rmdir(member.dataDir).catch(() => undefined);
-    await symlink(adoption.former.dataDir, member.dataDir);
+    await makeSymlink(adoption.former.dataDir, member.dataDir);
   }
   await makePrivateDirectory(stateDir, account);
   await removeHandover(stateDir);

@@ -1,9 +1,10 @@
 /** The CLI's side of a handover from an old primary: start replicating, request the handover, or cancel. */
 import { randomUUID } from "node:crypto";
-import { mkdir, rename, rm } from "node:fs/promises";
+import { mkdir, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Client } from "pg";
 import type { Member } from "../../../core/model/topology.ts";
+import { move } from "../../../host/files/durable.ts";
 import { DatabaseError } from "../database-error.ts";
 import { findOsUser } from "../server/os-user.ts";
 import { treePathsOf } from "../server/process/postmaster.ts";
@@ -56,7 +57,7 @@ export async function beginCopy(
   await makePrivateDirectory(stateDir, account);
   // The copy could not follow with the data of another cluster.
   if (keepsIn !== null)
-    await rename(member.dataDir, keepsIn).catch((cause: Error) => {
+    await move(member.dataDir, keepsIn).catch((cause: Error) => {
       const because = `the copy of another cluster in ${member.dataDir} cannot be moved to ${keepsIn} (${cause.message}): a mount point, for instance, cannot be renamed; move the files away, or remove them when you no longer need that copy`;
       throw new DatabaseError("HOLDFAST_PG_FOLDER", because, { cause });
     });

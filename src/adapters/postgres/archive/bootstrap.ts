@@ -10,6 +10,7 @@ import { defaultDatabase, defaultRole } from "../../../core/model/database/postg
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { secondLoginOf } from "../../../core/model/secrets.ts";
 import type { Member } from "../../../core/model/topology.ts";
+import { syncTree } from "../../../host/files/durable.ts";
 import { ifMissing } from "../../../host/files/missing.ts";
 import { stateDirectoryOf } from "../adopt/adopt.ts";
 import { findOsUser } from "../server/os-user.ts";
@@ -18,7 +19,7 @@ import { requireHoldfastSchema } from "../server/schema-owner.ts";
 import { maintenanceDatabase, readAdoptedSettings } from "../server/storage/adopted-settings.ts";
 import { type FormerCluster, writeAdoption } from "../server/storage/adoption.ts";
 import { requireNoForeignFiles } from "../server/storage/directory-checks.ts";
-import { makePrivateDirectory, syncTree } from "../server/storage/durable-file.ts";
+import { makePrivateDirectory } from "../server/storage/durable-file.ts";
 import type { MemberFileState } from "../server/storage/member-file.ts";
 import type { Restored } from "./restore.ts";
 import { makeMemberData, moveIntoDataDir } from "./restored.ts";

@@ -5,16 +5,15 @@
  *     move is recorded before it starts, and resumes after an interruption.
  */
 
-import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdir, readdir, readFile, realpath, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { promisify } from "node:util";
 import { refuseVersionChange, type VersionChange } from "../../../core/archive/version-change.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { Epoch, Incarnation } from "../../../core/model/id.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { Member } from "../../../core/model/topology.ts";
+import { copyTree, syncPath, syncTree } from "../../../host/files/durable.ts";
 import { textNoFollow } from "../../../host/files/no-follow.ts";
 import { stateDirectoryOf } from "../adopt/adopt.ts";
 import { ScratchServer } from "../backup/scratch-server.ts";
@@ -39,13 +38,7 @@ import {
   retainedDirectoryIn,
   retainedDirectoryName,
 } from "../server/storage/directory-checks.ts";
-import {
-  makePrivateDirectory,
-  readMarker,
-  syncDirectory,
-  syncTree,
-  writeDurable,
-} from "../server/storage/durable-file.ts";
+import { makePrivateDirectory, readMarker, writeDurable } from "../server/storage/durable-file.ts";
 import { moveAll } from "../server/storage/managed-files.ts";
 import { type MemberFile, newIncarnation } from "../server/storage/member-file.ts";
 import {
@@ -340,8 +333,6 @@ export async function returnRetainedData(member: Member, account: OsUser): Promi
   await rm(markOf(stateDir), { force: true });
 }
 
-const run = promisify(execFile);
-
 /** Moves restored data into the data directory of a member that has no data. */
 export async function moveIntoDataDir(from: string, dataDir: string): Promise<void> {
   const wal = await findLinkedWal(dataDir);
@@ -349,12 +340,11 @@ export async function moveIntoDataDir(from: string, dataDir: string): Promise<vo
   // Its WAL belongs on a disk of its own (FOLDER-3).
   if (wal !== null && existsSync(restored)) {
     const source = await realpath(restored);
-    await run("cp", ["-a", `${source}/.`, wal]);
-    await syncDirectory(wal);
+    await copyTree(`${source}/.`, wal);
     // Remove a link first, so that its target is complete for as long as the link exists.
     await rm(restored, { recursive: true });
+    await syncPath(from);
     await rm(source, { recursive: true, force: true });
   }
   await moveAll(from, dataDir);
-  await syncDirectory(dataDir);
 }

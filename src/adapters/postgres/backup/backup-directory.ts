@@ -9,15 +9,15 @@
  * - SHELF-3. The last backup that passed its test is never removed, and neither is the one that was tested
  *   last: its failure may still have to be investigated.
  */
-import { mkdir, readdir, readFile, rename, rm } from "node:fs/promises";
+import { mkdir, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { isInFuture } from "../../../core/model/clocks.ts";
 import type { BackupRecord, BackupTest, StoredBackup } from "../../../core/model/database/backup.ts";
+import { move } from "../../../host/files/durable.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { treePathsOf } from "../server/process/postmaster.ts";
 import { couldHaveCreated, killTree } from "../server/process/process-tree.ts";
-import { syncDirectory } from "../server/storage/durable-file.ts";
 import { isForbidden } from "./files.ts";
 
 export const recordFile = "backup.json";
@@ -96,11 +96,10 @@ export async function removeBackup(folder: string, name: string): Promise<void> 
   for (const other of await readdir(join(folder, name))) {
     if ([recordFile, testFile, dataDirectory].includes(other)) continue;
     await mkdir(join(folder, `${name}.kept`), { recursive: true, mode: 0o700 });
-    await rename(join(folder, name, other), join(folder, `${name}.kept`, other));
+    await move(join(folder, name, other), join(folder, `${name}.kept`, other));
   }
   const leaving = join(folder, unfinishedName("removing", name));
-  await rename(join(folder, name), leaving);
-  await syncDirectory(folder);
+  await move(join(folder, name), leaving);
   await rm(leaving, { recursive: true, force: true });
 }
 

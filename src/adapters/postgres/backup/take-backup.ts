@@ -1,17 +1,18 @@
 /**
  * Takes a base backup of a data store into its own directory: complete, synced and described, or not at all.
  */
-import { mkdir, readFile, rename, rm } from "node:fs/promises";
+import { mkdir, readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { BackupRecord, ListedFile, StoredBackup } from "../../../core/model/database/backup.ts";
 import { defaultDatabase } from "../../../core/model/database/postgres.ts";
 import type { DataStore } from "../../../core/model/topology.ts";
+import { move } from "../../../host/files/durable.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import { DatabaseError } from "../database-error.ts";
 import { manifestFile, takeBaseBackup } from "../replication/base-backup.ts";
 import { progressReporter } from "../replication/progress.ts";
 import type { ReplicationTarget } from "../replication/replication.ts";
-import { syncDirectory, writeDurable } from "../server/storage/durable-file.ts";
+import { writeDurable } from "../server/storage/durable-file.ts";
 import {
   backupName,
   backupOwner,
@@ -97,8 +98,7 @@ async function takeFrom(
       unlisted,
     };
     await writeDurable(join(making, recordFile), `${JSON.stringify(record, null, 2)}\n`, backupOwner);
-    await rename(making, join(folder, name));
-    await syncDirectory(folder);
+    await move(making, join(folder, name));
   } catch (error) {
     await rm(making, { recursive: true, force: true });
     throw error;

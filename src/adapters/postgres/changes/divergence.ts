@@ -6,6 +6,7 @@ import { segmentName } from "../../../core/archive/layout.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { formatLsn } from "../../../core/model/database/lsn.ts";
 import type { Epoch } from "../../../core/model/id.ts";
+import { syncPath } from "../../../host/files/durable.ts";
 import { noFollow } from "../../../host/files/no-follow.ts";
 import type { Divergence, LostTransaction } from "../../../ports/database.ts";
 import { openWalSource, type TimelineRange } from "../replication/local-timeline.ts";
@@ -17,7 +18,7 @@ import {
   type WalSource,
 } from "../replication/wal-reader.ts";
 import type { OsUser } from "../server/os-user.ts";
-import { makePrivateDirectory, syncDirectory, writeDurable } from "../server/storage/durable-file.ts";
+import { makePrivateDirectory, writeDurable } from "../server/storage/durable-file.ts";
 
 export interface LostWrites {
   readonly transactions: readonly LostTransaction[];
@@ -59,8 +60,8 @@ export async function saveDivergedWal(request: {
       await copyDurably(join(walDir, name), join(directory, name));
   const divergence: Divergence = { forkedAt, endedAt, keptIn: directory, transactions };
   await writeDurable(join(directory, manifestName), manifestOf(divergence, epoch, lost), account);
-  await syncDirectory(directory);
-  await syncDirectory(dirname(directory));
+  await syncPath(directory);
+  await syncPath(dirname(directory));
   return divergence;
 }
 

@@ -8,11 +8,12 @@
  *   (PROOF-8).
  */
 
-import { type FileHandle, open, readFile, rename } from "node:fs/promises";
+import { type FileHandle, open, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { historyFileName, segmentName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
+import { move } from "../../../host/files/durable.ts";
 import { noFollow, textNoFollow } from "../../../host/files/no-follow.ts";
 import type { ReadWalTail, WalChunk } from "../../../ports/wal-tail.ts";
 import { DatabaseError } from "../database-error.ts";
@@ -30,7 +31,7 @@ import { segmentSize } from "../replication/wal-files.ts";
 import { positionOf, requireStandbyStatus } from "../server/checks/standby-status.ts";
 import { signalReload } from "../server/process/postmaster.ts";
 import type { Server } from "../server/server.ts";
-import { syncDirectory, writeDurable } from "../server/storage/durable-file.ts";
+import { writeDurable } from "../server/storage/durable-file.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
 
@@ -215,8 +216,7 @@ class SegmentWriter {
     const file = await open(temporary, noFollow.create, 0o600);
     await file.truncate(this.#segmentBytes);
     if (switches) await file.chown(uid, gid);
-    await rename(temporary, path);
-    await syncDirectory(directory);
+    await move(temporary, path);
     return file;
   }
 

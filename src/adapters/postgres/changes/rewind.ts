@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Address } from "../../../core/model/topology.ts";
 import { anySignal } from "../../../host/any-signal.ts";
+import { syncTree } from "../../../host/files/durable.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { ReplicationConnection } from "../replication/replication.ts";
@@ -17,7 +18,6 @@ import {
   stageCurrentData,
   swapInStaged,
 } from "../server/storage/data-directory.ts";
-import { syncTree } from "../server/storage/durable-file.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 
 /** Connection string of the source for pg_rewind. */

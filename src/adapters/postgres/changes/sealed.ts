@@ -6,6 +6,7 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
+import { syncPath } from "../../../host/files/durable.ts";
 import { endOfRecords } from "../replication/complete-records.ts";
 import { historyFilesWithoutWal } from "../replication/local-timeline.ts";
 import { isPausedForLowSettings, pauseState, terminateReplayBlockers } from "../replication/replay.ts";
@@ -20,7 +21,6 @@ import { runTool, signalReload } from "../server/process/postmaster.ts";
 import { RecoveryStuck } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
 import { blockAllCommitsNames } from "../server/settings/settings.ts";
-import { syncDirectory } from "../server/storage/durable-file.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
 import { startStandby } from "./new-tablespaces.ts";
@@ -115,7 +115,7 @@ async function dropUnwrittenTimelines(server: Server, end: Lsn, signal: AbortSig
   if (files.length === 0) return end;
   await server.stopFast(signal);
   for (const path of files) await rm(path, { force: true });
-  await syncDirectory(join(server.dataDir, "pg_wal"));
+  await syncPath(join(server.dataDir, "pg_wal"));
   return await startWithoutUpstream(server, signal);
 }
 

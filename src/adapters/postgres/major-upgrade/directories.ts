@@ -9,6 +9,7 @@ import { existsSync } from "node:fs";
 import { readlink, rm, rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Incarnation } from "../../../core/model/id.ts";
+import { syncPath } from "../../../host/files/durable.ts";
 import { moveIntoDataDir } from "../archive/restored.ts";
 import { DatabaseError } from "../database-error.ts";
 import { majorOf } from "../server/process/binaries.ts";
@@ -18,12 +19,7 @@ import { dropSharedMemory } from "../server/process/shared-memory.ts";
 import type { Server } from "../server/server.ts";
 import { moveToRetainedDirectory, saveAllEdits } from "../server/storage/data-directory.ts";
 import { retainedDirectoryName, retainedVersionPrefix } from "../server/storage/directory-checks.ts";
-import {
-  makePrivateDirectory,
-  readMarker,
-  syncDirectory,
-  writeDurable,
-} from "../server/storage/durable-file.ts";
+import { makePrivateDirectory, readMarker, writeDurable } from "../server/storage/durable-file.ts";
 import { discard, listDirectory } from "../server/storage/managed-files.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 import { tablespacesOf, tablespaceTargets } from "../server/storage/tablespaces.ts";
@@ -101,9 +97,7 @@ export async function finishSwitch(dataDir: string, file: MemberFile): Promise<v
   if (file.state.incarnation === from && existsSync(source)) {
     await file.update({ unfinished: "seed" });
     if (!journal.isAside) {
-      await syncDirectory(
-        await moveToRetainedDirectory(dataDir, retainedDataOf(dataDir, from), file.account),
-      );
+      await syncPath(await moveToRetainedDirectory(dataDir, retainedDataOf(dataDir, from), file.account));
       await writeDurable(journalOf(file), JSON.stringify({ ...journal, isAside: true }), file.account);
     }
     await moveIntoDataDir(source, dataDir);

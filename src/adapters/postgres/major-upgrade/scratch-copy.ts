@@ -2,11 +2,12 @@
  * A copy of a member on the same host, which follows it by WAL shipping. It cannot stream: it would replay CREATE TABLESPACE into the
  * member's own directory (SCRATCH-1), so the agent reads each segment first.
  */
-import { readdir, readFile, rename } from "node:fs/promises";
+import { readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { readWalName, segmentName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
+import { move } from "../../../host/files/durable.ts";
 import { noFollow } from "../../../host/files/no-follow.ts";
 import type { StepContext } from "../../../ports/major-upgrade.ts";
 import { ScratchServer } from "../backup/scratch-server.ts";
@@ -82,7 +83,7 @@ export class ScratchCopy {
     const tablespaces = tablespacesOf(this.#member.context.stateDir, this.#workspace.incarnation);
     const place = { place: root, dataDir: oldData, binaries, account, isOwnData: true, tablespaces };
     this.#scratch = await ScratchServer.prepare(place, { ...settings, ...recovery });
-    await rename(join(oldData, "recovery.signal"), join(oldData, "standby.signal"));
+    await move(join(oldData, "recovery.signal"), join(oldData, "standby.signal"));
     const fail = (error: unknown) => this.#closed.abort(error);
     this.#promoted = this.#scratch.start(this.#closed.signal).then((because) => {
       if (because !== "") fail(new Error(`the scratch copy stopped: ${because}`));
@@ -194,7 +195,7 @@ export class ScratchCopy {
       // Recovery skips a segment that a later timeline also has.
       if (segments[index + 1]?.timeline !== timeline) continue;
       this.#lastPage = bytes.subarray(-walPageBytes);
-      await rename(join(walDir, name), join(this.#inbox, name));
+      await move(join(walDir, name), join(this.#inbox, name));
     }
   }
 

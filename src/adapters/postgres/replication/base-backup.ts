@@ -1,12 +1,12 @@
 /** Takes a base backup over the replication protocol. The result is a complete, synced directory, or an error. */
 import { existsSync } from "node:fs";
-import { chmod, chown, type FileHandle, mkdir, open, rm, symlink } from "node:fs/promises";
+import { chmod, chown, type FileHandle, mkdir, open, rm } from "node:fs/promises";
 import { dirname, join, normalize } from "node:path";
 import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import { anySignal } from "../../../host/any-signal.ts";
+import { makeSymlink, syncPath, syncTree } from "../../../host/files/durable.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { OsUser } from "../server/os-user.ts";
-import { syncDirectory, syncTree } from "../server/storage/durable-file.ts";
 import { markerFile } from "../server/storage/member-file.ts";
 import { WritePacer } from "../server/storage/write-pacer.ts";
 import { ReplicationConnection, type ReplicationTarget } from "./replication.ts";
@@ -256,7 +256,7 @@ export class DirectorySink implements BackupSink {
       if (entry.kind === "directory") await this.#makeDirectory(path);
       else if (entry.kind === "link") {
         const target = this.#targetOf(entry);
-        if (target !== path) await symlink(target, path);
+        if (target !== path) await makeSymlink(target, path);
       } else {
         this.#file = await open(path, this.#isResuming ? "w" : "wx", entry.mode & 0o600);
         if (this.#account.switches) await this.#file.chown(this.#account.uid, this.#account.gid);
@@ -291,7 +291,7 @@ export class DirectorySink implements BackupSink {
     await this.finishUnsynced();
     await syncTree(this.#root, signal);
     if (existsSync(this.#tablespaces)) await syncTree(this.#tablespaces, signal);
-    await syncDirectory(dirname(this.#root));
+    await syncPath(dirname(this.#root));
   }
 
   /** Stops before the backup is complete, and keeps the files written so far. */

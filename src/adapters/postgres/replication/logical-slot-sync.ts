@@ -12,16 +12,17 @@
  *   confirmed positions that only the lost primary had, and PostgreSQL skips every transaction that commits before them.
  */
 import { readdirSync } from "node:fs";
-import { rename, rm } from "node:fs/promises";
+import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { segmentName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import { anySignal } from "../../../host/any-signal.ts";
+import { move, syncPath } from "../../../host/files/durable.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { quoteText } from "../server/quote.ts";
 import type { Server } from "../server/server.ts";
 import { isHoldfastSlot, slotOf } from "../server/settings/slot-settings.ts";
-import { makePrivateDirectory, syncDirectory, writeDurable } from "../server/storage/durable-file.ts";
+import { makePrivateDirectory, writeDurable } from "../server/storage/durable-file.ts";
 import { openUpstream } from "./open-upstream.ts";
 import { readPublishedSlots } from "./published-slots.ts";
 import { restartWithRequiredSettings } from "./replay.ts";
@@ -190,9 +191,9 @@ export async function copySlots(
       await rm(temporary, { recursive: true, force: true });
       await makePrivateDirectory(temporary, account);
       await writeDurable(join(temporary, "state"), state, account);
-      await rename(temporary, join(directory, name));
+      await move(temporary, join(directory, name));
     }
-    await syncDirectory(directory);
+    await syncPath(directory);
   }).catch(async (error: unknown) => {
     if (signal.aborted || server.hasProcesses()) throw error;
     await remove();

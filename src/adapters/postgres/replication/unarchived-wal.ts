@@ -11,9 +11,10 @@
  */
 
 import { existsSync } from "node:fs";
-import { link, readdir, readFile, rename, rm, symlink } from "node:fs/promises";
+import { link, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { SpanMs } from "../../../core/model/time.ts";
+import { makeSymlink, move, syncPath } from "../../../host/files/durable.ts";
 import { ifMissing } from "../../../host/files/missing.ts";
 import { noFollow } from "../../../host/files/no-follow.ts";
 import { BackgroundTask } from "../background-task.ts";
@@ -57,7 +58,7 @@ export async function saveUnarchivedWal(server: Server): Promise<void> {
       const onWalDisk = join(wal, retainedDirectoryName, "pgsql_tmp.unarchived");
       for (const each of [join(wal, retainedDirectoryName), onWalDisk])
         await makePrivateDirectory(each, account);
-      await symlink(onWalDisk, directory);
+      await makeSymlink(onWalDisk, directory);
     }
   }
   for (const each of [directory, join(directory, "archive_status")])
@@ -73,9 +74,10 @@ export async function saveUnarchivedWal(server: Server): Promise<void> {
         await writeDurable(to, await readFile(from, { flag: noFollow.read }), account);
       else if (error.code !== "EEXIST") throw error;
     });
+    await syncPath(directory);
     await writeDurable(join(directory, "archive_status", status), "", account);
     const done = join(walDir, "archive_status", `${name}.done`);
-    await rename(join(walDir, "archive_status", status), done);
+    await move(join(walDir, "archive_status", status), done);
   }
 }
 

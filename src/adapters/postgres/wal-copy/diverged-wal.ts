@@ -5,12 +5,12 @@ import { segmentName } from "../../../core/archive/layout.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import type { Epoch } from "../../../core/model/id.ts";
 import { replaceFileAsync } from "../../../host/files/atomic-file.ts";
+import { syncPath } from "../../../host/files/durable.ts";
 import type { Divergence } from "../../../ports/database.ts";
 import { manifestName, manifestOf } from "../changes/divergence.ts";
 import { listLostCommits } from "../changes/lost-writes.ts";
 import { compareHistories, type TimelineRange, truncateHistory } from "../replication/local-timeline.ts";
 import type { ReplicationConnection } from "../replication/replication.ts";
-import { syncDirectory } from "../server/storage/durable-file.ts";
 import type { WalDirectory } from "./wal-directory.ts";
 
 /** The amount compared at the end of the common WAL. Commit records differ by their microsecond timestamps. */
@@ -85,6 +85,6 @@ export async function saveDivergedCommits(
   const divergence = { forkedAt, endedAt, keptIn, transactions };
   const lost = { tables: [], rows: [], hasAsyncCommits: false };
   await replaceFileAsync(join(keptIn, manifestName), manifestOf(divergence, epoch, lost));
-  for (const path of [keptIn, dirname(keptIn), directory.path]) await syncDirectory(path);
+  for (const path of [keptIn, dirname(keptIn), directory.path]) await syncPath(path);
   return divergence;
 }

@@ -9,7 +9,7 @@
  */
 import { randomUUID } from "node:crypto";
 import { existsSync } from "node:fs";
-import { mkdir, rename } from "node:fs/promises";
+import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
@@ -20,6 +20,7 @@ import { lowFreePercent, type TimelineFork } from "../../../core/model/record.ts
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address, Member, WalCopy } from "../../../core/model/topology.ts";
 import { replaceFileAsync } from "../../../host/files/atomic-file.ts";
+import { move } from "../../../host/files/durable.ts";
 import { readTextIfAny } from "../../../host/files/text-file.ts";
 import type { LiveTrust } from "../../../host/trust/live-trust.ts";
 import type { Database, Divergence, Outcome, Upstream } from "../../../ports/database.ts";
@@ -291,7 +292,7 @@ class WalCopyDatabase implements Database {
     const { walCopy, dataStore, note } = this.#request;
     await this.#directory.close();
     const aside = firstFree(join(walCopy.folder, `${dataStore}.of-cluster-${systemId}`));
-    await rename(this.#path, aside);
+    await move(this.#path, aside);
     await mkdir(this.#path, { recursive: true, mode: 0o700 });
     this.#state = initialState;
     this.#directory = await WalDirectory.open(this.#path, segmentBytes);

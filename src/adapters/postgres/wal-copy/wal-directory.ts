@@ -7,9 +7,9 @@ import { closeSync, openSync, readSync } from "node:fs";
 import { type FileHandle, mkdir, open, readdir, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
+import { syncPath } from "../../../host/files/durable.ts";
 import { ifMissing } from "../../../host/files/missing.ts";
 import { findFirstRecord, readRecords, type WalSource } from "../replication/wal-reader.ts";
-import { syncDirectory } from "../server/storage/durable-file.ts";
 
 const pageBytes = 8192;
 const fileName = (begin: Lsn) => `${begin.toString(16).toUpperCase().padStart(16, "0")}.wal`;
@@ -46,7 +46,7 @@ export class WalDirectory {
   static async empty(path: string, segmentBytes: number, begin: Lsn): Promise<WalDirectory> {
     await mkdir(path, { recursive: true, mode: 0o700 });
     for (const each of await startsIn(path)) await rm(join(path, fileName(each)), { force: true });
-    await syncDirectory(path);
+    await syncPath(path);
     return new WalDirectory(path, segmentBytes, begin, begin);
   }
 
@@ -71,7 +71,7 @@ export class WalDirectory {
     const isNew = (await stat(path).catch(ifMissing(null))) === null;
     const file = await open(path, isNew ? "w" : "r+", 0o600);
     this.#open = { begin, file };
-    if (isNew) await syncDirectory(this.path);
+    if (isNew) await syncPath(this.path);
     return file;
   }
 
@@ -84,7 +84,7 @@ export class WalDirectory {
       if (end <= begin && begin !== this.begins) await rm(path);
       else if (end < begin + this.segmentBytes) await truncate(path, end - begin);
     }
-    await syncDirectory(this.path);
+    await syncPath(this.path);
     this.end = end;
   }
 

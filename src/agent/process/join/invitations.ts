@@ -8,11 +8,11 @@
  */
 
 import { createHash } from "node:crypto";
-import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
-import { replaceFile } from "../../../host/files/atomic-file.ts";
+import { readOrMakeFile, replaceFile } from "../../../host/files/atomic-file.ts";
 import { jsonIn, namesIn } from "../../../host/files/best-effort.ts";
 
 export interface Invitation {
@@ -69,11 +69,7 @@ export function claimInvitation(
   at: WallMs,
 ): InvitationClaim {
   const path = join(directory, claimFile(`${idOf(secret)}.json`));
-  try {
-    writeFileSync(path, JSON.stringify({ guest, at }), { flag: "wx", mode: 0o600 });
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;
-  }
+  readOrMakeFile(path, () => JSON.stringify({ guest, at }));
   return readInvitationClaim(directory, secret) ?? { guest: "", at };
 }
 

@@ -1,5 +1,5 @@
 /** Keeps this host from serving for a control store that a recovery has replaced (RECOVERY-2). */
-import { existsSync, renameSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
@@ -16,6 +16,7 @@ import {
   type Recovery,
 } from "../../../features/store-recovery/decisions.ts";
 import { decodeRecovery } from "../../../features/store-recovery/record.ts";
+import { moveSync } from "../../../host/files/durable.ts";
 import type { Log } from "../../../runtime/log.ts";
 import { membersIn } from "../../units.ts";
 import { findRecoveries, readMembership, saveMembership } from "./membership.ts";
@@ -75,7 +76,7 @@ async function enter({ region, stateDir, log }: GuardedHost, { recovery, state }
     : []) {
     const kept = `${path}.before-${recovery.id}`;
     if (!existsSync(path) || existsSync(kept)) continue;
-    renameSync(path, kept);
+    moveSync(path, kept);
     log("info", `moved ${path} to ${kept}: this host copies it from the others`);
   }
   if (recovery.host === region) await audit(stateDir, recovery);

@@ -5,13 +5,14 @@
 import { execFile } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
-import { chmod, cp, mkdir, mkdtemp, readlink, rename, rm, stat, symlink } from "node:fs/promises";
+import { chmod, cp, mkdir, mkdtemp, readlink, rm, stat } from "node:fs/promises";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { basename, delimiter, dirname, join } from "node:path";
 import { promisify } from "node:util";
 import { supportedMajors } from "../../../../core/model/database/postgres.ts";
 import { textIn } from "../../../../host/files/best-effort.ts";
+import { makeSymlink, move, syncTree } from "../../../../host/files/durable.ts";
 import { homeDirectory } from "../../../../host/files/home-directory.ts";
 import { DatabaseError } from "../../database-error.ts";
 import { findInaccessibleParent, type OsUser } from "../os-user.ts";
@@ -321,7 +322,8 @@ async function unpackEmbedded(
         for (const name of readdirSync(join(temporary, "bin")))
           await chmod(join(temporary, "bin", name), 0o755);
         await chmod(temporary, 0o755);
-        await rename(temporary, target);
+        await syncTree(temporary);
+        await move(temporary, target);
       } catch (error) {
         await rm(temporary, { recursive: true, force: true });
         // Another process was first.
@@ -357,7 +359,7 @@ async function linkLibraries(directory: string): Promise<void> {
     const currentTarget = await readlink(link).catch(() => null);
     if (currentTarget === basename(source) || (currentTarget === null && existsSync(link))) continue;
     const temporary = `${link}.${randomUUID()}`;
-    await symlink(basename(source), temporary);
-    await rename(temporary, link);
+    await makeSymlink(basename(source), temporary);
+    await move(temporary, link);
   }
 }

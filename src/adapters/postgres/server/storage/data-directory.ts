@@ -6,8 +6,9 @@
  *     mount.
  * FOLDER-3. If `pg_wal` is a link, it stays one. FOLDER-1 and FOLDER-2 also apply to the directory that it points to.
  */
-import { chmod, chown, readdir, readFile, rm, rmdir, stat, symlink } from "node:fs/promises";
+import { chmod, chown, readdir, readFile, rm, rmdir, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
+import { makeSymlink, syncTree } from "../../../../host/files/durable.ts";
 import { DatabaseError } from "../../database-error.ts";
 import { readControlFile } from "../hot-standby-limits.ts";
 import type { OsUser } from "../os-user.ts";
@@ -18,7 +19,7 @@ import {
   retainedDirectoryName,
   stagingDirectoryName,
 } from "./directory-checks.ts";
-import { makePrivateDirectory, syncDirectory, syncTree } from "./durable-file.ts";
+import { makePrivateDirectory } from "./durable-file.ts";
 import {
   discard,
   findUserFiles,
@@ -90,7 +91,7 @@ export async function createStagedDirectory({ staged, wal }: Staging, account: O
   await makePrivateDirectory(staged, account);
   if (wal === null) return;
   await makePrivateDirectory(wal.staged, account);
-  await symlink(wal.staged, join(staged, "pg_wal"));
+  await makeSymlink(wal.staged, join(staged, "pg_wal"));
 }
 
 /** Data directory -> the removal in progress there. */
@@ -132,7 +133,6 @@ export async function swapInStaged(dataDir: string, staging: Staging, signal: Ab
   await moveAside(dataDir, staging);
   if (wal) await moveAll(wal.staged, wal.directory);
   await moveAll(staged, dataDir);
-  for (const directory of wal ? [wal.directory, dataDir] : [dataDir]) await syncDirectory(directory);
 }
 
 async function moveAside(dataDir: string, { replaced, wal }: Staging): Promise<void> {
@@ -187,7 +187,7 @@ export async function moveToRetainedDirectory(
     await moveWal(wal, walTarget);
     // An interrupted call may have made it.
     await rm(join(target, "pg_wal"), { force: true });
-    await symlink(walTarget, join(target, "pg_wal"));
+    await makeSymlink(walTarget, join(target, "pg_wal"));
   }
   await moveManaged(dataDir, target);
   return target;

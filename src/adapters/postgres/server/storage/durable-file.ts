@@ -1,9 +1,8 @@
-/** Writes small files that must be complete after a power cut: temporary file, fsync, rename, fsync of the directory. */
-import { execFile } from "node:child_process";
 import { readFileSync, statSync } from "node:fs";
-import { chown, type FileHandle, mkdir, open, readdir, rename, rm } from "node:fs/promises";
+import { chown, mkdir } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { noFollow } from "../../../../host/files/no-follow.ts";
+import { replaceVia } from "../../../../host/files/atomic-file.ts";
+import { syncPath } from "../../../../host/files/durable.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
 
@@ -17,7 +16,7 @@ export async function writeDurable(
   mode = 0o600,
 ): Promise<void> {
   await writeAtomic(path, text, account, mode);
-  await syncDirectory(dirname(path));
+  await syncPath(dirname(path));
 }
 
 /** Like `writeDurable`, but after a power cut the file may be missing or have its former content. */
@@ -43,11 +42,7 @@ export function writeUnsynced(
   return replaceFile(path, text, account, mode, false);
 }
 
-/**
- * A failover waits for these files one after another, and each step waits first for a thread and then for the event loop. So
- * independent steps run in parallel, and closing a file delays nothing.
- */
-async function replaceFile(
+function replaceFile(
   path: string,
   text: string | Uint8Array,
   { switches, uid, gid }: OsUser,
@@ -56,56 +51,7 @@ async function replaceFile(
 ): Promise<void> {
   serial += 1;
   const temporary = join(dirname(path), `.${basename(path)}.${process.pid}.${serial}`);
-  const opened = open(temporary, noFollow.create, mode);
-  try {
-    const file = await opened;
-    await Promise.all([file.writeFile(text), switches && file.chown(uid, gid)]);
-    if (isSynced) await file.sync();
-    await rename(temporary, path);
-  } catch (error) {
-    await rm(temporary, { force: true });
-    throw error;
-  } finally {
-    closeInBackground(opened);
-  }
-}
-
-/** Closes a file without waiting for it. */
-function closeInBackground(opened: Promise<FileHandle>): void {
-  void opened.then((file) => file.close()).catch(() => undefined);
-}
-
-export async function syncDirectory(path: string): Promise<void> {
-  const opened = open(path, "r");
-  try {
-    await (await opened).sync();
-  } finally {
-    closeInBackground(opened);
-  }
-}
-
-/**
- * Syncs everything below `path`. On Linux it syncs the whole file system in one call (syncfs), which is 20 to 50 times faster
- * than the thousand files of an empty database one by one. Elsewhere it syncs file by file.
- *
- * syncfs(2) reports failed writes only from Linux 5.8 on. On older kernels, PostgreSQL's checksums find such a failure when the
- * files are next read.
- */
-export async function syncTree(path: string, signal: AbortSignal): Promise<void> {
-  if (process.platform === "linux") {
-    const error = await new Promise<Error | null>((resolve) => {
-      execFile("sync", ["--file-system", path], { signal, env: { PATH: "/usr/bin:/bin" } }, resolve);
-    });
-    signal.throwIfAborted();
-    if (error === null) return;
-  }
-  for (const entry of await readdir(path, { withFileTypes: true })) {
-    signal.throwIfAborted();
-    const inner = join(path, entry.name);
-    if (entry.isDirectory()) await syncTree(inner, signal);
-    else if (entry.isFile()) await syncDirectory(inner);
-  }
-  await syncDirectory(path);
+  return replaceVia(temporary, path, text, { mode, owner: switches ? { uid, gid } : null, isSynced });
 }
 
 /** Makes a directory, with its parents, that only `account` may enter. */

@@ -10,12 +10,13 @@
  * HANDOVER-3. Whether a request is executed or withdrawn is decided once, by the process that first creates the decision file:
  *   the agent or the operator's command.
  */
-import { readdir, readFile, readlink, rm, symlink } from "node:fs/promises";
+import { readdir, readFile, readlink, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Address } from "../../../../core/model/topology.ts";
+import { makeSymlink, syncPath } from "../../../../host/files/durable.ts";
 import type { OsUser } from "../os-user.ts";
 import type { AdoptedSettings } from "./adopted-settings.ts";
-import { readMarker, syncDirectory, writeDurable } from "./durable-file.ts";
+import { readMarker, writeDurable } from "./durable-file.ts";
 
 export type HandoverPhase = "following" | "ready" | "taken" | "fenced" | "adopted" | "cancelled";
 
@@ -70,7 +71,7 @@ export async function writeHandover(stateDir: string, handover: Handover, accoun
 /** Removes the marker of a cancelled handover, so that it cannot apply to the member's later data. */
 export async function removeHandover(stateDir: string): Promise<void> {
   await rm(join(stateDir, fileName), { force: true });
-  await syncDirectory(stateDir);
+  await syncPath(stateDir);
 }
 
 /** Whether the lease does not apply to the member yet (HANDOVER-2). */
@@ -90,8 +91,7 @@ export async function decideHandoverRequest(
   const path = join(stateDir, `handover.${order ?? "order"}`);
   try {
     // A symlink is created atomically with its content. Its target is the decision, not a file.
-    await symlink(decision, path);
-    await syncDirectory(stateDir);
+    await makeSymlink(decision, path);
     return decision;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "EEXIST") throw error;

@@ -4,8 +4,9 @@
  *
  * A name that is missing here only leaves a useless file behind. A name that is wrongly listed would delete a user's file.
  */
-import { lstat, mkdir, readdir, rename, rm } from "node:fs/promises";
+import { mkdir, readdir, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
+import { move, moveEach } from "../../../../host/files/durable.ts";
 
 const directories = new Set([
   "base",
@@ -110,25 +111,38 @@ export async function moveManaged(from: string, to: string): Promise<void> {
   );
   const names = entries.map(({ name }) => name).filter(isManagedAtTop);
   // A directory counts as data only if it has this file. So it is moved out first and moved in last.
-  for (const name of names.toSorted((a, b) => Number(b === "PG_VERSION") - Number(a === "PG_VERSION")))
-    await rename(join(from, name), join(to, name));
+  await moveEntries(
+    names.toSorted((a, b) => Number(b === "PG_VERSION") - Number(a === "PG_VERSION")),
+    from,
+    to,
+  );
 }
 
 /** Like `moveManaged`, for a WAL directory. */
 export async function moveWal(from: string, to: string): Promise<void> {
-  for (const entry of await listDirectory(from)) {
-    const isManaged = entry.isDirectory()
-      ? ["archive_status", "summaries"].includes(entry.name)
-      : isManagedNested(entry.name);
-    if (isManaged) await rename(join(from, entry.name), join(to, entry.name));
-  }
+  const managed = (await listDirectory(from)).filter((entry) =>
+    entry.isDirectory() ? ["archive_status", "summaries"].includes(entry.name) : isManagedNested(entry.name),
+  );
+  await moveEntries(
+    managed.map(({ name }) => name),
+    from,
+    to,
+  );
 }
 
 /** Moves new data into place, without overwriting users' files. */
 export async function moveAll(from: string, to: string): Promise<void> {
-  const names = (await listDirectory(from)).map(({ name }) => name);
-  for (const name of names.toSorted((a, b) => Number(a === "PG_VERSION") - Number(b === "PG_VERSION")))
-    if (!(await exists(join(to, name)))) await rename(join(from, name), join(to, name));
+  const existing = new Set((await listDirectory(to)).map(({ name }) => name));
+  const names = (await listDirectory(from)).map(({ name }) => name).filter((name) => !existing.has(name));
+  await moveEntries(
+    names.toSorted((a, b) => Number(a === "PG_VERSION") - Number(b === "PG_VERSION")),
+    from,
+    to,
+  );
+}
+
+function moveEntries(names: readonly string[], from: string, to: string): Promise<void> {
+  return moveEach(names.map((name) => [join(from, name), join(to, name)]));
 }
 
 /**
@@ -139,7 +153,7 @@ export async function moveFiles(paths: readonly string[], from: string, to: stri
   for (const path of paths) {
     const target = join(to, path.slice(from.length));
     await mkdir(dirname(target), { recursive: true, mode: 0o700 });
-    await rename(path, target);
+    await move(path, target);
   }
 }
 
@@ -149,16 +163,6 @@ export async function listDirectory(path: string) {
     return await readdir(path, { withFileTypes: true });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "ENOENT") return [];
-    throw error;
-  }
-}
-
-async function exists(path: string): Promise<boolean> {
-  try {
-    await lstat(path);
-    return true;
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return false;
     throw error;
   }
 }

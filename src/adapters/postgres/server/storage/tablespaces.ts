@@ -3,17 +3,16 @@
  * has its own directories next to the data directory, which are removed with it.
  */
 
-import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { readdir, readlink, realpath, rename, rm, stat, symlink } from "node:fs/promises";
+import { readdir, readlink, realpath, rm, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { promisify } from "node:util";
 import type { Incarnation } from "../../../../core/model/id.ts";
+import { copyTree, makeSymlink, move, syncTree } from "../../../../host/files/durable.ts";
 import { ifMissing } from "../../../../host/files/missing.ts";
 import { DatabaseError } from "../../database-error.ts";
 import type { OsUser } from "../os-user.ts";
 import { retainedDirectoryIn, retainedDirectoryName } from "./directory-checks.ts";
-import { makePrivateDirectory, syncTree } from "./durable-file.ts";
+import { makePrivateDirectory } from "./durable-file.ts";
 import { listDirectory } from "./managed-files.ts";
 
 export const tablespacesRoot = (stateDir: string) => join(stateDir, "tablespaces");
@@ -94,10 +93,13 @@ export async function linkRestoredTablespaces(
   for (const { name } of inside) {
     const [link, target] = [join(links, name), join(directory, name)];
     // The link comes first, so that `dropRestoredTablespaces` finds the result of an interrupted move.
-    await symlink(target, `${link}.next`);
-    // `mv` also moves to another disk, and keeps the owners.
-    await promisify(execFile)("mv", [link, target], { signal });
-    await rename(`${link}.next`, link);
+    await makeSymlink(target, `${link}.next`);
+    await move(link, target).catch(async (error: NodeJS.ErrnoException) => {
+      if (error.code !== "EXDEV") throw error;
+      await copyTree(link, target, signal);
+      await rm(link, { recursive: true });
+    });
+    await move(`${link}.next`, link);
   }
   await syncTree(directory, signal);
 }
@@ -142,8 +144,8 @@ export async function moveTablespacesOut(dataDir: string, stateDir: string, acco
     const moved = await moveOut(target, join(parent, name));
     const next = `${link}.next`;
     await rm(next, { force: true });
-    await symlink(moved, next);
-    await rename(next, link);
+    await makeSymlink(moved, next);
+    await move(next, link);
   }
 }
 
@@ -151,7 +153,7 @@ export async function moveTablespacesOut(dataDir: string, stateDir: string, acco
 async function moveOut(from: string, to: string): Promise<string> {
   if ((await stat(from).catch(ifMissing(null))) === null) return to;
   try {
-    await rename(from, to);
+    await move(from, to);
     return to;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "EXDEV") throw error;
