@@ -184,7 +184,7 @@ async function killQuiesced(
   { timeline, position }: QuiescedWal,
   signal: AbortSignal,
 ): Promise<Lsn> {
-  await server.kill(signal);
+  await server.halt(signal);
   const wal = openWalSource(join(server.dataDir, "pg_wal"), [
     { timeline, begin: 0, end: Number.POSITIVE_INFINITY },
   ]);

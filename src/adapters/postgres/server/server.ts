@@ -6,6 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { QueryResultRow } from "pg";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { DatabaseError } from "../database-error.ts";
+import { until } from "../until.ts";
 import { agentOptions } from "./client.ts";
 import { findPostmaster, treePathsOf } from "./process/postmaster.ts";
 import { findTree, killOrphans, killTree } from "./process/process-tree.ts";
@@ -17,6 +18,7 @@ import { terminateUntrusted } from "./settings/member-tls.ts";
 import { isLogPlain, plainLog } from "./settings/plain-log.ts";
 import { type ServerContext, ServerFiles } from "./settings/server-files.ts";
 import type { Settings } from "./settings/settings.ts";
+import { smallerBuffers } from "./settings/sized-settings.ts";
 import { loginDatabases } from "./storage/adopted-settings.ts";
 import { makePrivateDirectory, writeDurable } from "./storage/durable-file.ts";
 import { requireTablespaceData, tablespacesRoot } from "./storage/tablespaces.ts";
@@ -31,6 +33,8 @@ const terminateUntrustedEveryMs: SpanMs = 5000;
 const statementTimeoutMs = 2000;
 /** Enough for 64 GB of dirty buffers at 20 MB/s. Callers give up earlier if there is no progress. */
 const checkpointTimeoutMs: SpanMs = 3_600_000;
+/** Enough for the kernel to free hundreds of gigabytes of shared memory. */
+const exitTimeoutMs: SpanMs = 60_000;
 /** An inspection query that has no response after this time is considered lost. */
 const inspectionLostAfterMs: SpanMs = 1000;
 
@@ -52,6 +56,8 @@ export class Server {
   #terminatingUntrusted: Promise<void> = Promise.resolve();
   /** Why the log is not written to the configured destination; empty if it is. */
   #logProblem = "";
+  /** Why the server runs with smaller `shared_buffers` than the default; empty if it does not. */
+  #memoryProblem = "";
   /** Settled when all processes of the last server are gone. Operations on the member wait for it. */
   cleanup: Promise<unknown> = Promise.resolve();
   /** Before PostgreSQL 17, on a standby: the logical slots that are fully synchronized (`logical-slot-sync.ts`). */
@@ -159,7 +165,7 @@ export class Server {
 
   /** Describes the configured settings that the server runs without; empty if there are none. */
   get rejectedSettings(): string {
-    return [this.context.rejectedSettings, this.#logProblem].filter(Boolean).join("; ");
+    return [this.context.rejectedSettings, this.#logProblem, this.#memoryProblem].filter(Boolean).join("; ");
   }
 
   log(text: string): void {
@@ -220,13 +226,7 @@ export class Server {
         await this.files.fallBack({ minimumLimits: undefined }, text);
         return this.start(signal, mode);
       }
-      // The host has the memory, but does not give it to one process.
-      if (context.conf.hostDefaults && /shared memory/.test(error.message)) {
-        const { hostDefaults: _hostDefaults, ...conf } = context.conf;
-        const text = `${member.name} starts with reduced memory settings, because this host cannot provide more: ${error.message}`;
-        await this.files.fallBack({ conf }, text);
-        return this.start(signal, mode);
-      }
+      if (await this.#startWithLessMemory(error, signal, mode)) return;
       if (lastGood === current) throw error;
       // Some faults, such as too little memory or a missing file, only show at a start, and must not keep the member down.
       const rejectedSettings = `${member.name} did not start with its new settings, and runs with its previous ones: ${error.message}`;
@@ -242,18 +242,39 @@ export class Server {
       await writeDurable(lastGoodFile, current, context.account);
   }
 
+  /** Halves the default `shared_buffers` until the host provides them, for this start only. Returns whether the server runs. */
+  async #startWithLessMemory(cause: Error, signal: AbortSignal, mode: StartMode): Promise<boolean> {
+    const { conf } = this.context;
+    let error: unknown = cause;
+    for (const size of smallerBuffers(conf)) {
+      if (!(error instanceof DatabaseError && /could not map anonymous shared memory/.test(error.message)))
+        break;
+      try {
+        await this.#start(signal, mode, { shared_buffers: size });
+        this.#memoryProblem = `${conf.member.name} runs with shared_buffers = ${size} until its next start, because this host did not provide ${conf.hostDefaults?.shared_buffers}: free memory on it, or set shared_buffers in DataStore/${conf.store.name} spec.settings`;
+        this.log(`${this.#memoryProblem} (${cause.message})`);
+        return true;
+      } catch (next) {
+        if (!(next instanceof DatabaseError) || next instanceof RecoveryStuck) throw next;
+        error = next;
+      }
+    }
+    return false;
+  }
+
   /** A failed start may log elsewhere, or in another language. Then a second attempt with plain logging captures the reason. */
-  async #start(signal: AbortSignal, mode: StartMode): Promise<void> {
+  async #start(signal: AbortSignal, mode: StartMode, settings?: Settings): Promise<void> {
     const { conf } = this.context;
     this.#logProblem = "";
+    this.#memoryProblem = "";
     try {
-      await this.#launch(signal, mode);
+      await this.#launch(signal, mode, settings);
     } catch (error) {
       const hasKnownCause = !(error instanceof DatabaseError) || error instanceof RecoveryStuck;
       if (signal.aborted || hasKnownCause || isLogPlain(conf)) throw error;
       // The logging collector may still be running.
       await this.kill(signal);
-      await this.#launch(signal, mode, plainLog);
+      await this.#launch(signal, mode, { ...settings, ...plainLog });
       this.#logProblem = `${conf.member.name} did not start with its logging settings, and logs to ${this.logFile} until its next start: ${error.message}`;
       this.log(this.#logProblem);
     }
@@ -328,11 +349,21 @@ export class Server {
    * `cleanup`.
    */
   killInBackground(): void {
-    this.cleanup = this.kill(AbortSignal.timeout(5000)).catch(() => undefined);
+    this.cleanup = this.kill(AbortSignal.timeout(exitTimeoutMs)).catch(() => undefined);
   }
 
-  async kill(signal: AbortSignal): Promise<number> {
-    const { killed } = await killTree(treePathsOf(this.dataDir), signal);
+  /** Kills the server, and resolves when no process can write any more. The kernel frees their memory in the background. */
+  async halt(signal: AbortSignal): Promise<void> {
+    let isHalted = false;
+    const onHalted = () => {
+      isHalted = true;
+    };
+    this.cleanup = this.kill(AbortSignal.timeout(exitTimeoutMs), onHalted).then(onHalted, () => undefined);
+    await until(() => isHalted || undefined, 1, signal);
+  }
+
+  async kill(signal: AbortSignal, onHalted?: () => void): Promise<number> {
+    const { killed } = await killTree(treePathsOf(this.dataDir), signal, onHalted);
     this.#isStopping = false;
     this.#session.drop();
     this.#inspectionSession.drop();

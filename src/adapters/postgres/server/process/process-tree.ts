@@ -34,9 +34,13 @@ export interface TreeProcess {
 
 /**
  * Sends SIGKILL to all processes of the data directory. Resolves when none is left (TREE-2, TREE-3); rejects if the signal aborts
- * first.
+ * first. `onHalted` may be called earlier, when the processes that are left only free their memory.
  */
-export async function killTree(paths: TreePaths, signal: AbortSignal): Promise<{ readonly killed: number }> {
+export async function killTree(
+  paths: TreePaths,
+  signal: AbortSignal,
+  onHalted?: () => void,
+): Promise<{ readonly killed: number }> {
   const killed = new Set<string>();
   for (;;) {
     const isSuspended = await suspendPostmaster(paths);
@@ -47,6 +51,7 @@ export async function killTree(paths: TreePaths, signal: AbortSignal): Promise<{
       killed.add(`${each.pid}@${each.startedAt}`);
     }
     while (found.some(isAlive)) {
+      if (onHalted && isSuspended && !found.some(canRun)) onHalted();
       if (signal.aborted) {
         const survivors = found.filter(isAlive).map((each) => each.pid);
         throw new Error(
@@ -154,6 +159,7 @@ interface ProcessStat {
   readonly session: number;
   readonly startedAt: string;
   readonly isDead: boolean;
+  readonly isExiting: boolean;
   readonly isAsleep: boolean;
   readonly isStopped: boolean;
 }
@@ -174,6 +180,8 @@ function readStat(pid: number): ProcessStat | null {
     session: Number(fields[3]),
     startedAt: fields[19] ?? "",
     isDead: state === "Z" || state === "X" || state === "x",
+    // PF_EXITING in the flags.
+    isExiting: (Number(fields[6]) & 4) !== 0,
     isAsleep: state === "S",
     isStopped: state === "T" || state === "t",
   };
@@ -216,6 +224,11 @@ export function isAlive(each: TreeProcess): boolean {
   }
   const stat = readStat(each.pid);
   return stat !== null && !stat.isDead && stat.startedAt === each.startedAt;
+}
+
+/** False once the kernel has begun to remove the process. Freeing a large `shared_buffers` then takes seconds. */
+export function canRun(each: TreeProcess): boolean {
+  return isAlive(each) && !readStat(each.pid)?.isExiting;
 }
 
 /**

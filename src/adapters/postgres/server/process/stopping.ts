@@ -5,7 +5,7 @@ import { signalTo } from "../../../../host/signal.ts";
 import { until } from "../../until.ts";
 import { readControlFile } from "../hot-standby-limits.ts";
 import { findPostmaster, treePathsOf } from "./postmaster.ts";
-import { findTree, isAlive, titleOf } from "./process-tree.ts";
+import { canRun, findTree, titleOf } from "./process-tree.ts";
 
 /**
  * How long a shutdown waits for the user's archiver, which PostgreSQL lets finish all pending WAL before it exits. The next
@@ -30,8 +30,8 @@ export async function shutDownServer(dataDir: string, signal: AbortSignal): Prom
   let disconnectAt = performance.now() + consumersTimeoutMs;
   let shutDownAt = Number.POSITIVE_INFINITY;
   const isFinished = () => {
-    if (!isAlive(postmaster)) return true;
-    const [remaining, now] = [children.filter(isAlive), performance.now()];
+    if (!canRun(postmaster)) return true;
+    const [remaining, now] = [children.filter(canRun), performance.now()];
     if (disconnectAt < now) {
       disconnectAt = now + 100;
       for (const { pid } of remaining) if (isConsumerWalSender(pid)) signalTo(pid, "SIGTERM");

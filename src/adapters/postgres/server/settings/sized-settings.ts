@@ -3,7 +3,7 @@
 import { totalmem } from "node:os";
 import { constrainedMemory } from "node:process";
 import type { Member, Topology } from "../../../../core/model/topology.ts";
-import type { Settings } from "./settings.ts";
+import { type ServerConfig, type Settings, userSettingsOf } from "./settings.ts";
 
 const mebibyte = 1024 ** 2;
 
@@ -23,6 +23,15 @@ export function defaultsForMemory(memoryBytes: number): Settings {
     // Each autovacuum worker may use as much.
     maintenance_work_mem: `${clamp(buffers / 8, 64, 2048)}MB`,
   };
+}
+
+/** The values of `shared_buffers` to try if the host does not provide the default. A value that a user has chosen is never reduced. */
+export function smallerBuffers(conf: ServerConfig): readonly string[] {
+  if (userSettingsOf(conf).shared_buffers !== undefined) return [];
+  const sizes: string[] = [];
+  for (let size = Number.parseInt(conf.hostDefaults?.shared_buffers ?? "0", 10) / 2; 32 <= size; size /= 2)
+    sizes.push(`${size}MB`);
+  return sizes;
 }
 
 /** This member's share of what the host or its unit allows: with the embedded store, all members are on one host. */

@@ -61,7 +61,7 @@ test("user and adopted settings override the defaults sized for the host", () =>
   assert.equal(buffersOf({ overrides: { shared_buffers: "4GB" } }), "4GB");
 });
 
-test("a member starts on a host that limits the memory of a process", {
+test("a member gets the largest shared_buffers that its host provides at each start", {
   timeout: 60_000,
 }, async (t) => {
   const [installation] = await installations();
@@ -76,11 +76,23 @@ test("a member starts on a host that limits the memory of a process", {
     mode: 0o755,
   });
   await using lab = await Lab.make(folder, ["pg-a"]);
-  const reported: string[] = [];
-  const one = await lab.open("pg-a", { memoryBytes: 16 * gibibyte, note: (text) => reported.push(text) });
+  const one = await lab.open("pg-a", { memoryBytes: 16 * gibibyte });
   ok(await one.initialize({ epoch: 1 }, within(30_000)));
-  assert.match(
-    reported.join("\n"),
-    /pg-a starts with reduced memory settings, because this host cannot provide more: .*allocate/s,
+  const buffers = async () =>
+    (await (await lab.admin("pg-a")).query("show shared_buffers")).rows[0].shared_buffers;
+  assert.equal(await buffers(), "1GB");
+  assert.match((await one.inspect(5000)).refused ?? "", /shared_buffers = 1024MB/);
+
+  const restartWith = async (script: string) => {
+    writeFileSync(join(folder, "postgres"), `#!/bin/sh\n${script}\nexec '${postgres}' "$@"\n`);
+    ok(await one.end(within(10_000)));
+    return one.startSealed({ basis: 1 }, within(30_000));
+  };
+  const refused = await restartWith(
+    "echo 'FATAL:  pre-existing shared memory block is still in use' >&2; exit 1",
   );
+  assert.notEqual(refused.kind, "succeeded");
+  ok(await restartWith(""));
+  assert.equal(await buffers(), "4GB");
+  assert.equal((await one.inspect(5000)).refused, undefined);
 });
