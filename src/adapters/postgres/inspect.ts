@@ -41,7 +41,7 @@ import { isStopped } from "./server/process/process-tree.ts";
 import { statusOf } from "./server/process/starting.ts";
 import type { Server } from "./server/server.ts";
 import type { PreparedQuery } from "./server/session.ts";
-import { blockAllCommitsNames, standbyName } from "./server/settings/settings.ts";
+import { blockAllCommitsNames, bridgeSyncNames, standbyName } from "./server/settings/settings.ts";
 import { isPending, readAdoption } from "./server/storage/adoption.ts";
 import { CorruptionWatch } from "./server/storage/corruption.ts";
 import { retainedDirectoryIn } from "./server/storage/directory-checks.ts";
@@ -56,6 +56,7 @@ interface Row {
   inserted: string | null;
   names: string;
   loaded: string;
+  blocked_commit: string | null;
   checksum_failures: string | null;
   receiver_status: string | null;
   is_heard: boolean | null;
@@ -84,6 +85,8 @@ const inspectQuery: PreparedQuery = {
       else pg_current_wal_flush_lsn() end::text as position,
     case when not r.standby then pg_current_wal_insert_lsn() end::text as inserted,
     current_setting('synchronous_standby_names') as names, pg_conf_load_time()::text as loaded,
+    case when current_setting('synchronous_standby_names') in ('', '${bridgeSyncNames}') then
+      (select min(concat(backend_xid, '/', pid)) from pg_stat_get_activity(null) where wait_event = 'SyncRep') end as blocked_commit,
     (select sum(checksum_failures) from pg_stat_database)::text as checksum_failures,
     (select status from pg_stat_wal_receiver) as receiver_status, ${hasReceivedSql} as is_heard,
     case when r.standby then coalesce(pg_last_wal_replay_lsn(), '0/0')::text end as replayed,
@@ -317,6 +320,7 @@ export class Inspector {
       sealedPosition: row.standby ? state.sealedPosition : 0,
       replicas,
       waitsFor: row.standby ? null : this.#waitsFor(isFrozen ? null : row.names),
+      ...(row.blocked_commit !== null && { blockedCommit: row.blocked_commit }),
       ...(this.#stall?.isStalled && { areCommitsStalled: true }),
       ...(this.settings.pending.length > 0 && { pending: this.settings.pending }),
       ...(!row.standby && this.settings.asyncCommits.length > 0 && { early: this.settings.asyncCommits }),

@@ -90,7 +90,7 @@ export class PostgresMember implements Database {
     this.#server = server;
     this.#file = file;
     this.#request = request;
-    this.#commits = new Commits(server, file);
+    this.#commits = new Commits(server, file, () => this.#releaseCommits());
     this.#inspector = new Inspector(server, file, request.clock);
     this.#warmConnections = new WarmReplicationPool(server);
     this.#declared = new DeclaredObjects(server, request.rolePasswords ?? (() => ({})));
@@ -170,7 +170,10 @@ export class PostgresMember implements Database {
     else if (!seen.frozen && this.#operations.isIdle) this.#declared.refresh();
     if (this.#externalStandby.handover?.phase === "cancelled")
       this.#operations.abort("the copy was cancelled", ["copy the old primary"]);
-    if (this.#operations.isIdle) this.#housekeeping.tend(seen);
+    if (this.#operations.isIdle) {
+      this.#housekeeping.tend(seen);
+      if (seen.blockedCommit) this.#releaseCommits();
+    }
     return seen;
   }
 
@@ -380,7 +383,7 @@ export class PostgresMember implements Database {
   }
 
   freeze(signal: AbortSignal, sparesQueries = false) {
-    this.#operations.abort("the member was frozen in the meantime", ["setQuorum", "thaw"]);
+    this.#operations.abort("the member was frozen in the meantime", ["setQuorum", "thaw", "release commits"]);
     return this.#operations.run("freeze", signal, async (operationSignal) => {
       // A stopped member has no commits to freeze, and neither has a standby.
       if (this.#server.hasProcesses() && this.#file.state.role === "primary")
@@ -516,6 +519,14 @@ export class PostgresMember implements Database {
       await this.#externalStandby.end();
     if (!beforeAdoption.has(what) && this.#ownership.isOthers())
       throw this.#stateError(`${what}: its directory contains a cluster that Holdfast does not manage`);
+  }
+
+  #releaseCommits(): void {
+    // The operation limits its own time.
+    void this.#operations.run("release commits", new AbortController().signal, async (signal) => {
+      await this.#commits.releaseWaiting(signal);
+      return {};
+    });
   }
 
   /** Prepares the connections that a standby needs when another member, or it, is promoted. */

@@ -34,7 +34,7 @@ export function waitingCommits(
   const causes: Readonly<Record<CommitWait["on"], string>> = {
     storage: `for the storage of ${holder}${comparison(holder, reports)}`,
     standbys: `for ${durable.acknowledgements} of ${durable.standbys.map(({ member }) => member).join(", ")}`,
-    server: `for ${holder}, which flushes no WAL`,
+    server: `inside PostgreSQL on ${holder}, although its storage responds`,
     unknown: `in ${holder}`,
   };
   return { commitWait, stalled: `commits have waited ${describeSpan(commitWait.ms)} ${causes[wait.on]}` };

@@ -22,6 +22,8 @@ export interface MemberInspection extends MemberFacts {
   readonly waitsFor: { readonly acknowledgements: number; readonly standbys: readonly MemberName[] } | null;
   /** Set while a commit would wait for seconds for those standbys. */
   readonly areCommitsStalled?: true;
+  /** Identifies the oldest commit that waits for a standby although commits need none. */
+  readonly blockedCommit?: string;
   /** Names the SQL sessions of a primary whose work a planned change would break. Absent if there is none. */
   readonly sessionWork?: string;
   /**

@@ -36,6 +36,8 @@ export interface StorageWatch {
   readonly unflushedMs: SpanMs;
   /** A flushed position that too few standbys have confirmed, and for how long. */
   readonly unconfirmed: { readonly position: Lsn; readonly ms: SpanMs } | null;
+  /** A commit that waits although it needs no standby, and for how long. */
+  readonly blocked?: { readonly commit: string; readonly ms: SpanMs };
   readonly report: StorageReport;
 }
 
@@ -84,7 +86,8 @@ export function observeStorage(
 
   const unflushedMs = sample.isCommitPending && !hasFlushed ? (before?.unflushedMs ?? 0) + stepMs : 0;
   const unconfirmed = unconfirmedOf(before?.unconfirmed ?? null, seen, stepMs);
-  const commitWait = commitWaitOf(sample, unflushedMs, unconfirmed?.ms ?? 0);
+  const blocked = blockedOf(before?.blocked, seen, stepMs);
+  const commitWait = commitWaitOf(sample, Math.max(unflushedMs, blocked?.ms ?? 0), unconfirmed?.ms ?? 0);
   const report: StorageReport = {
     condition: isStalled ? "stalled" : isSlow ? "slow" : "ok",
     syncMs: Math.round(syncMs),
@@ -103,6 +106,7 @@ export function observeStorage(
     isSlow,
     unflushedMs,
     unconfirmed,
+    ...(blocked && { blocked }),
     report,
   };
 }
@@ -126,10 +130,19 @@ function unconfirmedOf(
   return isConfirmed(position) ? null : { position, ms: 0 };
 }
 
-function commitWaitOf(sample: StorageSample, unflushedMs: SpanMs, unconfirmedMs: SpanMs): CommitWait | null {
-  if (commitOverdueMs <= unflushedMs) {
+function blockedOf(
+  before: StorageWatch["blocked"],
+  { blockedCommit: commit }: MemberInspection,
+  stepMs: SpanMs,
+): StorageWatch["blocked"] {
+  if (commit === undefined) return undefined;
+  return { commit, ms: before?.commit === commit ? before.ms + stepMs : 0 };
+}
+
+function commitWaitOf(sample: StorageSample, localMs: SpanMs, unconfirmedMs: SpanMs): CommitWait | null {
+  if (commitOverdueMs <= localMs) {
     const isStorage = syncOverdueMs <= sample.waitingMs && !sample.isStarved;
-    return { ms: Math.round(unflushedMs), on: isStorage ? "storage" : "server" };
+    return { ms: Math.round(localMs), on: isStorage ? "storage" : "server" };
   }
   return commitOverdueMs <= unconfirmedMs ? { ms: Math.round(unconfirmedMs), on: "standbys" } : null;
 }

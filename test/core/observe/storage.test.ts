@@ -92,3 +92,20 @@ test("commits that no standby confirms are reported, and are not blamed on the s
   assert.deepEqual([report?.condition, report?.commitWait], ["ok", { ms: 3000, on: "standbys" }]);
   assert.equal(reportAfter(3000, () => leadingInspection({ storage: healthy }))?.commitWait, undefined);
 });
+
+test("a commit that keeps waiting although it needs no standby is reported, unlike commits that each wait briefly", () => {
+  const blocked = (commitAt: (at: number) => string) =>
+    reportAfter(6000, (at) =>
+      leadingInspection({
+        storage: healthy,
+        waitsFor: { acknowledgements: 0, standbys: [] },
+        position: at,
+        blockedCommit: commitAt(at),
+      }),
+    );
+  assert.deepEqual(
+    blocked(() => "7"),
+    { condition: "ok", syncMs: 1, commitWait: { ms: 6000, on: "server" } },
+  );
+  assert.equal(blocked(String)?.commitWait, undefined);
+});

@@ -1,12 +1,19 @@
 /** Controls what a primary's commits wait for: nothing, a quorum of standbys, or a name that no standby has, which freezes writes. */
 
+import { setTimeout as sleep } from "node:timers/promises";
 import { anySignal } from "../../../host/any-signal.ts";
 import { isAsleep } from "../server/process/process-tree.ts";
 import type { Server } from "../server/server.ts";
 import type { PreparedQuery, Session } from "../server/session.ts";
-import { blockAllCommitsNames, standbyName, syncStandbyNamesFor } from "../server/settings/settings.ts";
+import {
+  blockAllCommitsNames,
+  namesNoStandby,
+  standbyName,
+  syncStandbyNamesFor,
+} from "../server/settings/settings.ts";
 import type { MemberFile, Quorum } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
+import { CommitBridge } from "./commit-bridge.ts";
 
 /**
  * The delay before the probe session is opened. That takes 20 ms of CPU on a busy host, and after a failover all clients reconnect
@@ -19,6 +26,13 @@ const confirmTimeoutMs = 300;
 
 /** How long a reload may take before an ALTER SYSTEM override is suspected. A reload normally takes under 25 ms. */
 const reloadTimeoutMs = 100;
+
+/** Opening the bridge takes about 30 ms. A change of the quorum has 2 s in all. */
+const releaseTimeoutMs = 1000;
+/** How often an open bridge is checked: a reload disables it, and the end of the checkpoint makes it unnecessary. */
+const bridgeCheckEveryMs = 250;
+/** A retry in a new session would only add another waiting backend. */
+const testCommitTimeoutMs = 3_600_000;
 
 const syncStandbysQuery: PreparedQuery = {
   name: "who-counts",
@@ -41,8 +55,8 @@ const clientActivityQuery: PreparedQuery = {
 /**
  * How PostgreSQL 15 to 18 confirms commits (syncrep.c), and what follows from it:
  *
- * COMMIT-1. A committing backend waits if the shared flag "synchronous standbys are defined" is set. The checkpointer sets it
- *   at its next reload, which a checkpoint may delay by seconds. So a probe commit confirms the flag by waiting.
+ * COMMIT-1. A committing backend waits if the shared flag "synchronous standbys are defined" is set. The checkpointer sets or
+ *   clears it at its next reload, which a checkpoint may delay by minutes. So a probe commit shows the flag by waiting.
  * COMMIT-2. A WAL sender releases waiting backends according to its own copy of the setting. It updates `sync_priority` in
  *   pg_stat_replication when it has read a new setting; with 0 it releases none.
  * COMMIT-3. The priority is the same for `ANY 1 (a, b)` and `ANY 2 (a, b)`. So each change passes through the frozen state
@@ -61,8 +75,17 @@ export class Commits {
   /** COMMIT-1: whether the flag is known to be set. */
   #isSyncRepDefined = false;
   #probeOpenTimer: NodeJS.Timeout | undefined;
+  readonly #bridge: CommitBridge;
+  readonly #requestRelease: () => void;
+  #isClosed = false;
+  #bridgeTimer: NodeJS.Timeout | undefined;
+  /** The commit of `releaseWaiting`, until it completes. If it keeps waiting, inspections report that. */
+  #testCommit: Promise<unknown> | null = null;
 
-  constructor(server: Server, file: MemberFile) {
+  /** `requestRelease` queues an operation that calls `releaseWaiting`. */
+  constructor(server: Server, file: MemberFile, requestRelease: () => void) {
+    this.#bridge = new CommitBridge(server);
+    this.#requestRelease = requestRelease;
     this.#server = server;
     this.#file = file;
     this.#probe = server.openSession("holdfast-probe");
@@ -70,6 +93,7 @@ export class Commits {
 
   /** Called when the server has restarted, or another server runs. */
   reset(): void {
+    this.#closeBridge();
     clearTimeout(this.#probeOpenTimer);
     this.#isSyncRepDefined = false;
     this.#probe.drop();
@@ -90,14 +114,75 @@ export class Commits {
 
   /** Resolves when a new primary applies the `quorum` that its settings already contain. No standby has connected to it yet. */
   async confirmAfterPromotion(quorum: Quorum, signal: AbortSignal): Promise<void> {
-    if (quorum.acknowledgements !== 0) await this.#confirmSyncRepDefined(signal);
+    await (quorum.acknowledgements === 0 ? this.releaseWaiting(signal) : this.#confirmSyncRepDefined(signal));
+  }
+
+  /**
+   * If commits need no standby, tests with a real commit that they complete, and opens the bridge while they do not. Never rejects:
+   * it is repeated until a commit completes without the bridge.
+   */
+  async releaseWaiting(operationSignal: AbortSignal): Promise<void> {
+    clearTimeout(this.#bridgeTimer);
+    const signal = anySignal([operationSignal, AbortSignal.timeout(releaseTimeoutMs)]);
+    try {
+      if (!this.#needsNoStandby() || !(await this.#doCommitsWait(signal))) return this.#closeBridge();
+      await this.#bridge.open(signal);
+      await until(() => this.#testCommit === null || undefined, 1, signal);
+    } catch {
+      if (operationSignal.aborted || !this.#server.hasProcesses()) return this.#closeBridge();
+    }
+    this.#bridgeTimer = setTimeout(this.#requestRelease, bridgeCheckEveryMs).unref();
+  }
+
+  /** BRIDGE-1 */
+  #needsNoStandby(): boolean {
+    if (this.#isClosed) return false;
+    const { role, quorum } = this.#file.state;
+    const { files, isStopping } = this.#server;
+    return (
+      role === "primary" &&
+      quorum.acknowledgements === 0 &&
+      !isStopping &&
+      namesNoStandby(files.role().syncNames)
+    );
+  }
+
+  async #doCommitsWait(signal: AbortSignal): Promise<boolean> {
+    if (this.#testCommit === null) {
+      await this.#probe.query("set synchronous_commit = on", [], releaseTimeoutMs);
+      this.#bridge.pause();
+      this.#testCommit = this.#probe
+        .query("select pg_logical_emit_message(true, 'holdfast', 'commits?')", [], testCommitTimeoutMs)
+        .catch(() => undefined)
+        .finally(() => {
+          this.#testCommit = null;
+        });
+    }
+    return this.#doesProbeWait(() => this.#testCommit === null, signal);
+  }
+
+  /** Resolves with true when the probe's commit is seen to wait for a standby, and with false when it has returned. */
+  #doesProbeWait(hasReturned: () => boolean, signal: AbortSignal): Promise<boolean> {
+    const poll = async () => {
+      const [row] = await this.#server.query<{ waits: boolean }>(syncRepWaitQuery, [this.#probe.backendPid]);
+      if (row?.waits) return true;
+      return hasReturned() ? false : undefined;
+    };
+    return until(poll, 1, signal);
+  }
+
+  #closeBridge(): void {
+    clearTimeout(this.#bridgeTimer);
+    this.#bridge.close();
+    if (this.#testCommit !== null) this.#probe.drop();
   }
 
   async syncStandbyNames(): Promise<string> {
     const rows = await this.#server.query<{ names: string }>(
       "select current_setting('synchronous_standby_names') as names",
     );
-    return rows[0]?.names ?? "";
+    const names = rows[0]?.names ?? "";
+    return namesNoStandby(names) ? "" : names;
   }
 
   /** Once this resolves, no commit is acknowledged until `unfreeze`. */
@@ -108,6 +193,7 @@ export class Commits {
 
   /** Like `freeze`, without waiting for the commits that were just released (COMMIT-4). */
   async blockCommits(signal: AbortSignal): Promise<void> {
+    this.#closeBridge();
     // An operator may have cleared `synchronous_standby_names`, which also clears the flag.
     if (this.#isSyncRepDefined && (await this.syncStandbyNames()) === "") this.#isSyncRepDefined = false;
     await this.#applyNames(blockAllCommitsNames, new Set(), signal);
@@ -143,6 +229,7 @@ export class Commits {
     const standbyNames =
       names === "" ? [] : quorum.standbys.map((member) => standbyName(member, quorum.epoch));
     await this.#applyNames(names, new Set(standbyNames), signal);
+    if (names === "") return this.releaseWaiting(signal);
     await this.#server.query("select pg_logical_emit_message(true, 'holdfast', 'thaw')"); // COMMIT-5
   }
 
@@ -213,6 +300,7 @@ export class Commits {
 
   /** COMMIT-1: resolves when a probe commit was seen to wait. */
   async #confirmSyncRepDefined(signal: AbortSignal): Promise<void> {
+    const startedAt = performance.now();
     await until(
       async () => {
         await this.#probe.query("set synchronous_commit = on", [], 2000);
@@ -226,20 +314,14 @@ export class Commits {
           });
         let waits = false;
         try {
-          await until(
-            async () => {
-              const rows = await this.#server.query<{ waits: boolean }>(syncRepWaitQuery, [pid]);
-              waits = rows[0]?.waits === true;
-              return waits || hasReturned ? true : undefined;
-            },
-            1,
-            signal,
-          );
+          waits = await this.#doesProbeWait(() => hasReturned, signal);
         } finally {
           // Ends the probe's wait. PostgreSQL then reports success, but no client relies on this commit.
           await this.#server.query("select pg_cancel_backend($1)", [pid]).catch(() => undefined);
         }
         await commit;
+        // During a long checkpoint, this is repeated for minutes.
+        if (!waits) await sleep(Math.min(50, (performance.now() - startedAt) / 4));
         return waits ? true : undefined;
       },
       5,
@@ -282,6 +364,8 @@ export class Commits {
   }
 
   close(): void {
+    this.#isClosed = true;
+    this.#closeBridge();
     clearTimeout(this.#probeOpenTimer);
     this.#probe.close();
   }

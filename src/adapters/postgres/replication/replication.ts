@@ -19,6 +19,8 @@ export interface ReplicationTarget {
   readonly name?: string;
   /** TLS options for a server that is not a member. If omitted, `tls` applies. */
   readonly ssl?: ConnectionOptions | false;
+  /** Settings of the session, as `-c name=value`. */
+  readonly options?: string;
   readonly password: string;
   readonly database: string;
   /** The timeout for connecting, and for each statement. */
@@ -45,7 +47,7 @@ const backlogMaxBytes = 4 * 1024 * 1024;
 
 /** Creates an unconnected client. The kind `database` also accepts SQL. `name`: the application_name that the member sees. */
 export function replicationClient(
-  { address, user = "replicator", password, database, timeoutMs, tls, ssl }: ReplicationTarget,
+  { address, user = "replicator", password, database, timeoutMs, tls, ssl, options = "" }: ReplicationTarget,
   kind: "database" | "physical",
   name: string,
 ): Client {
@@ -57,6 +59,7 @@ export function replicationClient(
     database,
     ...(ssl !== undefined && { ssl }),
     application_name: name,
+    options,
     connectionTimeoutMillis: timeoutMs,
     // Verify only the CA, as standbys do (`verify-ca`): each peer may know a member by a different name.
     ...(tls && { ssl: { secureContext: tls.context, checkServerIdentity: () => undefined } }),

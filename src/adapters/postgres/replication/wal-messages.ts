@@ -1,4 +1,4 @@
-/** The XLogData messages that carry WAL from an upstream to a standby. */
+/** The XLogData messages that carry WAL from an upstream to a standby, and its replies. */
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { headerBytes, type Message, message } from "../../../host/postgres-messages.ts";
 
@@ -21,6 +21,16 @@ export interface LocalWalEnd {
   readonly end: Lsn;
   /** The WAL from `segment` to `end`. */
   readonly wal: Buffer;
+}
+
+/** A standby status update: WAL is written, flushed and applied up to `position`. */
+export function standbyStatus(position: Lsn, requestsReply = false): Buffer {
+  const status = Buffer.alloc(34);
+  status.write("r", "latin1");
+  for (const at of [1, 9, 17]) status.writeBigUInt64BE(BigInt(position), at);
+  status.writeBigInt64BE(BigInt(Date.now() - Date.UTC(2000, 0, 1)) * 1000n, 25);
+  status[33] = requestsReply ? 1 : 0;
+  return status;
 }
 
 /** Whether a message is an XLogData. */

@@ -12,6 +12,7 @@ import type { Lsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { TimelineRange } from "../replication/local-timeline.ts";
 import type { ReplicationConnection } from "../replication/replication.ts";
+import { standbyStatus } from "../replication/wal-messages.ts";
 import type { WalDirectory } from "./wal-directory.ts";
 
 /** The keepalive interval, and the timeout for both the primary and the disk. */
@@ -119,15 +120,9 @@ export class WalReceiver {
     }
   }
 
-  /** Standby status update: written, flushed and applied up to here. */
   #sendStatus(requestsReply = false): void {
     if (this.#isStopped || this.#onMatch) return;
-    const status = Buffer.alloc(34);
-    status.write("r", "latin1");
-    for (const at of [1, 9, 17]) status.writeBigUInt64BE(BigInt(this.#directory.end), at);
-    status.writeBigInt64BE(BigInt(Date.now() - Date.UTC(2000, 0, 1)) * 1000n, 25);
-    status[33] = requestsReply ? 1 : 0;
-    this.#connection.send(status);
+    this.#connection.send(standbyStatus(this.#directory.end, requestsReply));
   }
 
   /** Whether it receives and confirms. */

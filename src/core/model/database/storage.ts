@@ -35,7 +35,7 @@ export interface StorageReport {
 
 export interface CommitWait {
   readonly ms: SpanMs;
-  /** `server`: PostgreSQL flushes no WAL although its storage responds. */
+  /** `server`: PostgreSQL completes no commit although its storage responds. */
   readonly on: "storage" | "standbys" | "server" | "unknown";
 }
 

@@ -327,6 +327,14 @@ export function standbyName(member: MemberName, epoch: Epoch): string {
 /** A `synchronous_standby_names` that blocks all commits. No standby has this name: standbyName always ends in an epoch of digits. */
 export const blockAllCommitsNames = `ANY 1 ("holdfast_frozen_by_agent")`;
 
+/** The application_name of the connection that releases commits during a checkpoint (`commit-bridge.ts`). */
+export const bridgeName = "holdfast_commit_bridge";
+export const bridgeSyncNames = `"${bridgeName}"`;
+
+/** Any process may have read the name of the bridge by chance (BRIDGE-2). */
+export const namesNoStandby = (syncNames: string): boolean =>
+  syncNames === "" || syncNames === bridgeSyncNames;
+
 export function syncStandbyNamesFor(quorum: {
   readonly epoch: Epoch;
   readonly acknowledgements: number;
