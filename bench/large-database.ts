@@ -2,6 +2,7 @@
  * `npm run bench -- large-database`: an absent standby, a clone, a backup and a switchover, with much data, steady writes and slow disks.
  *
  *     npm run bench -- large-database --megabytes 10240 --disk-rate 125 --profile fitted --only absent,clone,backup,switchover --json FILE
+ *     npm run bench -- large-database --megabytes 5120 --only throughput --systems a,b --disk-reads 3000 --rate 1000
  *
  * Needs Linux, root, what `holdfast test lab` needs, PostgreSQL's contrib, and disk space for five times the data. Two members and a witness
  * run with an archive that both members can read. Each member's disk writes `--disk-rate` MB/s (blkio of cgroup v1; 0: no limit).
@@ -11,6 +12,9 @@
  * - clone: the standby's data is deleted, and cloned while the primary writes twice its `max_slot_wal_keep_size`, which is lowered to a twentieth of the data.
  * - backup: a bucket is added to the archive, and the agents take and test its first base backup. This needs SeaweedFS or MinIO.
  * - switchover: with a fifth of the data in dirty buffers, and pg_recvlogical on a logical slot.
+ * - throughput, which runs alone: each of `--systems` (Holdfast or Patroni, see `peers --list`) has three members with pgbench's tables, on
+ *   disks of `--disk-reads` a second. Under `--rate` transactions a second, a region is lost and returns, the primary is switched over, and
+ *   then killed. It reports the time until the first write, and from then until 90 % of the throughput is back.
  *
  * Exits 1 if a request fails, a row is lost, or a phase does not take the expected path.
  */
@@ -34,9 +38,12 @@ import { machineAddress } from "../src/lab/net/network.ts";
 import { runTool } from "../src/lab/net/tool.ts";
 import { startS3 } from "../test/adapters/objects/s3-server.ts";
 import { cli } from "./failover-parts/run.ts";
+import { measureThroughput } from "./large-database-parts/throughput.ts";
 import { benchFlags, numberFlag, refuse } from "./parts/flags.ts";
 import { startBenchLab } from "./parts/lab.ts";
 import { writeResults } from "./parts/results.ts";
+import { whatPeersMiss } from "./peers-parts/requirements.ts";
+import { systems } from "./peers-parts/systems.ts";
 import { canThrottle, throttleWrites } from "./storage-parts/throttle.ts";
 import { connect, Writers } from "./storage-parts/writers.ts";
 
@@ -45,19 +52,51 @@ const values = benchFlags(import.meta.url, {
   "disk-rate": { type: "string", default: "125" },
   profile: { type: "string", default: "fitted" },
   only: { type: "string", default: "absent,clone,backup,switchover" },
+  systems: { type: "string", default: "holdfast-default-sync,patroni-default-sync" },
+  "disk-reads": { type: "string", default: "3000" },
+  rate: { type: "string", default: "1000" },
   json: { type: "string" },
 });
 const dataMb = numberFlag("megabytes", values.megabytes, 500);
 const diskRate = numberFlag("disk-rate", values["disk-rate"], 0);
 if (diskRate > 0 && !canThrottle) refuse("this system has no blkio controller: pass --disk-rate 0");
+if (values.only === "throughput") await compareThroughput();
 const chosen = values.only.split(",");
 const phases = [absent, clone, backup, switchover].filter(({ name }) => chosen.includes(name));
-if (phases.length !== chosen.length) refuse("--only takes absent, clone, backup and switchover");
+if (phases.length !== chosen.length)
+  refuse("--only takes absent, clone, backup and switchover, or throughput alone");
 const fifthMb = Math.ceil(dataMb / 5);
 const pagesPerMb = 128;
 const dataStore = "orders-db";
 const archived = "(select restart_lsn from pg_replication_slots where slot_name = 'holdfast__archive')";
 const stepWithinMs = 1_800_000;
+
+async function compareThroughput(): Promise<never> {
+  const compared = values.systems
+    .split(",")
+    .map(
+      (name) =>
+        systems.find((one) => one.name === name && one.family !== "pg_auto_failover") ??
+        refuse(`--systems takes those of Holdfast and Patroni in "peers --list", not ${name}`),
+    );
+  const missing = [
+    ...whatPeersMiss(compared),
+    ...(canThrottle ? [] : ["this system has no blkio controller"]),
+  ];
+  if (missing.length > 0) refuse(missing.join("; "));
+  const stop = new AbortController();
+  for (const name of ["SIGINT", "SIGTERM"] as const) process.on(name, () => stop.abort());
+  const setting = {
+    megabytes: dataMb,
+    readsPerSecond: numberFlag("disk-reads", values["disk-reads"], 100),
+    transactionsPerSecond: numberFlag("rate", values.rate, 100),
+  };
+  const results = [];
+  for (const system of compared)
+    results.push(...(await measureThroughput(system, { ...setting, signal: stop.signal })));
+  writeResults(values.json, { ...setting, results });
+  process.exit();
+}
 
 function configure(written: string, file: string): string {
   const documents = parseAllDocuments(written);

@@ -39,16 +39,17 @@ export async function startBenchLab(
     withNames: false,
     rtoMs: 60_000,
     reportProgress: (text) => console.error(text),
-    compile(written, file) {
-      const text = edit(written, file);
-      const compiled = compileTopology({ text, file, baseDir: "/" }, digest);
-      if (compiled.kind === "invalid")
-        throw new Error(compiled.problems.map(({ message }) => message).join("; "));
-      return compiled.topology;
-    },
+    compile: (written, file) => compileEdited(edit(written, file), file),
     signal: stop.signal,
   });
   return { lab, signal: stop.signal };
+}
+
+export function compileEdited(text: string, file: string) {
+  const compiled = compileTopology({ text, file, baseDir: "/" }, digest);
+  if (compiled.kind === "invalid")
+    throw new Error(compiled.problems.map(({ message }) => message).join("; "));
+  return compiled.topology;
 }
 
 export function primaryRegionOf(lab: Lab): RegionLayout {

@@ -1,10 +1,13 @@
 /** Holdfast, as `holdfast test lab` starts it: etcd, PostgreSQL, agent, fencer, edge and service in each of three regions. */
 import { randomUUID } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { parseAllDocuments } from "yaml";
 import type { ProfileName } from "../../src/core/model/profile.ts";
 import { dataStoreName } from "../../src/lab/layout.ts";
 import { linksWithRoundTrip } from "../../src/lab/net/hub.ts";
 import { type Lab, startLab } from "../../src/lab/scenarios/lab.ts";
 import { saveLogs } from "../../src/lab/scenarios/save-logs.ts";
+import { compileEdited } from "../parts/lab.ts";
 import { postgresPrograms } from "./requirements.ts";
 import type { RunningSystem, Surroundings, System, SystemRegion } from "./system.ts";
 
@@ -42,7 +45,7 @@ export function holdfast(settings: HoldfastSettings): System {
 
 async function start(
   settings: HoldfastSettings,
-  { reportProgress, signal, roundTripMs = 0, rateMbit }: Surroundings,
+  { reportProgress, signal, roundTripMs = 0, rateMbit, large }: Surroundings,
 ): Promise<RunningSystem> {
   const {
     profile,
@@ -59,7 +62,10 @@ async function start(
     links: linksWithRoundTrip(roundTripMs, rateMbit),
     installed: { withDefaults },
     seedMegabytesPerSecond,
-    disks: null,
+    disks: large ? { of: "members", canBeSlow: false, sizeMb: large.diskMb } : null,
+    ...(large && {
+      compile: (text: string, file: string) => compileWithSettings(text, file, large.settings),
+    }),
     withClocks: false,
     withNames: false,
     rtoMs: 60_000,
@@ -91,6 +97,13 @@ async function start(
       return lab.close();
     },
   };
+}
+
+function compileWithSettings(text: string, file: string, settings: object) {
+  const documents = parseAllDocuments(text);
+  documents.find((one) => one.get("kind") === "DataStore")?.setIn(["spec", "settings"], settings);
+  writeFileSync(file, documents.join(""));
+  return compileEdited(documents.join(""), file);
 }
 
 function regionsOf({ world }: Lab): SystemRegion[] {

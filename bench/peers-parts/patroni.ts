@@ -17,6 +17,8 @@ interface PatroniSettings {
    */
   readonly pace: "default" | "fastest";
   readonly mode: "asynchronous" | "synchronous" | "strict";
+  /** Further settings of PostgreSQL. */
+  readonly parameters?: object | undefined;
 }
 
 const paces = {
@@ -42,16 +44,17 @@ export function patroni(settings: PatroniSettings): System {
 
 async function start(
   settings: PatroniSettings,
-  { reportProgress, signal, roundTripMs = 0, rateMbit }: Surroundings,
+  { reportProgress, signal, roundTripMs = 0, rateMbit, large }: Surroundings,
 ): Promise<RunningSystem> {
   const { pace, mode } = settings;
   const lab = new PeerLab();
   try {
+    if (large) lab.makeDisks(large.diskMb);
     await lab.connect(roundTripMs, rateMbit);
     for (const region of lab.regions) addEtcd(lab, region).start();
     const [first] = lab.regions;
     if (!first) throw new Error("there is no region");
-    for (const region of lab.regions) addPatroni(lab, region, settings);
+    for (const region of lab.regions) addPatroni(lab, region, { ...settings, parameters: large?.settings });
     manager(lab, first.name).start();
     reportProgress(`Patroni makes the first primary in ${first.name}`);
     await manager(lab, first.name).ready(signal);
@@ -130,7 +133,7 @@ function addPatroni(lab: PeerLab, region: PeerRegion, settings: PatroniSettings)
   return lab.add(region, "agent", "patroni", command);
 }
 
-function configFor(lab: PeerLab, region: PeerRegion, { pace, mode }: PatroniSettings) {
+function configFor(lab: PeerLab, region: PeerRegion, { pace, mode, parameters }: PatroniSettings) {
   const listen = (port: number) => `${region.address}:${port}`;
   return {
     scope: "orders",
@@ -157,7 +160,7 @@ function configFor(lab: PeerLab, region: PeerRegion, { pace, mode }: PatroniSett
         replication: { username: "replicator" },
       },
       pg_hba: ["local all all trust", "host all all all trust", "host replication all all trust"],
-      parameters: { unix_socket_directories: region.dir, dynamic_shared_memory_type: "mmap" },
+      parameters: { ...parameters, unix_socket_directories: region.dir, dynamic_shared_memory_type: "mmap" },
     },
   };
 }

@@ -5,10 +5,11 @@
 import type { ChildProcess } from "node:child_process";
 import { chmodSync, chownSync, cpSync, existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { basename, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { findOsUser } from "../../src/adapters/postgres/server/os-user.ts";
 import { terminateServer } from "../../src/adapters/postgres/server/process/terminate.ts";
 import { regionNames } from "../../src/lab/layout.ts";
+import { makeDisk, removeDisksBelow } from "../../src/lab/net/disk.ts";
 import { linksWithRoundTrip, makeDistantNetwork } from "../../src/lab/net/hub.ts";
 import {
   describeNetwork,
@@ -64,7 +65,7 @@ export class PeerLab {
     this.#stateFile = stateFileOf(this.network.record.slot);
     this.regions = this.network.regions.map((place) => {
       const dir = this.makeFolder(place.name);
-      const dataDir = join(dir, "data");
+      const dataDir = join(this.makeFolder(place.name, "disk"), "data");
       this.#dataDirs.push(dataDir);
       const member = `pg-${place.name.split("-")[1]}`;
       return { name: place.name, place, address: place.address, dir, member, dataDir };
@@ -77,6 +78,14 @@ export class PeerLab {
     if (roundTripMs === 0) return makeNetwork(this.network);
     const links = linksWithRoundTrip(roundTripMs, rateMbit);
     this.#hub = await makeDistantNetwork(this.network, links, join(this.root, "hub.json"));
+  }
+
+  /** Mounts a new disk at the parent of each `dataDir`. */
+  makeDisks(sizeMb: number): void {
+    for (const { name, dataDir } of this.regions) {
+      makeDisk(dirname(dataDir), false, sizeMb);
+      this.makeFolder(name, "disk");
+    }
   }
 
   /** Creates a directory below the root for the unprivileged user, and returns its path. */
@@ -154,6 +163,7 @@ export class PeerLab {
     await Promise.all(this.#dataDirs.map((dataDir) => terminateServer(dataDir)));
     this.#hub?.kill("SIGKILL");
     removeNetwork(this.network.record);
+    removeDisksBelow(this.root);
     rmSync(this.root, { recursive: true, force: true, maxRetries: 10, retryDelay: 100 });
     this.#reaper.dismiss();
     rmSync(this.#stateFile, { force: true });

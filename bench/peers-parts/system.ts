@@ -29,6 +29,8 @@ export interface Surroundings {
   readonly roundTripMs?: number;
   /** The rate of each link between distant regions. Default: no limit. */
   readonly rateMbit?: number | undefined;
+  /** For Holdfast and Patroni: gives each member a disk of its own, at the parent of `dataDir`, and these settings. */
+  readonly large?: { readonly diskMb: number; readonly settings: Readonly<Record<string, string>> };
   readonly reportProgress: (text: string) => void;
   readonly signal: AbortSignal;
 }
