@@ -12,6 +12,7 @@ import { createDrillRecords, type DrillRecords } from "../features/drills/record
 import type { MajorUpgrades } from "../features/major-upgrade/controller.ts";
 import type { Outcomes } from "../features/outcomes/controller.ts";
 import type { SecretsController } from "../features/secrets/controller.ts";
+import type { Warming } from "../features/warming/controller.ts";
 import type { PeerRequest, PeerResponse, SealNotice } from "../ports/peers.ts";
 import { createRuntime } from "../runtime/runtime.ts";
 import { sleep } from "../runtime/waiting.ts";
@@ -43,6 +44,7 @@ export interface Agent {
   readonly archiving: Archiving;
   readonly liveDrills: LiveDrills;
   readonly majorUpgrades: MajorUpgrades;
+  readonly warming: Warming;
   readonly demand: Demand;
   readonly planning: Planning;
   /** Returns the last day's results of all periodic checks. */
@@ -82,7 +84,10 @@ export function startAgent(options: AgentOptions): Agent {
   const wiring: Wiring = { ...options, parts: { ...parts, clock }, runtime: { ...runtime, clock }, view };
   const features = startFeatures(wiring, machine, clocks);
   const watching = watchRecords(wiring, machine);
-  const addMember = startInspections(wiring, machine, (member) => updateRemarksOn(member));
+  const addMember = startInspections(wiring, machine, (member) => [
+    ...updateRemarksOn(member),
+    ...machine.warming.remarksOn(member),
+  ]);
   const probing = startHealthChecks(wiring, machine, features, healthProblems);
   startNetworkLoops(wiring, machine);
   const { reviews, demand, planning, updateRemarksOn } = startOperations(wiring, machine, features);
@@ -102,6 +107,7 @@ export function startAgent(options: AgentOptions): Agent {
     archiving: features.archiving,
     liveDrills: features.liveDrills,
     majorUpgrades: features.majorUpgrades,
+    warming: machine.warming,
     demand,
     planning,
     checks: () => [...syntheticChecks.history(), ...dependencies.history()],

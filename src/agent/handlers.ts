@@ -187,6 +187,8 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     upgradeMajor: (body, signal) => agent.majorUpgrades.submit(body, signal),
     upgradePiece: async (member, index) =>
       (await parts.members.get(member)?.database.majorUpgrade?.readPiece(index)) ?? null,
+    hotPages: (member) => agent.warming.listHot(member),
+    topUpCache: (member, request) => agent.warming.topUp(member, request),
     fileDrill: (body, by, signal) => agent.drillRecords.file(body, by, signal),
     trends: async () =>
       trendsOf({

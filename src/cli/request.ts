@@ -7,6 +7,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
 import { hostOf } from "../core/model/hosts.ts";
+import { coldCacheKey } from "../core/model/member-diagnostic.ts";
 import { lostBySwitchover } from "../core/model/planned-change.ts";
 import type { RequestRecord } from "../core/model/record.ts";
 import type { RequestBody } from "../core/model/status.ts";
@@ -78,6 +79,9 @@ export async function warnOfLoss(dataStore: string, connection: Connection): Pro
   const view = await connection.ask((client) => client.status()).catch(() => null);
   const store = view?.dataStores.find(({ name }) => name === dataStore);
   for (const text of store ? lostBySwitchover(store) : []) process.stderr.write(`note: ${text}\n`);
+  for (const { name, role, remarks = [] } of store?.members ?? [])
+    for (const { key, text } of remarks)
+      if (key === coldCacheKey && role === "standby") process.stderr.write(`note: ${name}: ${text}\n`);
 }
 
 /** Longest time that a command follows its request. Agents wait for a standby for a minute, and the change takes a second or two. */

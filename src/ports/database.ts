@@ -12,6 +12,7 @@ import type { Address } from "../core/model/topology.ts";
 import type { LostVersionStore } from "./lost-versions.ts";
 import type { MajorUpgrade } from "./major-upgrade.ts";
 import type { MemberWal } from "./member-wal.ts";
+import type { PageCache } from "./page-cache.ts";
 import type { ReadWalTail } from "./wal-tail.ts";
 
 export interface Upstream {
@@ -72,6 +73,10 @@ export interface Database {
   readonly wal?: MemberWal;
   /** Not set for a WAL copy, which has no database. */
   readonly majorUpgrade?: MajorUpgrade;
+  /** Not set for a WAL copy. */
+  readonly pageCache?: PageCache;
+  /** On a primary: slowly analyzes the tables that were not analyzed since its promotion, so that autovacuum knows their dead rows. */
+  countDeadRows?(signal: AbortSignal): Promise<{ readonly analyzed: number; readonly skipped: number }>;
   /** Reads what the data requires of a host. Rejects unless the member is running. Not set for a WAL copy. */
   requirements?(): Promise<ReadRequirements>;
   /**

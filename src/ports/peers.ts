@@ -3,6 +3,7 @@
 import type { Lsn } from "../core/model/database/lsn.ts";
 import type { Epoch, MemberName, RegionName, Revision, StoreName } from "../core/model/id.ts";
 import type { DirectReport } from "../core/model/record.ts";
+import type { HotFile, WarmingProgress } from "./page-cache.ts";
 import type { WalChunk } from "./wal-tail.ts";
 
 /**
@@ -45,5 +46,13 @@ export interface Peers {
     piece: { readonly member: string; readonly index: number },
     signal: AbortSignal,
   ): Promise<Buffer>;
+  /** See `PageCache.listHot`. An agent before 0.8 lists nothing. */
+  readHotPages(agent: string, member: MemberName, signal: AbortSignal): Promise<readonly HotFile[]>;
+  /** Lets the target of a switchover load the primary's hot pages at full speed. Resolves within about a second. */
+  topUpCache(
+    agent: string,
+    target: { readonly member: MemberName; readonly request: string },
+    signal: AbortSignal,
+  ): Promise<WarmingProgress>;
   close(): Promise<void>;
 }

@@ -8,6 +8,7 @@ import type { AssertNone, FieldMismatch } from "../../src/core/model/schema-fiel
 import type { LevelRecord } from "../../src/core/model/traffic/degradation.ts";
 import type { AuthHandlers } from "../../src/features/auth/handlers.ts";
 import type { Rollout } from "../../src/features/rollout/controller.ts";
+import type { HotFile, WarmingProgress } from "../../src/ports/page-cache.ts";
 
 type Routes = typeof routes;
 type Result<Name extends keyof ApiHandlers> = Awaited<ReturnType<ApiHandlers[Name]>>;
@@ -28,6 +29,8 @@ interface Bodies {
   startRun: Success<"startRun">["view"];
   answerRun: Success<"answerRun">["view"];
   upgradeMajor: Success<"upgradeMajor">["record"];
+  hotPages: readonly HotFile[];
+  topUpCache: WarmingProgress;
   upgradePiece: { bytes: string };
   changeSecrets: Omit<Success<"changeSecrets">, "kind">;
   run: Result<"runs">[number];

@@ -7,6 +7,7 @@ import { anySignal } from "../../host/any-signal.ts";
 import { describeNetworkError } from "../../host/network/failure.ts";
 import { Agent } from "../../host/network/undici.ts";
 import type { Connector } from "../../host/trust/connector.ts";
+import type { HotFile, WarmingProgress } from "../../ports/page-cache.ts";
 import type { PeerRequest, PeerResponse, Peers, SealNotice, WalRequest } from "../../ports/peers.ts";
 import type { WalChunk } from "../../ports/wal-tail.ts";
 import { connectWithinMs, request } from "./request.ts";
@@ -33,6 +34,13 @@ const bodyBytesMax = 16 * 1024;
 /** A piece of WAL has 4 MiB, written as base64. */
 const walBytesMax = 8 * 1024 * 1024;
 
+const subjects = {
+  wal: "WAL",
+  "upgrade-piece": "the upgraded files",
+  "hot-pages": "the list of hot pages",
+  "top-up-cache": "the state of the cache",
+};
+
 /** `requestPromise` rejects with HOLDFAST_PEER_UNREACHABLE or HOLDFAST_PEER_ANSWER. In both cases, nothing was promised. */
 export class PeersClient implements Peers {
   readonly #options: PeersClientOptions;
@@ -42,6 +50,9 @@ export class PeersClient implements Peers {
   readonly #notices: Agent;
 
   readonly #wal: Agent;
+
+  /** Listing hot pages can take seconds, and must not delay the WAL that a failover needs. */
+  readonly #warming: Agent;
 
   constructor(options: PeersClientOptions) {
     this.#options = options;
@@ -54,6 +65,7 @@ export class PeersClient implements Peers {
     };
     this.#agent = new Agent({ ...commonOptions, connections: 2 });
     this.#notices = new Agent({ ...commonOptions, connections: 1, keepAliveMaxTimeout: keepAliveMs });
+    this.#warming = new Agent({ ...commonOptions, maxResponseSize: walBytesMax });
     this.#wal = new Agent({ ...commonOptions, connections: 1, maxResponseSize: walBytesMax });
   }
 
@@ -99,14 +111,34 @@ export class PeersClient implements Peers {
     return (await this.#read(region, "upgrade-piece", piece, signal)).bytes;
   }
 
+  readHotPages(region: RegionName, member: string, signal: AbortSignal): Promise<readonly HotFile[]> {
+    return this.#call<readonly HotFile[]>(region, "hot-pages", { member }, signal, []);
+  }
+
+  topUpCache(region: RegionName, target: object, signal: AbortSignal): Promise<WarmingProgress> {
+    return this.#call(region, "top-up-cache", target, signal, { isDone: true });
+  }
+
   async #read(
     region: RegionName,
     route: "wal" | "upgrade-piece",
     payload: object,
     signal: AbortSignal,
   ): Promise<{ readonly bytes: Buffer }> {
+    const piece = await this.#call<{ readonly bytes: string }>(region, route, payload, signal);
+    return { ...piece, bytes: Buffer.from(piece.bytes, "base64") };
+  }
+
+  /** `ifUnknown` is the result from an older agent, which lacks the route. */
+  async #call<T>(
+    region: RegionName,
+    route: keyof typeof subjects,
+    payload: object,
+    signal: AbortSignal,
+    ifUnknown?: T,
+  ): Promise<T> {
     const address = this.#options.agents[region];
-    const errorPrefix = `cannot read ${route === "wal" ? "WAL" : "the upgraded files"} from the agent of ${region}`;
+    const errorPrefix = `cannot read ${subjects[route]} from the agent of ${region}`;
     if (address === undefined)
       throw new HoldfastError("HOLDFAST_PEER_UNREACHABLE", `${errorPrefix}: the topology has no such region`);
     const response = await request(`${urlOf(address)}/v1/peer/${route}`, {
@@ -114,7 +146,7 @@ export class PeersClient implements Peers {
       headers: { "content-type": "application/json", authorization: `Bearer ${this.#options.token}` },
       body: JSON.stringify(payload),
       signal,
-      dispatcher: this.#wal,
+      dispatcher: route === "wal" || route === "upgrade-piece" ? this.#wal : this.#warming,
     }).catch((error: unknown) => {
       throw new HoldfastError(
         "HOLDFAST_PEER_UNREACHABLE",
@@ -123,13 +155,13 @@ export class PeersClient implements Peers {
       );
     });
     const text = await response.body.text();
+    if (response.statusCode === 404 && ifUnknown !== undefined) return ifUnknown;
     if (response.statusCode !== 200)
       throw new HoldfastError(
         "HOLDFAST_PEER_ANSWER",
         `${errorPrefix}: status ${response.statusCode}, ${text.slice(0, 300)}`,
       );
-    const piece = JSON.parse(text) as { readonly bytes: string };
-    return { ...piece, bytes: Buffer.from(piece.bytes, "base64") };
+    return JSON.parse(text) as T;
   }
 
   async sendSeal(region: RegionName, notice: SealNotice, signal: AbortSignal): Promise<void> {
@@ -167,7 +199,12 @@ export class PeersClient implements Peers {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#agent.destroy(), this.#notices.destroy(), this.#wal.destroy()]);
+    await Promise.all([
+      this.#agent.destroy(),
+      this.#notices.destroy(),
+      this.#wal.destroy(),
+      this.#warming.destroy(),
+    ]);
   }
 }
 

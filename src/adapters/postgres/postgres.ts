@@ -8,6 +8,7 @@ import type { RoleKeys } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Database, Outcome, ScalarQuery, Upstream } from "../../ports/database.ts";
 import type { MemberWal } from "../../ports/member-wal.ts";
+import type { PageCache } from "../../ports/page-cache.ts";
 import { LostVersions } from "./active-active/lost-versions.ts";
 import { SharedTables } from "./active-active/shared-tables.ts";
 import { completeHandover } from "./adopt/complete-handover.ts";
@@ -51,6 +52,8 @@ import { standbyName } from "./server/settings/settings.ts";
 import { isPending } from "./server/storage/adoption.ts";
 import { DiskErrorBackoff } from "./server/storage/disk-health.ts";
 import type { MemberFile } from "./server/storage/member-file.ts";
+import { countDeadRows } from "./warming/dead-rows.ts";
+import { openPageCache } from "./warming/page-cache.ts";
 
 /** A hint that waits longer comes too late. */
 const expectWithinMs = 500;
@@ -80,6 +83,7 @@ export class PostgresMember implements Database {
   readonly #ownership: Ownership;
   readonly #housekeeping: Housekeeping;
   readonly wal: MemberWal;
+  readonly pageCache: PageCache;
   readonly checkpoints: MemberCheckpoints;
   readonly majorUpgrade: PostgresUpgrade;
   readonly lostVersions: LostVersions | undefined;
@@ -112,6 +116,7 @@ export class PostgresMember implements Database {
       retainWalFrom: (position) => retainWalFrom(server, position),
     };
     this.checkpoints = new MemberCheckpoints(server);
+    this.pageCache = openPageCache(server, request);
     this.majorUpgrade = new PostgresUpgrade(server, file);
     this.lostVersions = request.store.shared && new LostVersions(server);
     this.#sharedTables = request.store.shared ? new SharedTables(server) : null;
@@ -179,6 +184,10 @@ export class PostgresMember implements Database {
 
   requirements() {
     return readRequirements(this.#server);
+  }
+
+  countDeadRows(signal: AbortSignal) {
+    return countDeadRows(this.#server, signal);
   }
 
   onLost(listener: () => void): void {

@@ -253,6 +253,8 @@ export function createApi(options: ApiOptions): Api {
     const bytes = await handlers.upgradePiece(body.member, body.index);
     return found(c, "piece", bytes && { bytes: bytes.toString("base64") });
   });
+  serve("hotPages", async (c, { body }) => c.json(await handlers.hotPages(body.member)));
+  serve("topUpCache", async (c, { body }) => c.json(await handlers.topUpCache(body.member, body.request)));
   serve("wal", async (c, { body }) => {
     const piece = await handlers.wal(body, c.req.raw.signal);
     return found(c, "copy of the WAL", piece && { ...piece, bytes: piece.bytes.toString("base64") });

@@ -24,6 +24,7 @@ import type { MajorUpgrades } from "../../features/major-upgrade/controller.ts";
 import type { Outcomes } from "../../features/outcomes/controller.ts";
 import type { RunRequests } from "../../features/plans/requests.ts";
 import type { SecretsOutcome } from "../../features/secrets/controller.ts";
+import type { HotFile, WarmingProgress } from "../../ports/page-cache.ts";
 import type { PeerRequest, PeerResponse, SealNotice, WalRequest } from "../../ports/peers.ts";
 import type { WalChunk } from "../../ports/wal-tail.ts";
 import type { Refused } from "../../runtime/problem.ts";
@@ -81,6 +82,8 @@ export interface ApiHandlers {
   majorUpgrades: MajorUpgrades["all"];
   upgradeMajor: MajorUpgrades["submit"];
   upgradePiece(member: string, index: number): Promise<Buffer | null>;
+  hotPages(member: string): Promise<readonly HotFile[]>;
+  topUpCache(member: string, request: string): Promise<WarmingProgress>;
   actions(): Promise<readonly OpenAction[]>;
   trends(): Promise<TrendsView>;
   readiness(): Promise<ReadinessView>;

@@ -34,6 +34,8 @@ const agentOnlyPaths: ReadonlySet<string> = new Set([
   routes.wal.path,
   routes.outcomeReport.path,
   routes.upgradePiece.path,
+  routes.hotPages.path,
+  routes.topUpCache.path,
 ]);
 
 export function guardProcesses(

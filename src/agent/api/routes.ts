@@ -11,6 +11,7 @@ import { outcomeRoutes } from "../../features/outcomes/routes.ts";
 import { planRoutes } from "../../features/plans/routes.ts";
 import { rolloutRoutes } from "../../features/rollout/routes.ts";
 import { secretsRoutes } from "../../features/secrets/routes.ts";
+import { warmingRoutes } from "../../features/warming/routes.ts";
 import { by, idempotencyKey, readRoute, writeRoute } from "../../runtime/routes.ts";
 import {
   drainResponse,
@@ -242,6 +243,7 @@ export const routes = {
   ...faultRoutes,
   ...archiveRoutes,
   ...majorUpgradeRoutes,
+  ...warmingRoutes,
   ...planRoutes,
   ...authRoutes,
   openapi: {

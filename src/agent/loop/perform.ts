@@ -32,6 +32,8 @@ export interface PerformerOptions {
   readonly self: string;
   readonly readers: Pick<Readers, "end">;
   readonly singletons: ReadonlyMap<MemberName, Pick<Supervisor, "stop" | "kill">>;
+  /** Resolves with false while the target of this primary's switchover still loads pages. */
+  readonly warmTarget: (primary: MemberName) => Promise<boolean>;
   readonly dispatch: (event: AgentEventBody) => void;
   /** Called when an operation has changed a member, so that it is inspected at once. */
   readonly inspectNow: (member: MemberName) => void;
@@ -74,6 +76,8 @@ export function createPerformer(options: PerformerOptions): Performer {
     signal: AbortSignal,
   ): Promise<MemberOutcome> => {
     const supervisor = singletons.get(name);
+    if (op.kind === "prepare-stop" && op.next && !(await options.warmTarget(name)))
+      return { kind: "succeeded", op: op.kind, isPartial: true };
     if (op.kind === "prepare-stop" && op.unlessSessions) {
       const sessions = await blockingSessions(
         unit,

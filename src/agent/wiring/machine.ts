@@ -10,6 +10,7 @@ import { ownVersionInfo } from "../../core/model/formats.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { startReadOnlyFallbacks } from "../../features/read-only/controller.ts";
 import { startSingletons } from "../../features/singletons/singletons.ts";
+import { startWarming } from "../../features/warming/controller.ts";
 import type { PeerRequest, PeerResponse } from "../../ports/peers.ts";
 import type { Loop } from "../../runtime/runtime.ts";
 import { createChangeFilter } from "../checks/rounds.ts";
@@ -70,12 +71,14 @@ export function startMachine(wiring: Wiring) {
   const fallbacks = startReadOnlyFallbacks(runtime, controller, parts);
   const readers = createReaders(topology, parts, fallbacks);
   const singletons = startSingletons(runtime, { topology, region, parts, state: controller.state });
+  const warming = startWarming(runtime, controller.state, parts);
   const performer = createPerformer({
     parts: { ...parts, log: logOfEpochs(parts.log, region, () => controller.state()) },
     topology,
     self: region,
     readers,
     singletons: singletons.supervisors,
+    warmTarget: warming.prepareTarget,
     dispatch: controller.dispatch,
     inspectNow: (member) => loops.get(member)?.wake(),
     onReplaced() {
@@ -87,7 +90,7 @@ export function startMachine(wiring: Wiring) {
     },
   });
 
-  return { controller, performer, fallbacks, readers, singletons, loops, counters };
+  return { controller, performer, fallbacks, readers, singletons, warming, loops, counters };
 }
 
 /** Passes the control store's records to the machine and the features, until the agent stops. */

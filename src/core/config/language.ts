@@ -267,6 +267,10 @@ const dataStoreKind = object({
     flag,
     "Whether agents in mode `auto` restart members, standbys first, after a package update has replaced PostgreSQL or one of its libraries. `false`: they only raise an alert. Absent: `true`.",
   ),
+  prewarm: optional(
+    flag,
+    "Whether standbys keep the pages that the primary uses in their hosts' memory, so that a new primary serves at full speed at once. They read at most 32 MB a second, into at most half of the memory. Absent: `true`.",
+  ),
   readLagMax: optional(
     duration("15s", 2000),
     "Maximum replication lag of a standby that serves reads (`tcpReads` of an Edge). If a standby lags more, clients read from the next one, or from the primary. Absent: 15 seconds.",

@@ -48,6 +48,9 @@ export const unfencedRolesKey = "unfenced-roles";
 /** The key of the diagnostic about an unresponsive gate, which cuts its member off from clients. */
 export const gateKey = "gate";
 
+/** The key of the diagnostic about a member that is still loading the pages that clients use. */
+export const coldCacheKey = "cold-cache";
+
 /** The key of the diagnostic about read-only service. Its code is `serving`, or says why the member does not serve. */
 export const readOnlyKey = "read-only";
 

@@ -163,6 +163,8 @@ export interface DataStore extends PostgresConfig {
   readonly replayAfterLocks?: true;
   /** If this field is absent and the mode is `auto`, agents restart members whose programs were replaced. */
   readonly restartAfterUpdate?: false;
+  /** If this field is absent, standbys keep loading the pages that the primary uses. */
+  readonly prewarm?: false;
   readonly backups?: BackupPolicy;
   readonly archive?: ArchivePolicy;
   readonly walCopy?: WalCopy;

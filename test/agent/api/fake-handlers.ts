@@ -161,6 +161,8 @@ export function fakeHandlers(more: Partial<ApiHandlers> = {}): FakeHandlers {
         failure: "",
       },
     }),
+    hotPages: () => Promise.resolve([]),
+    topUpCache: () => Promise.resolve({ isDone: true }),
     upgradePiece: () => Promise.resolve(null),
     wal: () => Promise.resolve(null),
     async peer(question) {

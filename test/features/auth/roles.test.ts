@@ -69,6 +69,8 @@ const bodies: Readonly<Record<string, Readonly<Partial<Record<Action, object>>>>
   issueCertificate: { process: { uri: "", publicKey: "", proof: "" } },
   hostSecrets: { process: { etcdCertificate: "" } },
   outcomeReport: { process: { edges: [] } },
+  hotPages: { process: { member: "pg-west" } },
+  topUpCache: { process: { member: "pg-west", request: "r1" } },
   upgradePiece: { process: { member: "pg-west", index: 0 } },
   upgradeMajor: {
     "upgrade-postgres": { id: "one", dataStore: "orders-db", action: "upgrade", by: "x", why: "a test" },

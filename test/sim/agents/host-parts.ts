@@ -151,6 +151,8 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
           if (world.sites.has(to)) world.sendToPeer(region, to, { kind: "seal-told", member, told });
         }),
       readWal: () => Promise.reject(new Error("there is no copy of the WAL")),
+      readHotPages: async () => [],
+      topUpCache: async () => ({ isDone: true }),
       readUpgradePiece: async () => Buffer.alloc(0),
       keepConnectionsWarm: async () => {},
       close: async () => {},

@@ -312,12 +312,24 @@ export class Server {
 
   /** Runs in its own session: it may take minutes, and must not delay an operation that blocks commits. */
   async checkpoint(signal: AbortSignal): Promise<void> {
-    const session = this.openSession("holdfast-checkpoint");
+    await this.withSession("holdfast-checkpoint", undefined, signal, (session) =>
+      session.query("checkpoint", [], checkpointTimeoutMs),
+    );
+  }
+
+  /** Runs `work` in a new session. The signal aborts its running query. */
+  async withSession<T>(
+    name: string,
+    database: string | undefined,
+    signal: AbortSignal,
+    work: (session: Session) => Promise<T>,
+  ): Promise<T> {
+    const session = this.openSession(name, database);
     const abort = () => session.drop();
     signal.addEventListener("abort", abort);
     try {
       signal.throwIfAborted();
-      await session.query("checkpoint", [], checkpointTimeoutMs);
+      return await work(session);
     } finally {
       signal.removeEventListener("abort", abort);
       session.close();
