@@ -62,6 +62,7 @@ export const commands = {
   settle: () => import("./commands/settle.ts"),
   silence: () => import("./commands/silence.ts"),
   sim: () => import("./commands/sim.ts"),
+  firewall: () => import("./commands/firewall.ts"),
   slo: () => import("./commands/slo.ts"),
   status: () => import("./commands/status.ts"),
   store: () => import("./commands/store.ts"),

@@ -19,6 +19,7 @@ import type { RoutingTable, SignedTable } from "../../core/model/routing.ts";
 import type { Capabilities, DataPlaneInspection } from "../../core/model/traffic/data-plane.ts";
 import { loadFileIfAny, replaceFileAsync } from "../../host/files/atomic-file.ts";
 import { withLock } from "../../host/files/lock.ts";
+import { readRebuildable } from "../../host/files/rebuildable.ts";
 import { Discovery } from "../../host/instances/discovery.ts";
 import type { ApplyOutcome, Router } from "../../ports/router.ts";
 import { haproxyCapabilities } from "./capabilities.ts";
@@ -161,10 +162,12 @@ export class HaproxyRouter implements Router {
   }
 
   async #readStored(): Promise<SignedTable | null> {
-    const text = await loadFileIfAny(join(this.#layout.folder, tableName));
+    const path = join(this.#layout.folder, tableName);
+    const text = await loadFileIfAny(path);
     if (text === null) return null;
     if (this.#lastRead?.text === text) return this.#lastRead.signed;
-    const signed = JSON.parse(text) as SignedTable;
+    const signed = readRebuildable<SignedTable>(path, (warning) => process.stderr.write(`${warning}\n`));
+    if (signed === null) return null;
     const invalid = this.#rules.verify(signed);
     if (invalid !== "")
       throw new HaproxyError(

@@ -16,6 +16,7 @@ import type { Access, AuthHandlers } from "../../features/auth/handlers.ts";
 import type { Rollout } from "../../features/rollout/controller.ts";
 import { topologyBytesMax } from "../../features/rollout/record.ts";
 import { anySignal } from "../../host/any-signal.ts";
+import { listenOnAll } from "../../host/network/listen.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { serveTlsAndPlain } from "../../host/trust/dual-protocol.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -391,13 +392,8 @@ function isOneOf(tokens: readonly string[], given: string): boolean {
 
 function bind(server: Server, address: Address): Promise<void> {
   const [host, port] = [localHost(address.host), address.port];
-  return new Promise((resolve, reject) => {
-    server.once("error", (error: NodeJS.ErrnoException) => {
-      const why = error.code === "EADDRINUSE" ? "another process listens there" : error.message;
-      reject(
-        new HoldfastError("HOLDFAST_ADDRESS_UNUSABLE", `cannot listen on ${host}:${port}: ${why}`, error),
-      );
-    });
-    server.listen(port, host, resolve);
+  return listenOnAll(server, address).catch((error: NodeJS.ErrnoException) => {
+    const why = error.code === "EADDRINUSE" ? "another process listens there" : error.message;
+    throw new HoldfastError("HOLDFAST_ADDRESS_UNUSABLE", `cannot listen on ${host}:${port}: ${why}`, error);
   });
 }

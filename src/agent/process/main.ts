@@ -33,7 +33,7 @@ import { isWitness } from "../../host/witness-secrets.ts";
 import type { Log } from "../../runtime/log.ts";
 import { createRuntime } from "../../runtime/runtime.ts";
 import { membersIn, reachedHosts, renewEdgeConfigs, walCopiesIn } from "../units.ts";
-import { describeUnreachable, peerFacingHosts, unreachableNames } from "./addresses.ts";
+import { recordVolumes } from "../volumes.ts";
 import { AllowList } from "./allow-list.ts";
 import { renewEtcdCertificates } from "./etcd-renewal.ts";
 import { findUnmetRequirements, withLocalData } from "./host-checks/requirements.ts";
@@ -87,9 +87,6 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   startHangMonitor({ name: "the agent", warn: (text) => log("warning", text) });
   let { inForce } = options;
   installDnsCache(join(stateDir, dnsCacheFile), reachedHosts(inForce.topology));
-  void unreachableNames(peerFacingHosts(inForce.topology)).then((all) => {
-    for (const hidden of all) log("warning", describeUnreachable(hidden));
-  });
   useSandboxOf(dirname(resolve(file)));
   const allowList = new AllowList(options);
   const secrets = new SecretsDirectory(options.secretsDir);
@@ -196,8 +193,9 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   function remember(): void {
     try {
       storeAppliedTopology(stateDir, file, inForce);
+      recordVolumes(dirname(resolve(file)), stateDir, inForce.topology, region);
     } catch (error) {
-      log("warning", "could not save the running topology on this host", {
+      log("warning", "could not save the running topology, or its volumes, on this host", {
         error: (error as Error).message,
       });
     }

@@ -179,7 +179,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     resolveName,
     openPortProbe: (port, address) => new TcpPortProbe(port, address),
     freshness: openStoredFreshness(options.stateDir, systemClock),
-    countedTime: openCountedTime(options.stateDir),
+    countedTime: openCountedTime(options.stateDir, log),
     links: () => beacons.view(),
     hasScatteredLoss: () => beacons.hasScatteredLoss(),
     recentDropsFrom: (host) => beacons.recentDropsFrom(host),

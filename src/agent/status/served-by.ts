@@ -1,6 +1,7 @@
 /** The first line of `holdfast status`: which region serves, and what happens if that region fails now. */
 
 import { isStoreLost } from "../../core/machine/idle/heartbeat-pause.ts";
+import { isGateOutOfReach } from "../../core/machine/reachability.ts";
 import { rankingFacts } from "../../core/machine/reports.ts";
 import type { AgentState, DataStoreState, ObservedAgent } from "../../core/machine/state.ts";
 import { isKnownAlive } from "../../core/machine/state.ts";
@@ -182,8 +183,10 @@ function standbyTakeoverOf(
   const withLiveAgent = streaming.filter((one) => isReporting(hostOf(one)));
   const needed = isAsynchronous ? 1 : sealsNeeded(store.durable);
   const isFull = ({ name }: MemberView) => reportOf(state, dataStore, name)?.full === true;
+  const isOutOfReach = ({ name }: MemberView) =>
+    name !== walCopy?.name && isGateOutOfReach(state, dataStore, name);
   const whole = [...withLiveAgent, ...following].filter(
-    (one) => !one.damaged && !isFull(one) && !hasUnresponsiveGate(one),
+    (one) => !one.damaged && !isFull(one) && !hasUnresponsiveGate(one) && !isOutOfReach(one),
   );
   // An operator cannot order a failover without enough votes, or to the WAL copy.
   const isAlone =
@@ -215,6 +218,9 @@ function standbyTakeoverOf(
   const shutOff = withLiveAgent.find(hasUnresponsiveGate);
   if (!successor && shutOff)
     return none(`no member can serve clients: ${unresponsiveGateText(shutOff.name)}`);
+  const hidden = [...withLiveAgent, ...following].find(isOutOfReach);
+  if (!successor && hidden)
+    return none(`no member can serve clients: the other hosts cannot reach the gate of ${hidden.name}`);
   const away = store.members.filter(({ name }) => isLeft(name) && !standbys.includes(name));
   if (!successor && away.length > 0 && whole.some(({ name }) => name === walCopy?.name)) {
     const returns = away.map((one) =>

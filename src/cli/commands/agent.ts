@@ -1,8 +1,9 @@
 /** `holdfast agent`: run the agent of one region until it is stopped. */
 
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { awaitVolumes } from "../../agent/volumes.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { raiseOwnPriority } from "../../host/priority.ts";
 import { exit, fail, reportError } from "../exit.ts";
@@ -54,6 +55,7 @@ export function register(program: Command): void {
         .default({}, "none"),
     )
     .action(async (options: Options) => {
+      await awaitVolumes(dirname(options.topology));
       // An agent that restarts beside a primary has to be back within the lease, and loading takes most of that time.
       if (existsSync(join(options.stateDir, "journal.jsonl"))) raiseOwnPriority();
       const inForce = effectiveTopology(options.topology, options.stateDir);

@@ -1,7 +1,7 @@
 /** `holdfast edge`: run the data plane of a region. */
 
 import { stat } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { Command } from "commander";
 import {
   leafFileOf,
@@ -19,6 +19,7 @@ import { shareWithEdge, sharingRefusal } from "../../agent/prepared-edge.ts";
 import { edgeCertificate } from "../../agent/process/keys/entitlements.ts";
 import { renewByRequest } from "../../agent/process/keys/requests.ts";
 import { writeEdgeConfig } from "../../agent/units.ts";
+import { awaitVolumes } from "../../agent/volumes.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { execNode } from "../../host/exec.ts";
@@ -68,6 +69,7 @@ function configuring(command: Command): Command {
 
 /** Resolves with the configuration's path. */
 async function configure(options: Options, hasOwnAccount: boolean): Promise<string> {
+  await awaitVolumes(dirname(options.topology));
   const { topology } = effectiveTopology(options.topology, options.stateDir);
   requireHost(topology, options.region, options.topology);
   try {

@@ -1,9 +1,10 @@
 /** `holdfast fencer`: run the process that kills a PostgreSQL member when its agent stops sending keepalives. */
 
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import type { Command } from "commander";
 import { fencerArguments, fencerEnvironment } from "../../adapters/adapters.ts";
 import { membersIn, writeFencerConfig } from "../../agent/units.ts";
+import { awaitVolumes } from "../../agent/volumes.ts";
 import { execNode } from "../../host/exec.ts";
 import { exit, fail } from "../exit.ts";
 import { onHost, requireHost, stateDir } from "../host-options.ts";
@@ -28,6 +29,7 @@ export function register(program: Command): void {
       ),
     )
     .action(async (options: Options) => {
+      await awaitVolumes(dirname(options.topology));
       const inForce = effectiveTopology(options.topology, options.stateDir);
       requireHost(inForce.topology, options.region, options.topology);
       const inRegion = membersIn(inForce.topology, options.region);

@@ -1,5 +1,6 @@
 import { type Command, Option } from "commander";
 import { membersIn } from "../../agent/units.ts";
+import { awaitVolumes } from "../../agent/volumes.ts";
 import { setProcessName } from "../../host/process-name.ts";
 import { exit, reportError } from "../exit.ts";
 import { orReportError } from "../failure.ts";
@@ -70,6 +71,7 @@ async function runFrom(from: string, { host, stateDir, handover }: Options): Pro
 }
 
 async function run({ configDir, stateDir, stop }: Options): Promise<void> {
+  if (!stop) await awaitVolumes(configDir);
   const pid = runningIn(stateDir);
   if (stop) {
     if (pid === null) return reportError("Holdfast is not running on this host", exit.ok);
@@ -87,7 +89,7 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
       `${filesIn(configDir).region} does not name the region of this host: run "holdfast init" or "holdfast join" first`,
       exit.invalid,
     );
-  const stateless = missingStateProblem({ stateDir });
+  const stateless = missingStateProblem({ configDir, stateDir });
   if (stateless !== null) return reportError(stateless, exit.invalid);
   const loaded = effectiveTopology(filesIn(configDir).topology, stateDir).loaded;
   requireHost(loaded.topology, region, loaded.file);

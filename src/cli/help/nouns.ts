@@ -16,7 +16,7 @@ export const tasks: Readonly<Record<string, readonly string[]>> = {
 /** Noun -> its subcommands. */
 export const nouns: Readonly<Record<string, readonly string[]>> = {
   traffic: ["drain", "undrain", "degrade", "purge", "routers", "sessions", "probe"],
-  config: ["apply", "diff", "validate", "check", "schema", "slo", "kubernetes"],
+  config: ["apply", "diff", "validate", "check", "schema", "slo", "firewall", "kubernetes"],
   incident: ["list", "acknowledge", "silence", "settle", "review", "notify", "replay"],
   auth: ["login", "logout", "whoami", "users", "confirm", "break-glass"],
   security: ["secrets", "tls", "harden", "audit", "evidence"],

@@ -13,6 +13,8 @@ import { issueEtcdCertificate, renewEtcdCertificates } from "../../agent/process
 import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
+import { readTextIfAny } from "../../host/files/text-file.ts";
+import { etcdVersionOf } from "./programs.ts";
 
 /**
  * The names under which agents read them from the secrets directory, and the CA's key, with which each
@@ -57,4 +59,17 @@ export function etcdTlsSettings(secretsDir: string, url: string): readonly strin
     `ETCD_${of}TRUSTED_CA_FILE=${path(files.authority)}`,
     `ETCD_${of}CLIENT_CERT_AUTH=true`,
   ]);
+}
+
+/** A peer needs a certificate from the cluster's own CA. That cannot list its source address behind NAT, or one that it gains later. */
+export function anyPeerSource(): string {
+  const isExperimental = /^3\.[45]\./.test(etcdVersionOf("etcd") ?? "");
+  return `ETCD_${isExperimental ? "EXPERIMENTAL_" : ""}PEER_SKIP_CLIENT_SAN_VERIFICATION=true`;
+}
+
+/** Adds that to the settings which an earlier release wrote. It takes effect when etcd starts. An operator's own value stays. */
+export function acceptAnyPeerSource(file: string): void {
+  const text = readTextIfAny(file) ?? "";
+  if (text.startsWith("# This host's member of etcd") && !text.includes("PEER_SKIP_CLIENT_SAN_VERIFICATION"))
+    replaceFile(file, `${text.trimEnd()}\n${anyPeerSource()}\n`, 0o644);
 }

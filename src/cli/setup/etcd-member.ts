@@ -19,13 +19,12 @@ import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { newestOf, nextMembership } from "../../features/store-recovery/decisions.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
-import { localHost, peerNetworks } from "../../host/network/nat.ts";
+import { localHost } from "../../host/network/nat.ts";
 import { poll } from "../../host/poll.ts";
-import { etcdTlsSettings } from "./etcd-certificates.ts";
+import { anyPeerSource, etcdTlsSettings } from "./etcd-certificates.ts";
 import { replaceEtcdData, resumeEtcd } from "./etcd-data.ts";
 import { filesIn, type HostDirectories } from "./host.ts";
 import { describeLastLogError } from "./last-log-error.ts";
-import { etcdVersionOf } from "./programs.ts";
 
 /** Another host may be joining at the same time. */
 const addWithinMs = 60_000;
@@ -178,7 +177,7 @@ function writeSettings(path: string, own: LocalEtcdMember, all: InitialMembers, 
     `ETCD_LISTEN_PEER_URLS=${listenUrl(own.peer)}`,
     `ETCD_INITIAL_ADVERTISE_PEER_URLS=${own.peer}`,
     ...etcdTlsSettings(filesIn(dirname(path)).secrets, own.client),
-    ...peerSourceSettings(),
+    anyPeerSource(),
     "ETCD_LOGGER=zap",
     firstStart(all, state),
   ];
@@ -190,11 +189,4 @@ function listenUrl(advertised: string): string {
   const { protocol, hostname, port } = new URL(advertised);
   const host = localHost(hostname.replace(/^\[|\]$/g, ""));
   return `${protocol}//${formatAddress({ host: isIP(host) ? host : "0.0.0.0", port: Number(port || 2379) })}`;
-}
-
-/** A peer behind source NAT cannot have its source address in its certificate. It still needs one from the cluster's own CA. */
-function peerSourceSettings(): readonly string[] {
-  if (peerNetworks().length === 0) return [];
-  const isExperimental = /^3\.[45]\./.test(etcdVersionOf("etcd") ?? "");
-  return [`ETCD_${isExperimental ? "EXPERIMENTAL_" : ""}PEER_SKIP_CLIENT_SAN_VERIFICATION=true`];
 }

@@ -4,6 +4,7 @@ import { accessSync, chownSync, constants, existsSync, lstatSync, readdirSync } 
 import { join } from "node:path";
 import { Option } from "commander";
 import { nearestDirectory } from "../../adapters/adapters.ts";
+import { missingVolumeProblem } from "../../agent/volumes.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { readAccounts } from "../../host/accounts.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
@@ -108,11 +109,11 @@ function canWrite(directory: string): boolean {
 
 /**
  * Why a host that was set up cannot run without its state directory, with advice. Null if the directory
- * exists.
+ * exists, and all volumes are mounted.
  */
-export function missingStateProblem({ stateDir }: Pick<HostDirectories, "stateDir">): string | null {
+export function missingStateProblem({ configDir, stateDir }: HostDirectories): string | null {
   return existsSync(stateDir)
-    ? null
+    ? missingVolumeProblem(configDir)
     : `the state directory ${stateDir} is missing: mount its disk, or name another directory with --state-dir; "holdfast init" and "holdfast join" make it on a new host`;
 }
 

@@ -14,6 +14,7 @@ import {
 import { ownAddresses } from "../../agent/process/addresses.ts";
 import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
+import { missingVolumeProblem } from "../../agent/volumes.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import { hostNamed, hostOf, hostsOf } from "../../core/model/hosts.ts";
 import type { StatusView } from "../../core/model/status.ts";
@@ -72,8 +73,8 @@ type InitOptions = InitArguments & HostOptions;
 
 export async function init(given: InitArguments): Promise<void> {
   const { configDir, stateDir } = given;
-  const unwritable = whyUnwritable(given);
-  if (unwritable !== null) return reportError(unwritable, exit.refused);
+  const unusable = whyUnwritable(given) ?? missingVolumeProblem(given.configDir);
+  if (unusable !== null) return reportError(unusable, exit.refused);
   const files = filesIn(configDir);
   const isNew = !existsSync(files.topology);
   const regions = [...(given.region ?? []), ...(given.witness ?? [])];

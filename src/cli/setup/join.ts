@@ -12,6 +12,7 @@ import {
   possibleEtcdMember,
 } from "../../agent/process/local-etcd-member.ts";
 import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
+import { missingVolumeProblem } from "../../agent/volumes.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
@@ -63,8 +64,8 @@ const repeatMs = 15_000;
 export async function join(text: string | undefined, given: JoinArguments): Promise<void> {
   const token = text === undefined ? undefined : readToken(text);
   if (token === null) return reportError(wrongToken, exit.usage);
-  const unwritable = whyUnwritable(given);
-  if (unwritable !== null) return reportError(unwritable, exit.refused);
+  const unusable = whyUnwritable(given) ?? missingVolumeProblem(given.configDir);
+  if (unusable !== null) return reportError(unusable, exit.refused);
   const { configDir, stateDir } = given;
   const files = filesIn(configDir);
   const isKnown = existsSync(files.topology) && !existsSync(guestFile(configDir));

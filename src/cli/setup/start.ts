@@ -9,6 +9,7 @@ import { syncFileSystem } from "../../host/files/durable.ts";
 import { installPackageSettings } from "../package-settings.ts";
 import { findInstalled, installUnit, makeUnits, type UnitName, unitDirectory } from "../systemd-units.ts";
 import { runInBackground, runningIn } from "./background.ts";
+import { acceptAnyPeerSource } from "./etcd-certificates.ts";
 import {
   defaultConfigDir,
   filesIn,
@@ -34,6 +35,7 @@ export function isHostRunning({ configDir, stateDir }: HostDirectories): boolean
 
 /** Starts the processes that are not running. Returns a sentence that says how. */
 export function startHost(topology: Topology, region: string, host: HostOptions): string {
+  acceptAnyPeerSource(filesIn(host.configDir).etcd);
   setTiming(filesIn(host.configDir).etcd, topology.profile.name);
   const names: readonly UnitName[] = [
     ...(existsSync(filesIn(host.configDir).etcd) ? (["etcd"] as const) : []),

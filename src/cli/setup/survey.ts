@@ -6,14 +6,17 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { canIssue, nearestDirectory } from "../../adapters/adapters.ts";
 import { describeUnreachable, ownAddresses, unreachableNames } from "../../agent/process/addresses.ts";
+import { cannotIssue } from "../../agent/process/host-checks/setup.ts";
+import { listenersOf } from "../../agent/process/listeners.ts";
 import type { LocalEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { membersIn } from "../../agent/units.ts";
 import { formatAddress } from "../../core/config/decoding/units.ts";
 import { withAdvice } from "../../core/model/diagnostic.ts";
 import { requirementsOf } from "../../core/model/host-requirements.ts";
-import { hostOf, hostsOf } from "../../core/model/hosts.ts";
+import { hostsOf } from "../../core/model/hosts.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
 import { findProgram } from "../../host/find-program.ts";
+import { listenOnAll } from "../../host/network/listen.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { findInaccessibleDirectory } from "../systemd-units.ts";
 import { type HostOptions, isRoot } from "./host.ts";
@@ -91,10 +94,7 @@ export async function surveyHost(
   for (const one of unmet)
     if (remedies.length === 0 && one.requirement.kind === "extension" && used.includes(one.requirement.name))
       obstacles.push(withAdvice(one));
-  if (!canIssue())
-    obstacles.push(
-      "this installation of Holdfast cannot make certificates: install it again, without --omit=optional",
-    );
+  if (!canIssue()) obstacles.push(withAdvice(cannotIssue));
   const closed = isRoot() && user !== "root" ? findInaccessibleDirectory() : null;
   if (closed !== null)
     obstacles.push(
@@ -126,28 +126,11 @@ async function findTaken(
   hostName: string,
   member: LocalEtcdMember | null,
 ): Promise<readonly string[]> {
-  const wanted: readonly (readonly [string, Address])[] = [
-    ...hostsOf(topology).flatMap(({ name, agent }) =>
-      name === hostName ? [["the agent", agent] as const] : [],
-    ),
-    ...membersIn(topology, hostName).flatMap(({ address, gate }) => [
-      ["PostgreSQL", address] as const,
-      ["the gate", gate] as const,
-    ]),
-    ...topology.edges
-      .filter((edge) => hostOf(edge) === hostName)
-      .flatMap(({ http, admin, tcp }) =>
-        [...(http ? [http] : []), admin, ...Object.values(tcp)].map((one) => ["the edge", one] as const),
-      ),
-    ...(member === null ? [] : [member.client, member.peer]).map((url) => {
-      const { hostname, port } = new URL(url);
-      return ["etcd", { host: hostname.replace(/^\[|\]$/g, ""), port: Number(port) }] as const;
-    }),
-  ];
-  const [hidden] = await unreachableNames(wanted.map(([, address]) => address.host));
+  const wanted = listenersOf(topology, hostName, member);
+  const [hidden] = await unreachableNames(wanted.map(({ host }) => host));
   if (hidden) return [describeUnreachable(hidden)];
   const taken: string[] = [];
-  for (const [who, address] of wanted) {
+  for (const { process: who, ...address } of wanted) {
     const why = await whyUnusable(address);
     if (why === "EADDRNOTAVAIL") return [whyElsewhere(topology, hostName, address.host)];
     if (why !== "")
@@ -170,12 +153,12 @@ function whyElsewhere(topology: Topology, hostName: string, host: string): strin
     : `this command is for the host of ${hostName}, ${host}; this is the host of ${here.name}, ${here.agent.host}, which needs its own invitation`;
 }
 
-function whyUnusable({ host, port }: Address): Promise<string> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.once("error", ({ code = "" }: NodeJS.ErrnoException) => resolve(code));
-    server.listen(port, localHost(host), () => server.close(() => resolve("")));
-  });
+function whyUnusable(address: Address): Promise<string> {
+  const server = createServer();
+  return listenOnAll(server, address).then(
+    () => new Promise((resolve) => server.close(() => resolve(""))),
+    ({ code = "" }: NodeJS.ErrnoException) => code,
+  );
 }
 
 /** On Debian and Ubuntu, which list them. */

@@ -7,7 +7,7 @@ import type { HostName, MemberName, StoreName } from "../model/id.ts";
 import type { RankingFacts } from "../model/promotion.ts";
 import type { DurableSet, LeaseRecord } from "../model/record.ts";
 import { standbysAndFollowers } from "../model/survival.ts";
-import type { InstantMs, SpanMs } from "../model/time.ts";
+import { type InstantMs, NEVER, type SpanMs } from "../model/time.ts";
 import { type DataStore, regionOf } from "../model/topology.ts";
 import { votersOn } from "../model/voters.ts";
 import type { ProbeFacts } from "../observe/reachability.ts";
@@ -76,6 +76,28 @@ export function unreachableMembers(
   const names = members.map((member) => member.name);
   return new Set(
     names.filter((member) => (successors ? !successors.includes(member) : isDoubtful(reachability, member))),
+  );
+}
+
+/** Other agents probe a standby's gate every 5 s, and its edge may start later than its agent. */
+const firstProbeWithinMs: SpanMs = 30_000;
+
+/** Whether a standby's gate is down for a majority, or has never responded to the other hosts that reach the primary's (REACH-1). */
+export function isGateOutOfReach(state: AgentState, dataStore: DataStore, member: MemberName): boolean {
+  const reachability = reachabilityOf(state, dataStore.name);
+  if (majoritySees(reachability, member, "gate", ["down"])) return true;
+  const host = hostOfMember(dataStore, member) ?? "";
+  const primary = state.dataStores[dataStore.name]?.lease?.record.holder ?? "";
+  const isSettled = (name: HostName) =>
+    (state.agents[name]?.aliveSince ?? NEVER) + firstProbeWithinMs < state.lastStoreWriteAt;
+  const others = [...reachability.reports].filter(
+    ([name, { gate }]) => name !== host && gate[primary] === "up" && isSettled(name),
+  );
+  return (
+    !dataStore.shared &&
+    isSettled(host) &&
+    others.length > 0 &&
+    others.every(([, { gate }]) => !(member in gate))
   );
 }
 

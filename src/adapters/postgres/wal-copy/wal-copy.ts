@@ -20,8 +20,8 @@ import { lowFreePercent, type TimelineFork } from "../../../core/model/record.ts
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address, Member, WalCopy } from "../../../core/model/topology.ts";
 import { replaceFileAsync } from "../../../host/files/atomic-file.ts";
-import { move } from "../../../host/files/durable.ts";
-import { readTextIfAny } from "../../../host/files/text-file.ts";
+import { makeDirectorySync, move } from "../../../host/files/durable.ts";
+import { readRebuildable } from "../../../host/files/rebuildable.ts";
 import type { LiveTrust } from "../../../host/trust/live-trust.ts";
 import type { Database, Divergence, Outcome, Upstream } from "../../../ports/database.ts";
 import type { WalChunk } from "../../../ports/wal-tail.ts";
@@ -68,9 +68,11 @@ export interface WalCopyRequest {
 
 export async function openWalCopy(request: WalCopyRequest): Promise<Database> {
   const path = join(request.walCopy.folder, request.dataStore);
-  await mkdir(path, { recursive: true, mode: 0o700 });
-  const text = readTextIfAny(join(path, "state.json"));
-  const state = text === null ? initialState : { ...initialState, ...(JSON.parse(text) as PersistentState) };
+  const state = {
+    ...initialState,
+    ...readRebuildable<PersistentState>(join(path, "state.json"), request.note, path),
+  };
+  makeDirectorySync(path, 0o700);
   return new WalCopyDatabase(request, path, state, await WalDirectory.open(path, state.segmentBytes));
 }
 

@@ -8,6 +8,7 @@ import type { AgentSetup } from "../setup.ts";
 import { checkEtcdSize } from "./etcd-size.ts";
 import { checkExpiry } from "./expiry.ts";
 import { findUnmetRequirements } from "./requirements.ts";
+import { checkSetup } from "./setup.ts";
 import { findSuppliers } from "./suppliers.ts";
 
 /** Certificates, suppliers and etcd's size change slowly. */
@@ -21,8 +22,13 @@ export function createHostCheck(setup: AgentSetup, commandsFile: string): CheckH
     if (slow.nextAt <= performance.now()) {
       const expiry = await checkExpiry(host, secretsDir, trust.live.credentials?.texts, Date.now());
       const size = runsEtcd ? await checkEtcdSize(host, secretsDir, stateDir) : [];
+      const changed = await checkSetup(setup, runsEtcd);
       const suppliers = await findSuppliers(topology, host);
-      slow = { nextAt: performance.now() + slowChecksEveryMs, problems: [...expiry, ...size], suppliers };
+      slow = {
+        nextAt: performance.now() + slowChecksEveryMs,
+        problems: [...changed, ...expiry, ...size],
+        suppliers,
+      };
     }
     const unmet = await findUnmetRequirements(
       topology,

@@ -19,7 +19,7 @@ import type { RequirementsByStore } from "../../../core/model/host-requirements.
 import type { RegionName } from "../../../core/model/id.ts";
 import type { Address, Topology } from "../../../core/model/topology.ts";
 import { version } from "../../../core/model/version.ts";
-import { localHost } from "../../../host/network/nat.ts";
+import { listenOnAll } from "../../../host/network/listen.ts";
 import { isRestricted } from "../../../host/witness-secrets.ts";
 import type { Log } from "../../../runtime/log.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
@@ -114,7 +114,7 @@ async function listen(host: InvitingHost, address: Address): Promise<Server> {
   Object.assign(server, { headersTimeout: 5000, requestTimeout: 10_000, maxConnections: 16 });
   await new Promise<void>((resolve, reject) => {
     // The listener stays, so that later errors do not crash the agent.
-    server.on("error", reject).listen(address.port, localHost(address.host), resolve);
+    listenOnAll(server.on("error", reject), address).then(resolve, reject);
   });
   return server;
 }

@@ -235,7 +235,9 @@ export function hbaConf(
   // With active-active replication, this includes the members in other regions.
   const members = hostsOfMembers(config.store);
   const memberAddresses = [...[...resolved.values()].flat(), ...members].map(hbaAddress);
-  const hosts = new Set(["samehost", ...memberAddresses, ...config.replicationFrom]);
+  // A certificate identifies a peer better than its source address, which changes when its host gains another one.
+  const isAnySource = config.tls?.isRequired === true && config.replicationFrom.length === 0;
+  const hosts = new Set(isAnySource ? ["all"] : ["samehost", ...memberAddresses, ...config.replicationFrom]);
   const { adopted, appRole } = config;
   const [type, method] = replicatorAccess(config.tls);
   const replicator = [...hosts].flatMap((host) => [

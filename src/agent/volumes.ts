@@ -1,0 +1,76 @@
+/**
+ * Keeps a host from starting without a volume that holds its state. An empty mount point looks like a new host, which would clone the
+ * database onto the root disk. So the file `volumes.json`, in the configuration directory, remembers what was mounted.
+ */
+import { existsSync, realpathSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
+import type { Topology } from "../core/model/topology.ts";
+import { replaceFile } from "../host/files/atomic-file.ts";
+import { jsonIn, textIn } from "../host/files/best-effort.ts";
+import { membersIn, walCopiesIn } from "./units.ts";
+
+/** A file that only the agent writes -> the mount point of its volume. */
+type Volumes = Readonly<Record<string, string>>;
+
+const volumesFile = (configDir: string) => join(configDir, "volumes.json");
+const readVolumes = (configDir: string) => jsonIn<Volumes>(volumesFile(configDir)) ?? {};
+
+function mountPoints(): readonly string[] {
+  return textIn("/proc/self/mountinfo")
+    .split("\n")
+    .flatMap((line) => line.split(" ")[4] ?? [])
+    .map((path) =>
+      path.replace(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))),
+    );
+}
+
+/** Does nothing unless `configDir` belongs to one host, and no volume is missing. */
+export function recordVolumes(
+  configDir: string,
+  stateDir: string,
+  topology: Topology,
+  host: string,
+  mounted = mountPoints(),
+): void {
+  if (!existsSync(join(configDir, "region")) || missingVolumeProblem(configDir, mounted) !== null) return;
+  const files = [
+    join(stateDir, "journal.jsonl"),
+    ...membersIn(topology, host).map(({ dataDir }) => `${dataDir}.holdfast/member.json`),
+    ...walCopiesIn(topology, host).map(({ store, walCopy }) =>
+      join(walCopy.folder, store.name, "state.json"),
+    ),
+  ];
+  const volumes = Object.fromEntries(
+    files.flatMap((file) => {
+      let path = file;
+      while (!existsSync(path)) path = dirname(path);
+      path = realpathSync(path);
+      while (path !== "/" && !mounted.includes(path)) path = dirname(path);
+      return path === "/" ? [] : [[file, path]];
+    }),
+  );
+  if (!isDeepStrictEqual(volumes, readVolumes(configDir)))
+    replaceFile(volumesFile(configDir), `${JSON.stringify(volumes, null, 2)}\n`, 0o644);
+}
+
+/** Returns null if each volume is mounted, even as a new disk, or if an operator has moved its files to another one. */
+export function missingVolumeProblem(configDir: string, mounted = mountPoints()): string | null {
+  const [, volume] =
+    Object.entries(readVolumes(configDir)).find(
+      ([file, point]) => !existsSync(file) && !mounted.includes(point),
+    ) ?? [];
+  return volume === undefined
+    ? null
+    : `the volume at ${volume} is not mounted: mount it, or a new disk in its place; to continue on the disk below it, delete ${volumesFile(configDir)}`;
+}
+
+export async function awaitVolumes(configDir: string): Promise<void> {
+  for (let seconds = 0; ; seconds++) {
+    const problem = missingVolumeProblem(configDir);
+    if (problem === null) return;
+    if (seconds % 60 === 0) process.stderr.write(`waiting, because ${problem}\n`);
+    await sleep(1000);
+  }
+}
