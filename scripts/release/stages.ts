@@ -9,7 +9,7 @@ import type { Stage } from "./progress.ts";
 import { summarizeChaos } from "./results.ts";
 import { type Lockfile, type Sbom, withoutDevPackages } from "./sbom.ts";
 
-/** The commit of 0.6.0. */
+/** The commit of 0.7.0. */
 const lastRelease = "5660577a9";
 export const root = join(import.meta.dirname, "../..");
 /** With `CI`, a skipped test fails. `install-test-parts.sh` puts helm in that directory. */
@@ -46,7 +46,7 @@ export function releaseStages(directory: string): readonly Stage[] {
   const tests = (...args: Parameters<typeof script>) => reporting((counts: object) => counts, ...args);
   const chaos = (name: string, summary: string, ...args: readonly string[]): Stage => {
     const logs = ["--logs", join(directory, name)];
-    const installed = ["--installed", "--drivers", ...packagedDrivers];
+    const installed = ["--installed", "--power", "--drivers", ...packagedDrivers];
     const stage = reporting(
       summarizeChaos,
       name,

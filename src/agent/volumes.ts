@@ -14,7 +14,7 @@ import { membersIn, walCopiesIn } from "./units.ts";
 /** A file that only the agent writes -> the mount point of its volume. */
 type Volumes = Readonly<Record<string, string>>;
 
-const volumesFile = (configDir: string) => join(configDir, "volumes.json");
+export const volumesFile = (configDir: string) => join(configDir, "volumes.json");
 const readVolumes = (configDir: string) => jsonIn<Volumes>(volumesFile(configDir)) ?? {};
 
 function mountPoints(): readonly string[] {

@@ -33,6 +33,7 @@ const deployment = [
   "full/examples/valkey.",
   "full/examples/valkey-zones.",
   "full/lab/",
+  "full/power/",
 ];
 
 /** They download packages, so they use the machine's network. */

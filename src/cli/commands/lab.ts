@@ -82,6 +82,10 @@ export function register(program: Command): void {
       ).implies({ profile: "fitted", distance: 70 }),
     )
     .option(
+      "--power",
+      "killed hosts also lose their unsynced data, and clocks jump; needs root and libfaketime",
+    )
+    .option(
       "--zones",
       "with --rpo: commit synchronously between two zones of one region (survive: zone), beside a remote standby and a witness",
     )

@@ -5,9 +5,10 @@ import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { seededRandom } from "../../core/model/primitives/random.ts";
 import { linksWithRoundTrip } from "../../lab/net/hub.ts";
 import { exemptionChecks } from "../../lab/scenarios/availability.ts";
-import { drawRound, withRewindTime } from "../../lab/scenarios/chaos.ts";
+import { drawRound, withPowerFaults, withRewindTime } from "../../lab/scenarios/chaos.ts";
 import type { InstallationOptions } from "../../lab/scenarios/lab.ts";
 import type { ScenarioOptions } from "../../lab/scenarios/play.ts";
+import { whyNoDisks } from "../../lab/scenarios/requirements.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
 import type { Verdict } from "../../lab/scenarios/verdict.ts";
 import { alignColumns, type Played, tableOf } from "../../lab/scenarios/verdict-text.ts";
@@ -27,19 +28,25 @@ interface ChaosOptions {
   readonly drivers?: readonly string[];
   readonly rpo?: number;
   readonly zones?: boolean;
+  readonly power?: boolean;
   readonly json?: string;
   readonly logs?: string;
 }
 
 const asInstalled: InstallationOptions = { withDefaults: true, withZones: true, edgeProcesses: 2 };
 
+const powerParts = { withClocks: true, disks: { of: "regions", canBeSlow: false, sizeMb: 8192 } } as const;
+
 export async function chaos(options: ChaosOptions): Promise<void> {
   if (options.drivers && !options.installed) fail("--drivers needs --installed", exit.usage);
   if (options.zones && !options.rpo) fail("--zones needs --rpo, such as --rpo 2s", exit.usage);
   requireLabTools();
+  const noDisks = options.power ? whyNoDisks() : null;
+  if (noDisks !== null) fail(`--power cannot run here: ${noDisks}`, exit.unreachable);
   enterOwnNamespaces();
   const { for: forMs = 600_000, seed = 1, rpo = 0, drivers = ["pg-simple", "pg-extended"] } = options;
   const chance = seededRandom(seed, "faults");
+  const powerChance = seededRandom(seed, "power");
   const installed = options.installed ? asInstalled : undefined;
   const topology: Scenario["topology"] = {
     ...plain,
@@ -54,7 +61,7 @@ export async function chaos(options: ChaosOptions): Promise<void> {
   let report: SoakReport | undefined;
   let isLastRoundOver = false;
   const because = await inLab(
-    { topology, links, faults: [], installed },
+    { topology, links, faults: [], installed, ...(options.power && powerParts) },
     async (lab, signal, reportProgress) => {
       using soak =
         installed && (await Soak.start({ lab, reportProgress, signal, drivers, isSynchronous: rpo === 0 }));
@@ -69,7 +76,10 @@ export async function chaos(options: ChaosOptions): Promise<void> {
         await soak?.betweenRounds();
         for (const until = Date.now() + forMs; Date.now() < until; ) {
           const drawn = drawRound(chance, results.length + 1, topology, links, options.installed);
-          const scenario = withRewindTime(drawn, largestWalBytes(lab));
+          const scenario = withRewindTime(
+            options.power ? withPowerFaults(drawn, powerChance) : drawn,
+            largestWalBytes(lab),
+          );
           reportProgress(`--- ${scenario.name}: ${scenario.about}`);
           const verdict = await runAndSaveLogs(options.logs, {
             lab,

@@ -23,7 +23,8 @@ type Reporter = (text: string) => void;
 
 /** Runs `act` in a new lab and always removes the lab. Returns null, or the reason of a failure. */
 export async function inLab(
-  wanted: Pick<Scenario, "topology" | "links" | "faults"> & Partial<Pick<LabOptions, "disks" | "installed">>,
+  wanted: Pick<Scenario, "topology" | "links" | "faults"> &
+    Partial<Pick<LabOptions, "disks" | "installed" | "withClocks">>,
   act: (lab: Lab, signal: AbortSignal, report: Reporter) => Promise<void>,
 ): Promise<string | null> {
   const { stop, elapsed, release } = beginSession();
@@ -33,7 +34,7 @@ export async function inLab(
   try {
     const { topology, links, faults, installed } = wanted;
     const disks = wanted.disks ?? disksFor(faults);
-    const withClocks = faults.some((one) => one.fault === "clock-wrong");
+    const withClocks = wanted.withClocks ?? faults.some((one) => one.fault === "clock-wrong");
     const withNames = faults.some((one) => one.fault === "names-lost");
     const withBackups = faults.some((one) => one.fault === "backup");
     const { signal } = stop;

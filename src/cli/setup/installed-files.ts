@@ -8,6 +8,7 @@ import { existsSync, lstatSync, readdirSync, realpathSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { hasManagedEtcd } from "../../agent/process/local-etcd-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
+import { volumesFile } from "../../agent/volumes.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { HostLocation, Topology } from "../../core/model/topology.ts";
 import { loginFiles } from "../login/login-file.ts";
@@ -36,7 +37,7 @@ export interface InstalledFiles {
  * the topology can name any.
  */
 const names = {
-  host: /^(audit|etcd|history|invitations|compile-cache|edge\.d|\.cache|plans|singletons|journal\.jsonl.*|(people|names|topology|fencers|runs|delays|recovery|store-snapshot|freshness-.*)\.json|(audit|people\.json)\.before-.*|etcd\.paused|recovery\.lock|fencer-.*\.(json|sock)|rollback\.allow|run\.pid|holdfast\.log)$/,
+  host: /^(audit|etcd|history|invitations|compile-cache|edge\.d|\.cache|plans|singletons|journal\.jsonl.*|(people|names|topology|fencers|runs|delays|elapsed-time|recovery|store-snapshot|freshness-.*)\.json|(audit|people\.json)\.before-.*|etcd\.paused|recovery\.lock|fencer-.*\.(json|sock)|rollback\.allow|run\.(pid|lock)|holdfast\.log)$/,
   edge: /^(tables|evacuate|(names|trust|certificate|(relayed-)?instances)\.json|(own|acme-(https|sql))\.pem)$/,
   router: /^(router\.lock|haproxy\.(cfg|sock)|holdfast\.map|servers\.state)$/,
   secrets:
@@ -121,6 +122,7 @@ export function installedFilesOf(
     files.hardened,
     ...policyFilesIn(configDir).flatMap((file) => [file, inactivePathOf(file)]),
     files.network,
+    volumesFile(configDir),
     join(configDir, "joining"),
     // The certificates of an external etcd belong to the operator.
     ...ours(files.secrets, "secrets").filter(

@@ -35,7 +35,9 @@ interface Round {
 
 export function withAvailability(verdict: Verdict, round: Round): Verdict {
   const { scenario, hosts, primary, struck, requests } = round;
-  const { faults, topology } = scenario;
+  const { topology } = scenario;
+  // A wrong clock earns no allowance.
+  const faults = scenario.faults.filter(({ fault }) => fault !== "clock-wrong");
   const regionOf = (host: string) => hosts.find(({ name }) => name === host)?.neighbourOf ?? host;
   const faulty = new Set(struck.map(regionOf));
   // The two zones of a region fail as one event.

@@ -111,6 +111,25 @@ export function drawRound(
   };
 }
 
+/** A host refuses all certificates if its clock is further behind than their backdating of an hour. */
+const clockErrorsMs = [-1_800_000, -120_000, 120_000, 86_400_000];
+const clockStepShare = 0.3;
+
+/** Makes a lost host also lose its unsynced data, and steps a clock beside some rounds. The round's limits stay. */
+export function withPowerFaults(scenario: Scenario, chance: () => number): Scenario {
+  // A disk cannot fail again before it has been repaired.
+  const isAlone =
+    new Set(scenario.faults.flatMap(({ fault, after }) => (fault === "region-kill" ? after : []))).size === 1;
+  const faults = scenario.faults.map(
+    (one): ScenarioFault => (one.fault === "region-kill" && isAlone ? { ...one, fault: "power-cut" } : one),
+  );
+  if (chance() < clockStepShare) {
+    const [at, by] = [pickFrom(["primary", "standby"], chance), pickFrom(clockErrorsMs, chance)];
+    faults.unshift({ fault: "clock-wrong", at, by, after: 0, for: plannedMs(faults) });
+  }
+  return { ...scenario, faults, about: faults.map(describe).join("; ") };
+}
+
 /** pg_rewind copies all of the primary's WAL, which grows during a run, and a lab with distance limits the rate of that copy. */
 export function withRewindTime(scenario: Scenario, walBytes: number): Scenario {
   if (areLinksPlain(scenario.links)) return scenario;
@@ -121,7 +140,7 @@ export function withRewindTime(scenario: Scenario, walBytes: number): Scenario {
 /** A killed host is back when its processes run, which is later than planned. `lastedMs`: from the first fault until then. */
 export function withHostStartTime(scenario: Scenario, lastedMs: number): Scenario {
   const { faults, expect } = scenario;
-  if (!faults.some(({ fault }) => fault === "region-kill")) return scenario;
+  if (!faults.some(({ fault }) => fault === "region-kill" || fault === "power-cut")) return scenario;
   const startMs = Math.min(hostStartMaxMs, Math.max(0, Math.round(lastedMs - plannedMs(faults))));
   return { ...scenario, expect: { ...expect, writeGapMax: expect.writeGapMax + startMs } };
 }

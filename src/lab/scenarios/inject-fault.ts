@@ -32,7 +32,7 @@ export interface InjectedFault {
   /** Just before the first effect, by CLOCK_MONOTONIC in milliseconds. */
   readonly at: number;
   readonly text: string;
-  /** The host that it struck, if it has a place. */
+  /** The host that it struck, if it has a place and may impair that host. */
   readonly host?: string;
   /** Only for the fault `request` and `backup`: the request with its response. */
   readonly asked?: SubmittedRequest;
@@ -41,7 +41,10 @@ export interface InjectedFault {
 
 export async function injectFault(parts: FaultContext, fault: ScenarioFault): Promise<InjectedFault> {
   const region = "at" in fault ? await regionOf(parts, fault.at) : "";
-  return { ...(await injectAt(parts, fault, region)), ...(region !== "" && { host: region }) };
+  return {
+    ...(await injectAt(parts, fault, region)),
+    ...(region !== "" && fault.fault !== "clock-wrong" && { host: region }),
+  };
 }
 
 async function injectAt(parts: FaultContext, fault: ScenarioFault, region: string): Promise<InjectedFault> {

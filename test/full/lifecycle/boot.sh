@@ -7,7 +7,10 @@ image=/opt/holdfast-hosts share=$PWD/share
 echo
 read -r _
 ip link set lo up
-ip address add "$2/8" dev eth0
+case $2 in
+  *:*) ip address add "$2/32" dev eth0 nodad ;;
+  *) ip address add "$2/8" dev eth0 ;;
+esac
 ip link set eth0 up
 
 cd "$1"

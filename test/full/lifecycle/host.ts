@@ -22,6 +22,7 @@ export class Host {
   readonly name: string;
   readonly address: string;
   readonly #directory: string;
+  #firewall = "";
   #systemd: { readonly pid: string; readonly exited: Promise<unknown> } | null = null;
 
   constructor(name: string, address: string) {
@@ -54,8 +55,11 @@ export class Host {
     await Promise.race([once(child.stdout, "data"), exited]);
     const pid = execFileSync("pgrep", ["--parent", `${child.pid}`], { encoding: "utf8" }).trim();
     // The same MAC address after each boot keeps the ARP caches of the other hosts valid.
-    const mac = [2, 0, ...this.address.split(".")].map((byte) => Number(byte).toString(16)).join(":");
+    const mac = [2, 0, ...this.address.split(/[.:]/).slice(-4)]
+      .map((byte) => Number(byte).toString(16))
+      .join(":");
     ip(`link add host${pid} master hub up type veth peer name eth0 address ${mac} netns ${pid}`);
+    this.#loadFirewall(pid);
     child.stdin.end("\n");
     // Until then, a command would see the machine's file system.
     await within(30, () => assert.equal(readFileSync(`/proc/${pid}/comm`, "utf8"), "systemd\n"));
@@ -69,6 +73,17 @@ export class Host {
     await this.attempt("systemctl start --no-block poweroff.target");
     this.#systemd = null;
     await systemd?.exited;
+  }
+
+  /** Loads nftables rules, now and at each boot. The image has no `nft`, so the machine's runs in the host's network. */
+  setFirewall(rules: string): void {
+    this.#firewall = rules;
+    this.#loadFirewall(this.#systemd?.pid ?? assert.fail(`${this.name} is off`));
+  }
+
+  #loadFirewall(pid: string): void {
+    if (this.#firewall)
+      execFileSync("nsenter", ["--target", pid, "--net", "nft", "-f", "-"], { input: `${this.#firewall}\n` });
   }
 
   /** The other hosts receive no FIN or RST. Unlike in a real power cut, unsynced writes survive. */

@@ -7,12 +7,17 @@ import { Host } from "./host.ts";
 import { currentPackage, secrets } from "./site.ts";
 import { within } from "./within.ts";
 
+/** With this step, the hosts have no IPv4 address. */
+const isIpv6 = process.argv.includes("ipv6-firewall");
+const addressOf = (ipv4: string) => (isIpv6 ? `2001:db8::${ipv4.replaceAll(".", ":")}` : ipv4);
+export const bridge = isIpv6 ? "2001:db8::1" : "10.0.0.1";
+
 export const addresses = {
-  west: "10.1.1.5",
-  "west-b": "10.1.2.5",
-  "west-c": "10.1.3.5",
-  east: "10.2.1.5",
-  north: "10.3.1.5",
+  west: addressOf("10.1.1.5"),
+  "west-b": addressOf("10.1.2.5"),
+  "west-c": addressOf("10.1.3.5"),
+  east: addressOf("10.2.1.5"),
+  north: addressOf("10.3.1.5"),
 };
 export type Name = keyof typeof addresses;
 
@@ -75,14 +80,16 @@ export class LayoutSite {
 
   async urlAt(host: string): Promise<string> {
     const { app } = JSON.parse(await this.host(host).read(`cat ${secrets}/postgres.json`)) as { app: string };
-    return `postgres://app:${encodeURIComponent(app)}@${this.host(host).address}:7432/shop`;
+    return `postgres://app:${encodeURIComponent(app)}@localhost:7432/shop?host=${this.host(host).address}`;
   }
 
   /** Writes through the edges of all running hosts during `work`, and judges the writes through the edge of `survivor`. */
   async underWrites(label: string, survivor: string, lossMaxMs: number, work: () => Promise<unknown>) {
     const others = this.running.map(({ name }) => name).filter((name) => ![survivor, "north"].includes(name));
     const url = new URL(await this.urlAt(survivor));
-    const urls = [survivor, ...others].map((name) => url.href.replace(url.hostname, this.host(name).address));
+    const urls = [survivor, ...others].map((name) =>
+      url.href.replace(this.host(survivor).address, this.host(name).address),
+    );
     const { errors, ...result } = await underWrites(urls, work);
     console.log(`${this.layout}, ${label}: ${JSON.stringify({ ...result, errors: errors.length })}`);
     assert.equal(result.bySecondWriter, 0, "two members accepted writes");

@@ -5,10 +5,12 @@ import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { type Document, parseAllDocuments } from "yaml";
+import { probeListener } from "../../../src/adapters/adapters.ts";
 import { exit } from "../../../src/cli/exit.ts";
 import type { Layout } from "../../../src/core/config/starter.ts";
+import { urlOf } from "../../../src/core/model/address.ts";
 import { Terminal } from "../../cli/terminal.ts";
-import { addresses, type LayoutSite } from "./layout-site.ts";
+import { addresses, bridge, type LayoutSite } from "./layout-site.ts";
 import { joinCommands, secrets } from "./site.ts";
 import { within } from "./within.ts";
 
@@ -20,6 +22,7 @@ export const steps: Readonly<Record<string, Step>> = {
   remote: loseRegion("east"),
   witness: loseRegion("north"),
   offers,
+  "ipv6-firewall": firewall,
   "to-zones": moveToZones,
   cut: cutSites,
   disaster,
@@ -50,8 +53,8 @@ let pages = 0;
 
 export async function install(site: LayoutSite): Promise<void> {
   const { hosts, options } = setups[site.layout];
-  createServer((_, response) => response.end("ok", () => pages++)).listen(9001, "10.0.0.1");
-  writeFileSync("share/slack-url", "http://10.0.0.1:9001/hook\n");
+  createServer((_, response) => response.end("ok", () => pages++)).listen(9001, bridge);
+  writeFileSync("share/slack-url", `${urlOf({ host: bridge, port: 9001 })}/hook\n`);
   await site.provision(hosts);
   const startedAt = performance.now();
   using terminal = options === "" ? new Terminal("holdfast init", site.host("west").prefix) : null;
@@ -91,6 +94,17 @@ async function answerQuestions(terminal: Terminal): Promise<string> {
     [/Programs are missing/, ""],
   ]);
   return terminal.until(/Ctrl-C ends only this view/, 300);
+}
+
+/** ports.md. All later steps run behind these rules. */
+async function firewall(site: LayoutSite): Promise<void> {
+  const reachesEtcd = async () => (await probeListener({ host: addresses.west, port: 2379 }, "tcp", 2000)).ok;
+  assert.equal(await reachesEtcd(), true);
+  for (const host of site.running) {
+    host.setFirewall(await host.run(`holdfast config firewall --clients ${bridge}`));
+    await host.run("ip neighbour flush all");
+  }
+  assert.equal(await reachesEtcd(), false);
 }
 
 async function offers(site: LayoutSite): Promise<void> {

@@ -42,6 +42,11 @@ for (const layout of words.length === 0 && !released ? layouts : chosenLayouts)
     runOnHosts("layout-scenario.ts", [layout, ...steps]),
   );
 
+if (words.length === 0 && !released)
+  test("hosts with only IPv6 fail over and back behind the generated firewall", { skip }, () =>
+    runOnHosts("layout-scenario.ts", ["synchronous", "ipv6-firewall", "home", "witness", "offers"]),
+  );
+
 async function runOnHosts(scenario: string, args: readonly string[]): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "lifecycle-"));
   const share = join(directory, "share");
