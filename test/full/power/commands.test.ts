@@ -65,9 +65,11 @@ test(`what a command has reported as done survives a power cut (seed ${seed})`, 
       void holdfast(`server run ${place(host)}`).then(({ stderr }) => logs.set(host, stderr));
   };
   const [started, logs] = [new Set<string>(), new Map<string, string>()];
+  let hasPassed = false;
   t.after(() => {
+    if (hasPassed) return;
     for (const [host, log] of logs)
-      if (!t.passed) console.error(`${host}:\n${log.replace(/^.*"caller".*\n/gm, "").slice(-5000)}`);
+      console.error(`${host}:\n${log.replace(/^.*"caller".*\n/gm, "").slice(-5000)}`);
   });
   const cutDuring = async (words: string, withinMs: number) => {
     const afterMs = Math.round(chance.between(0.2, 1) * withinMs);
@@ -196,4 +198,5 @@ test(`what a command has reported as done survives a power cut (seed ${seed})`, 
   await checkRows();
   assert.equal(await major(), 18);
   assert.ok(application.acknowledged.length > 20 && machine.lossyCuts > 8);
+  hasPassed = true;
 });
