@@ -77,7 +77,7 @@ export function startAgent(options: AgentOptions): Agent {
   const healthProblems = new Map<string, string>();
   const view = (): StatusView => assembleStatus(wiring, machine, features, planning, healthProblems);
 
-  // The machine reports the host's own clock, and everything else uses the agreed time (CLOCK-1).
+  // The machine reports the host's own clock, and everything else uses the agreed time (WALL-1).
   const machine = startMachine({ ...options, runtime, view });
   const clocks = startClocks(runtime, machine.controller.state, parts);
   const clock = clocks.agreed;

@@ -26,7 +26,7 @@ export interface BackUpOrder extends Order {
   readonly epoch: Epoch;
   readonly keepMs: SpanMs;
   readonly dueAfter: WallMs;
-  /** The agreed and the counted time at one instant. The task does not read the wall clock of its host (CLOCK-1, CLOCK-2). */
+  /** The agreed and the counted time at one instant. The task does not read the wall clock of its host (WALL-1, WALL-2). */
   readonly time: { readonly at: InstantMs; readonly agreed: WallMs; readonly counted: WallMs };
   /** The archive has no earlier WAL. */
   readonly walFrom: Lsn;

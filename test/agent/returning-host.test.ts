@@ -10,7 +10,7 @@ import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { missingVolumeProblem, recordVolumes } from "../../src/agent/volumes.ts";
 import { firewallRules } from "../../src/cli/topology/firewall.ts";
-import { isRenewalDue } from "../../src/core/model/clocks.ts";
+import { isRenewalDue } from "../../src/core/model/primitives/clocks.ts";
 import { readRebuildable } from "../../src/host/files/rebuildable.ts";
 import { listenOnAll } from "../../src/host/network/listen.ts";
 import { plainShape, topologyOf } from "../../src/sim/shapes.ts";

@@ -1,3 +1,4 @@
+/** Locks of the kernel, between processes and within one. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";

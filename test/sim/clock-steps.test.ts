@@ -1,6 +1,7 @@
+/** Wall clocks that jump by minutes to years, on one host or on all. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type CountedTime, countOn } from "../../src/core/model/clocks.ts";
+import { type CountedTime, countOn } from "../../src/core/model/primitives/clocks.ts";
 import { isThorough } from "../thorough.ts";
 import { type ClockSteps, clockSteps } from "./agents/clock-steps.ts";
 import { crashRun } from "./agents/crash-run.ts";
@@ -25,7 +26,7 @@ for (const [seed, steps] of cases.entries())
     assert.equal(violation?.text, undefined, `${violation?.text}\n${story.slice(-20).join("\n")}`);
   });
 
-test("CLOCK-3: the count adopts only the part of a difference that has lasted for three days", () => {
+test("WALL-3: the count adopts only the part of a difference that has lasted for three days", () => {
   const countAfter = (differences: readonly number[]) =>
     differences.reduce<CountedTime>(
       (count, ms, index) => countOn(count, day, (index + 1) * day + ms),

@@ -1,6 +1,6 @@
 /** Delivers a certificate to an edge. The private key never leaves the edge. */
 import { createHash, X509Certificate } from "node:crypto";
-import { isRenewalDue } from "../../core/model/clocks.ts";
+import { isRenewalDue } from "../../core/model/primitives/clocks.ts";
 import type { SignedTrust } from "../../core/model/secrets.ts";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
 import { AdminClient, type EdgeClientOptions } from "./admin-client.ts";

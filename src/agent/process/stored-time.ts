@@ -1,4 +1,4 @@
-/** Keeps the count of elapsed time across restarts (CLOCK-2). */
+/** Keeps the count of elapsed time across restarts (WALL-2). */
 import { join } from "node:path";
 import { z } from "zod";
 import type { ClockParts } from "../../features/clocks/controller.ts";

@@ -1,3 +1,4 @@
+/** `holdfast incident review`: an incident's review from the evidence of all regions, with notes, actions and roles. */
 import type { Command } from "commander";
 import type { ReviewBody } from "../../core/model/review/review.ts";
 import { reviewMarkdown } from "../../core/review/review.ts";

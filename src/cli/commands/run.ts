@@ -1,3 +1,4 @@
+/** `holdfast run`: run all processes of a host, for containers and hosts without systemd. */
 import { type Command, Option } from "commander";
 import { membersIn } from "../../agent/units.ts";
 import { awaitVolumes } from "../../agent/volumes.ts";

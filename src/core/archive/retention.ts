@@ -6,8 +6,8 @@
  *   backup, and stays until one that follows it in the WAL has expired.
  */
 import type { ArchivedBackup } from "../model/archive.ts";
-import { isInFuture } from "../model/clocks.ts";
 import type { Lsn } from "../model/database/lsn.ts";
+import { isInFuture } from "../model/primitives/clocks.ts";
 import type { WallMs } from "../model/time.ts";
 import { type Branch, clearlySucceeds, clockErrorMs, type History, ownPartOf } from "./history.ts";
 

@@ -21,7 +21,6 @@ import type { SpanMs } from "../model/time.ts";
 import { membersAndWalCopy, regionOf, whyNotPermitted } from "../model/topology.ts";
 import { votersOf, votersOn } from "../model/voters.ts";
 import { replayArchive, replayingCandidateDelayMs } from "./archive-replay.ts";
-import { awaitsWarmStart } from "./cold-start.ts";
 import {
   type DataStoreDraft,
   isAlive,
@@ -38,6 +37,7 @@ import { writeLease } from "./lease-write.ts";
 import { rankingFacts, reportsOf } from "./reports.ts";
 import { approvalFor } from "./requests.ts";
 import { isRestoring } from "./restore.ts";
+import { awaitsWarmStart } from "./startup/cold-start.ts";
 import type { LocalMemberState } from "./state.ts";
 
 export function sealLocalMember(

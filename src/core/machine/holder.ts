@@ -18,7 +18,6 @@ import { isChosenByOperator, type LeaseRecord, type MemberRef } from "../model/r
 import type { InstantMs } from "../model/time.ts";
 import { advanceAsynchronous } from "./asynchronous/asynchronous.ts";
 import { whyDataUnusable } from "./bootstrap.ts";
-import { awaitsWarmStart } from "./cold-start.ts";
 import {
   type DataStoreDraft,
   giveUpLease,
@@ -46,6 +45,7 @@ import { isRestoring } from "./restore.ts";
 import { invalidateRouting } from "./routing.ts";
 import { rpoDueAt } from "./rpo/bound.ts";
 import { trackWrites } from "./rpo-hold/rpo-hold.ts";
+import { awaitsWarmStart } from "./startup/cold-start.ts";
 import { advanceChange } from "./switchover.ts";
 
 /** `configured`: the commit quorum that PostgreSQL has, or gets at the promotion. Recordings store the field names. */

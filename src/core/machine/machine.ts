@@ -21,7 +21,6 @@ import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import { emptyWindow, observe } from "../observe/window.ts";
 import { adaptTiming, measureLateness, settleStoreDelay } from "./adaptive-timing.ts";
-import { noteNewRequest, watchColdStart } from "./cold-start.ts";
 import type { Command } from "./command.ts";
 import {
   clearWakeUp,
@@ -68,6 +67,7 @@ import {
   isBehind,
   nextTableAt,
 } from "./routing.ts";
+import { noteNewRequest, watchColdStart } from "./startup/cold-start.ts";
 import type { AgentState, DataStoreState, LeaseWrite, ObservedClaim } from "./state.ts";
 import { handleStepOutcome } from "./switchover.ts";
 

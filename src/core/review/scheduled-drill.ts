@@ -1,7 +1,7 @@
 /** Scheduled switchover drills: when one may start, and its result. */
 
-import { isInFuture } from "../model/clocks.ts";
 import { lostBySwitchover } from "../model/planned-change.ts";
+import { isInFuture } from "../model/primitives/clocks.ts";
 import type { DrillBody } from "../model/review/drill.ts";
 import type { OutlookView } from "../model/review/recent.ts";
 import type { Run } from "../model/run.ts";

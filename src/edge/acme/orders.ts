@@ -10,7 +10,7 @@
 import { createPrivateKey, generateKeyPairSync } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { isInFuture } from "../../core/model/clocks.ts";
+import { isInFuture } from "../../core/model/primitives/clocks.ts";
 import type { AcmeOrder } from "../../core/model/topology.ts";
 import { type CertificatePair, pairOf } from "../../host/certificate-pair.ts";
 import { loadBounded } from "../../host/files/bounded-file.ts";
@@ -131,7 +131,7 @@ export class CertificateOrders {
   }
 
   async #orderAll(): Promise<void> {
-    // CLOCK-4
+    // WALL-4
     const wasClockSetBack = isInFuture(this.#checkedAt, Date.now());
     this.#checkedAt = Date.now();
     for (const order of this.#orders) {

@@ -41,7 +41,7 @@ const shipWithinMs: SpanMs = 120_000;
 
 const placeCodes: readonly string[] = ["HOLDFAST_ARCHIVE_PLACE", "HOLDFAST_ARCHIVE_DAMAGED"];
 
-/** See `core/model/clocks.ts`. */
+/** See `core/model/primitives/clocks.ts`. */
 export interface ClockFacts {
   readonly counted: () => WallMs;
   readonly areUnanimous: () => boolean;

@@ -268,7 +268,7 @@ export class Users {
     ...fields
   }: Omit<Session, "id" | "at" | "until"> & { readonly forMs: number }): LoggedIn {
     const now = this.#parts.clock.wall();
-    // A sign-out that is dated in the future must not revoke this session (CLOCK-4).
+    // A sign-out that is dated in the future must not revoke this session (WALL-4).
     const at = Math.max(now, this.#record.sessionsSince);
     const session = { ...fields, id: randomBytes(4).toString("hex"), at, until: now + forMs };
     return { session, token: createSessionToken(session, this.#parts.signer) };

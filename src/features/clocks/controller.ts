@@ -1,7 +1,12 @@
-/** Compares this host's clock with those in the other agents' heartbeats, and counts the elapsed time (`core/model/clocks.ts`). */
+/** Compares this host's clock with those in the other agents' heartbeats, and counts the elapsed time (`core/model/primitives/clocks.ts`). */
 import { type AgentState, isKnownAlive } from "../../core/machine/state.ts";
-import { agreedTime, type CountedTime, clockToleranceMs, countOn } from "../../core/model/clocks.ts";
 import type { HostProblem } from "../../core/model/host-requirements.ts";
+import {
+  agreedTime,
+  type CountedTime,
+  clockToleranceMs,
+  countOn,
+} from "../../core/model/primitives/clocks.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -13,9 +18,9 @@ export interface ClockParts {
 }
 
 export interface Clocks {
-  /** The host's clock, with the agreed time as its wall time (CLOCK-1). */
+  /** The host's clock, with the agreed time as its wall time (WALL-1). */
   readonly agreed: Clock;
-  /** CLOCK-2. */
+  /** WALL-2. */
   readonly counted: () => WallMs;
   /** Whether all running hosts have the agreed time. */
   readonly areUnanimous: () => boolean;

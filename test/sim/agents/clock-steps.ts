@@ -1,8 +1,8 @@
-/** Steps wall clocks under whole agents, whose backup task is the real one on an archive in memory (CLOCK-1 to CLOCK-4). */
+/** Steps wall clocks under whole agents, whose backup task is the real one on an archive in memory (WALL-1 to WALL-4). */
 import { renewBackups } from "../../../src/adapters/postgres/archive/renew-backups.ts";
 import { recordName } from "../../../src/core/archive/layout.ts";
 import type { ArchivedBackup } from "../../../src/core/model/archive.ts";
-import type { CountedTime } from "../../../src/core/model/clocks.ts";
+import type { CountedTime } from "../../../src/core/model/primitives/clocks.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
 import { fault } from "../../../src/sim/fault.ts";
 import { FaultInjector } from "../../../src/sim/fault-injector.ts";
@@ -27,7 +27,7 @@ export function clockSteps(stage: Stage, { hosts, errorsMs, restarts }: ClockSte
   const put = (name: string, record: object) => place.put(name, Buffer.from(JSON.stringify(record)), signal);
   const { remove } = place;
   place.remove = (name, within) => {
-    stage.violate("CLOCK-2", `${name} was deleted inside its retention`);
+    stage.violate("WALL-2", `${name} was deleted inside its retention`);
     return remove(name, within);
   };
   const counts = new Map<string, CountedTime>();
@@ -80,7 +80,7 @@ export function clockSteps(stage: Stage, { hosts, errorsMs, restarts }: ClockSte
         const named = conditionsOf(view).flatMap(({ code, subject }) =>
           code === "clock-differs" ? subject : [],
         );
-        if (named.join() !== wanted.join()) stage.violate("CLOCK-1", `the status names "${named}"`);
+        if (named.join() !== wanted.join()) stage.violate("WALL-1", `the status names "${named}"`);
       }
     }
     setClocks(0);
@@ -88,10 +88,10 @@ export function clockSteps(stage: Stage, { hosts, errorsMs, restarts }: ClockSte
     const before = taken;
     requestBackup();
     yield* wait(15);
-    if (taken === before) stage.violate("CLOCK-4", "a requested backup was not taken");
+    if (taken === before) stage.violate("WALL-4", "a requested backup was not taken");
     for (const view of views()) {
       const problems = conditionsOf(view).filter(({ severity }) => severity !== "notice");
-      if (problems.length > 0) stage.violate("CLOCK-4", problems.map(({ text }) => text).join("; "));
+      if (problems.length > 0) stage.violate("WALL-4", problems.map(({ text }) => text).join("; "));
       const ageMs = (view.saidAt ?? 0) - (view.archives?.[0]?.from ?? 0);
       if (ageMs < 60_000 || 600_000 < ageMs) stage.violate("RETAIN-2", `the archive begins ${ageMs} ms ago`);
     }

@@ -9,9 +9,9 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { clockErrorMs } from "../../../core/archive/history.ts";
-import { isInFuture } from "../../../core/model/clocks.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
+import { isInFuture } from "../../../core/model/primitives/clocks.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import {
@@ -77,7 +77,7 @@ export async function findRecoveryStop(
   let commits: RecoveryStop["commits"] = [];
   /** The first record that no transaction needs so far. */
   let spare: Pick<RecoveryStop, "lsn" | "end"> | null = null;
-  /** The stop before commits that are dated after their own archiving. It holds unless the primary's clock was set back (CLOCK-4). */
+  /** The stop before commits that are dated after their own archiving. It holds unless the primary's clock was set back (WALL-4). */
   let doubtful: { readonly stop: RecoveryStop; readonly date: WallMs } | null = null;
   for (const segment of segments.slice(first)) {
     const storedBy = Math.min(segment.storedAt, segments.at(-1)?.storedAt ?? 0);

@@ -28,7 +28,7 @@ export async function pruneArchive(
 ): Promise<readonly ArchivedBackup[]> {
   const history = await readHistory(place, signal, served);
   const marked = await listMonthly(place, signal);
-  // CLOCK-2
+  // WALL-2
   const passed = Math.min(now, counted);
   const kept = retentionOf(history, marked, passed - keepMs, now, counted);
   const monthly = keepMonths ? await chooseMonthly(place, history, keepMonths, passed, signal) : null;

@@ -11,8 +11,8 @@
  */
 import { mkdir, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
-import { isInFuture } from "../../../core/model/clocks.ts";
 import type { BackupRecord, BackupTest, StoredBackup } from "../../../core/model/database/backup.ts";
+import { isInFuture } from "../../../core/model/primitives/clocks.ts";
 import { move } from "../../../host/files/durable.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { OsUser } from "../server/os-user.ts";
@@ -60,7 +60,7 @@ async function readBackup(folder: string, name: string): Promise<StoredBackup> {
   return { name, folder: own, record, test };
 }
 
-/** A backup that is dated in the future has an unknown age. It is not the latest, displaces no other, and stays (CLOCK-4). */
+/** A backup that is dated in the future has an unknown age. It is not the latest, displaces no other, and stays (WALL-4). */
 export function pastBackups(all: readonly StoredBackup[]): readonly StoredBackup[] {
   return all.filter(({ record }) => !isInFuture(record?.takenAt ?? 0, Date.now()));
 }

@@ -1,6 +1,6 @@
-/** Corrects the dates that a clock which was ahead has left in the record of a destination (CLOCK-4). */
+/** Corrects the dates that a clock which was ahead has left in the record of a destination (WALL-4). */
 import type { ArchiveRecord } from "../../../core/model/archive.ts";
-import { isInFuture } from "../../../core/model/clocks.ts";
+import { isInFuture } from "../../../core/model/primitives/clocks.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 
 /** Returns the fields to change, or false. */

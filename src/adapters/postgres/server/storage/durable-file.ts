@@ -1,3 +1,4 @@
+/** Writes and reads the small files that belong to PostgreSQL's user. */
 import { readFileSync, statSync } from "node:fs";
 import { chown, mkdir } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";

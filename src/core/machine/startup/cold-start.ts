@@ -9,21 +9,21 @@
  *   its normal procedure: any two of three sites must start by themselves.
  */
 
-import { hostOf } from "../model/hosts.ts";
-import type { HostName } from "../model/id.ts";
-import { coldStartAdvice, describeColdStart } from "../model/pending-decision.ts";
-import type { RequestRecord } from "../model/record.ts";
-import { votingHosts } from "../model/voters.ts";
+import { hostOf } from "../../model/hosts.ts";
+import type { HostName } from "../../model/id.ts";
+import { coldStartAdvice, describeColdStart } from "../../model/pending-decision.ts";
+import type { RequestRecord } from "../../model/record.ts";
+import { votingHosts } from "../../model/voters.ts";
 import {
   type DataStoreDraft,
   note,
   requestHeartbeat,
   scheduleWakeUp,
   type TransitionContext,
-} from "./context.ts";
-import { isApproval } from "./requests.ts";
-import type { AgentState } from "./state.ts";
-import { isKnownAlive } from "./state.ts";
+} from "../context.ts";
+import { isApproval } from "../requests.ts";
+import type { AgentState } from "../state.ts";
+import { isKnownAlive } from "../state.ts";
 
 /** COLD-1. Returns whether the local member must wait, and records why. */
 export function awaitsWarmStart(context: TransitionContext, draft: DataStoreDraft): boolean {
