@@ -5,7 +5,7 @@ import { BoundedMap } from "../../../host/bounded.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import type { InternalQuery } from "../protocol/internal-query.ts";
 import type { IdentifiersByEffect } from "./call-graph.ts";
-import { type Catalog, readCatalog } from "./catalog.ts";
+import { type Catalog, readCatalog, readFingerprint } from "./catalog.ts";
 
 /** How long a state report may use the cached catalog. DDL that passes through the gate invalidates it at once. */
 const stateReportMaxAgeMs: SpanMs = 3000;
@@ -16,6 +16,8 @@ const commitProofMaxAgeMs: SpanMs = 10_000;
  * third of the time.
  */
 const pausePerReadTime = 2;
+/** How long an unchanged fingerprint stands for a large catalog. */
+const scanMaxAgeMs: SpanMs = 600_000;
 const never = Number.NEGATIVE_INFINITY;
 
 /** What a session keeps after the object that caused it is dropped, renamed or replaced. */
@@ -28,6 +30,8 @@ export class CatalogCache {
   /** Resolves when the read in progress ends, or null if there is none. */
   pendingRead: Promise<void> | null = null;
   #readAt: InstantMs = never;
+  /** When the catalog itself was last read, and its fingerprint just before. */
+  #scanned = { at: never, fingerprint: null as string | null };
   #pauseUntil: InstantMs = never;
   #changedAt: InstantMs = never;
   #expiredAt: InstantMs = never;
@@ -86,9 +90,9 @@ export class CatalogCache {
   }
 
   /** Reads the catalog, and resolves with null on failure. Call it only while no other read is in progress. */
-  read(query: InternalQuery, role: string): Promise<Catalog | null> {
+  read(query: InternalQuery, role: string, scannedAfter: InstantMs = never): Promise<Catalog | null> {
     const startedAt = monotonicNow();
-    const result = readCatalog(query, this.latest).then((catalog) => {
+    const result = this.#scanIfChanged(query, startedAt, scannedAfter).then((catalog) => {
       this.pendingRead = null;
       if (catalog !== null) this.#store(catalog, startedAt);
       else if (!query.isClosed) this.#failedAt.set(role, startedAt);
@@ -101,7 +105,21 @@ export class CatalogCache {
   /** Resolves with a catalog whose read began after `since`, by any session, or with null if this session's own read fails. */
   async readAfter(since: InstantMs, query: InternalQuery, role: string): Promise<Catalog | null> {
     while (this.pendingRead !== null) await this.pendingRead;
-    return since < this.#readAt ? this.latest : this.read(query, role);
+    return since < this.#scanned.at ? this.latest : this.read(query, role, since);
+  }
+
+  async #scanIfChanged(
+    query: InternalQuery,
+    at: InstantMs,
+    scannedAfter: InstantMs,
+  ): Promise<Catalog | null> {
+    const fingerprint = this.latest?.isLarge ? await readFingerprint(query) : null;
+    const isRecent =
+      Math.max(scannedAfter, this.#changedAt, this.#expiredAt, at - scanMaxAgeMs) < this.#scanned.at;
+    if (isRecent && fingerprint !== null && fingerprint === this.#scanned.fingerprint) return this.latest;
+    const catalog = await readCatalog(query, this.latest);
+    if (catalog !== null) this.#scanned = { at, fingerprint };
+    return catalog;
   }
 
   #store(catalog: Catalog, startedAt: InstantMs): void {

@@ -52,6 +52,22 @@ temporary_objects as materialized (
     where oid >= 16384 and pronamespace in (select oid from pg_namespace where starts_with(nspname, 'pg_temp_')))`;
 const isPermanent = (object = "tableoid, oid"): string => `(${object}) not in (table temporary_objects)`;
 
+/** From this many tables, indexes and sequences on, `summaryQuery` takes over 10 ms. With 200,000 it takes 300 ms. */
+const largeRelations = 10_000;
+const growingCatalogs = ["pg_class", "pg_rewrite", "pg_policy", "pg_attrdef", "pg_trigger", "pg_constraint"];
+
+/**
+ * Shows without a scan of the relations that the version may have changed. New objects, changed functions and changed defaults show at once.
+ * Other changes show only on a primary, once their session has reported its statistics.
+ */
+export const fingerprintQuery = `
+select 'fingerprint', concat_ws(' ', extract(epoch from pg_postmaster_start_time()), pg_is_in_recovery(),
+  (select sum(hashtextextended(concat(oid, xmin), 0)) from pg_proc where oid >= 16384),
+  (select sum(hashtextextended(setconfig::text, 0)) from pg_db_role_setting),
+  ${growingCatalogs.map((name) => `(select max(oid) from ${name})`).join(", ")},
+  (select sum(pg_stat_get_tuples_inserted(id) + pg_stat_get_tuples_updated(id) + pg_stat_get_tuples_deleted(id))
+    from unnest('{${growingCatalogs},pg_inherits,pg_depend}'::regclass[]) id)), null, null`;
+
 /** The version is the same on all members. OIDs below 16384 are PostgreSQL's own. */
 export const summaryQuery = `
 with ${temporaryObjects}
@@ -66,6 +82,7 @@ select 'version', concat_ws(' ', current_setting('server_version_num'), count(*)
   union all select concat(oid, xmin), 0 from pg_attrdef where ${isPermanent()} and adbin::text like '%:funcid %'
   union all select concat(objid, xmin), 0 from pg_depend
     where refclassid = 'pg_proc'::regclass and refobjid >= 16384 and ${isPermanent("classid, objid")}) objects
+union select 'large', null, null, null from pg_class where oid = 'pg_class'::regclass and reltuples > ${largeRelations}
 union select 'default', lower(split_part(one, '=', 1)), null, null from pg_db_role_setting, unnest(setconfig) one`;
 
 /**

@@ -4,7 +4,7 @@ import { rowsQuery, stateItemsIn } from "../state-query.ts";
 import { anyStatement } from "../text/effects.ts";
 import { isPlainName } from "../text/tokens.ts";
 import { CallGraph, type IdentifiersByEffect } from "./call-graph.ts";
-import { functionsQuery, relationsQuery, summaryQuery } from "./catalog-queries.ts";
+import { fingerprintQuery, functionsQuery, relationsQuery, summaryQuery } from "./catalog-queries.ts";
 
 interface Analysis {
   /** Custom settings that functions set. */
@@ -17,6 +17,8 @@ export interface Catalog extends Analysis {
   readonly version: string;
   /** Settings for which a database or a role has a default. */
   readonly defaults: readonly string[];
+  /** Whether a client would notice the time that a read takes. */
+  readonly isLarge?: boolean;
 }
 
 /** The target size of the function bodies in one response. The process serves no other session while it analyzes them. */
@@ -36,7 +38,8 @@ export async function readCatalog(query: InternalQuery, previous: Catalog | null
     .map(({ name }) => name);
   const summary = rows.find(({ what }) => what === "version");
   const version = summary?.name ?? "";
-  if (previous?.version === version) return { ...previous, defaults };
+  const isLarge = rows.some(({ what }) => what === "large");
+  if (previous?.version === version) return { ...previous, defaults, isLarge };
   const analysis =
     analyses.get(version) ?? (await analyze(query, summary ? queriesFor(Number(summary.value)) : []));
   if (analysis === null) return null;
@@ -44,7 +47,12 @@ export async function readCatalog(query: InternalQuery, previous: Catalog | null
   for (const oldest of analyses.keys()) if (analysesMax < analyses.size) analyses.delete(oldest);
   // A session keeps what a function has set after the function is dropped.
   const settingNames = [...new Set([...(previous?.settingNames ?? []), ...analysis.settingNames])];
-  return { version, settingNames, defaults, identifiersByEffect: analysis.identifiersByEffect };
+  return { version, settingNames, defaults, isLarge, identifiersByEffect: analysis.identifiersByEffect };
+}
+
+/** See `fingerprintQuery`. Resolves with null if it fails. */
+export async function readFingerprint(query: InternalQuery): Promise<string | null> {
+  return (await rowsOf(query, fingerprintQuery))?.[0]?.name ?? null;
 }
 
 function queriesFor(bodyBytes: number): readonly string[] {

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type IdentifiersByEffect, insertInto } from "../../../../src/edge/sql/catalog/call-graph.ts";
 import { readCatalog } from "../../../../src/edge/sql/catalog/catalog.ts";
+import { CatalogCache } from "../../../../src/edge/sql/catalog/catalog-cache.ts";
 import { InternalQuery } from "../../../../src/edge/sql/protocol/internal-query.ts";
 import { anyStatement } from "../../../../src/edge/sql/text/effects.ts";
 import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
@@ -110,5 +111,27 @@ test("side effects are traced through views, partitions, defaults, triggers and 
 
   await client.query("create policy mine on stamped using (pid = pg_backend_pid())");
   assert.ok((await readCatalog(query, null))?.identifiersByEffect.usesProcessId.has(anyStatement));
+  await client.end();
+});
+
+test("a large catalog is scanned again only after a change, also one that bypassed the gate", async () => {
+  await using postgres = await startPostgres();
+  const client = clientOf(postgres.port);
+  await client.connect();
+  const change = async (sql: string) =>
+    void (await client.query(`${sql}; select pg_stat_force_next_flush()`));
+  await change("create table carts (); update pg_class set reltuples = 200000 where relname = 'pg_class'");
+  await using gate = await connect(postgres.port);
+  const cache = new CatalogCache();
+  const read = async () => (await cache.read(gate.query, "app")) ?? assert.fail("a query failed");
+  await read();
+  const scanned = await read();
+  assert.equal(await read(), scanned);
+  cache.invalidate();
+  assert.notEqual(await read(), scanned);
+  await change("alter table carts set unlogged");
+  assert.ok((await read()).identifiersByEffect.usesUnlogged.has("carts"));
+  await client.query(define("quiet", "set client_min_messages = error"));
+  assert.ok((await read()).identifiersByEffect.hidesWarnings.has("quiet"));
   await client.end();
 });
