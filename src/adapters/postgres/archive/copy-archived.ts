@@ -10,7 +10,7 @@ import type { ArchiveDestination } from "../../../core/model/topology.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import type { ArchivedBaseBackup, BaseBackupTarget } from "../changes/seed.ts";
 import { DatabaseError } from "../database-error.ts";
-import { DirectorySink } from "../replication/base-backup.ts";
+import { type BackupSize, DirectorySink } from "../replication/base-backup.ts";
 import { writeUnsynced } from "../server/storage/durable-file.ts";
 import { readTimelines } from "./catalogue.ts";
 import { ConfinedWal } from "./confined-wal.ts";
@@ -64,9 +64,19 @@ export async function findArchivedCopy(
     if (plan?.timeline !== timeline) continue;
     const walBytes = plan.segments.length * plan.segmentBytes;
     if (isOnly || walBytes <= Math.max(plan.backup.bytes, smallBytes))
-      return { title: place.title, copy: (target, within) => copyArchived(place, plan, target, within) };
+      return {
+        title: place.title,
+        size: sizeOf(plan),
+        copy: (target, within) => copyArchived(place, plan, target, within),
+      };
   }
   return null;
+}
+
+/** The last piece of a file may be almost empty. */
+function sizeOf({ backup: { bytes, files, pieceBytes } }: RestorePlan): BackupSize {
+  const pieces = files.find(({ name }) => name === "base.tar")?.sums.length ?? 1;
+  return { totalBytes: bytes, dataDirBytes: (pieces - 1) * pieceBytes };
 }
 
 /** Replayed within seconds. */

@@ -1,5 +1,6 @@
 /** Makes a member a standby of its upstream, whatever state it is in. */
 
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import type { Epoch } from "../../../core/model/id.ts";
@@ -23,6 +24,7 @@ import { rewindMember } from "./rewind.ts";
 import { startSealedStandby, walEndOfStandby } from "./sealed.ts";
 import { type ArchivedBaseBackup, seedMember } from "./seed.ts";
 import type { SeedBackoff } from "./seed-backoff.ts";
+import { discardConsentFile } from "./seed-space.ts";
 import { compareWithUpstream, findCollision, type HistoryRelation, type WalTail } from "./upstream.ts";
 
 export interface RejoinDeps {
@@ -286,7 +288,7 @@ async function seed(
     const source = await slotConnection.identify();
     const { systemId } = source;
     // An operator who requests a reseed is assumed to have fixed the cause of earlier failures.
-    if (request.replace) deps.backoff.reset();
+    if (request.replace || existsSync(discardConsentFile(server))) deps.backoff.reset();
     const { archive, backoff } = deps;
     // A base backup that includes its WAL fails at the very end if the source has removed some of it.
     const withoutWal = !archive.isOutdated && (await deps.missingWal.isAvailable(upstream, signal));

@@ -1,6 +1,8 @@
 /** Fills a member's data directory with a base backup of its upstream. */
+import { existsSync } from "node:fs";
+import { rm } from "node:fs/promises";
 import type { Upstream } from "../../../ports/database.ts";
-import { takeBaseBackup } from "../replication/base-backup.ts";
+import { type BackupSize, takeBaseBackup } from "../replication/base-backup.ts";
 import { progressReporter } from "../replication/progress.ts";
 import type { ReplicationTarget } from "../replication/replication.ts";
 import type { OsUser } from "../server/os-user.ts";
@@ -22,6 +24,7 @@ import {
   tablespacesOf,
   tablespaceTargets,
 } from "../server/storage/tablespaces.ts";
+import { discardConsentFile, spaceCheckFor } from "./seed-space.ts";
 
 /** The destination of a base backup. */
 export interface BaseBackupTarget {
@@ -34,6 +37,7 @@ export interface BaseBackupTarget {
 /** A base backup from an archive. It lacks the changes made since it was taken. */
 export interface ArchivedBaseBackup {
   readonly title: string;
+  readonly size: BackupSize;
   /** Resolves when everything is synced to disk. */
   copy(target: BaseBackupTarget, signal: AbortSignal): Promise<void>;
 }
@@ -59,12 +63,20 @@ export async function seedMember(
   const { conf, account } = server.context;
   const { dataDir } = server;
   const staging = await prepareStaging(file, dataDir, account);
+  if (existsSync(discardConsentFile(server))) {
+    request.onProgress("removing the old data before the clone, as an operator has allowed");
+    await rm(discardConsentFile(server));
+    await server.kill(signal);
+    await file.update({ unfinished: "seed", sealedBasis: 0, sealedPosition: 0 });
+  }
   // An incomplete base backup is removed first, to free space for the new one.
   if (file.state.unfinished !== "") {
     await server.kill(signal);
     await dropSharedMemory(dataDir);
     await dropUnfinished(file, dataDir, staging, request.systemId);
   }
+  const requireSpace = await spaceCheckFor(server);
+  if (request.archived) requireSpace(request.archived.size);
   await createStagedDirectory(staging, account);
   const incarnation = newIncarnation();
   const oldTablespaces = await foreignTablespaces(dataDir, server.context.stateDir);
@@ -87,7 +99,14 @@ export async function seedMember(
   const copied = archived
     ? archived.copy(target, signal)
     : takeBaseBackup(
-        { ...target, from, maxBytesPerSecond, withManifest: false, withWal: !withoutWal },
+        {
+          ...target,
+          from,
+          maxBytesPerSecond,
+          withManifest: false,
+          withWal: !withoutWal,
+          onBegin: (_lsn, size) => requireSpace(size),
+        },
         signal,
       );
   await copied.catch(async (error: unknown) => {

@@ -30,6 +30,7 @@ export interface BackupRequest {
   readonly withManifest: boolean;
   /** See `BackupStream`. Default: true. */
   readonly withWal?: boolean;
+  readonly onBegin?: NonNullable<BackupStream["onBegin"]>;
   readonly onProgress: (doneBytes: number, totalBytes: number) => void;
 }
 
@@ -53,8 +54,14 @@ export interface BackupStream {
   /** Whether the backup contains the WAL that it needs, and depends on no archive. */
   readonly withWal: boolean;
   /** Called before the first data with the LSN from which the backup needs WAL. May throw. */
-  readonly onBegin?: (lsn: Lsn) => void;
+  readonly onBegin?: (lsn: Lsn, size: BackupSize) => void;
   readonly onProgress: (doneBytes: number, totalBytes: number) => void;
+}
+
+/** The size of a backup without WAL: in all, and without tablespaces. */
+export interface BackupSize {
+  readonly totalBytes: number;
+  readonly dataDirBytes: number;
 }
 
 /** The range of WAL that a backup needs. */
@@ -105,7 +112,7 @@ export async function streamBaseBackup(
     const because = `the base backup has stalled: no data arrived for ${stallTimeoutMs / 1000} s`;
     stall.abort(new DatabaseError("HOLDFAST_PG_SEED", because, { retryable: true }));
   }, stallTimeoutMs);
-  let totalBytes = 0;
+  let [totalBytes, dataDirBytes] = [0, 0];
   const boundaries: Lsn[] = [];
   let endTimeline = 0;
   let hasStarted = false;
@@ -123,8 +130,11 @@ export async function streamBaseBackup(
     await connection.copy(`BASE_BACKUP (${options.join(", ")})`, {
       onRow: (fields, resultSet) => {
         // The three result sets contain the start LSN, the tablespaces and the end LSN.
-        if (resultSet === 1) totalBytes += Number(fields[2] ?? 0) * 1024;
-        else {
+        if (resultSet === 1) {
+          const bytes = Number(fields[2] ?? 0) * 1024;
+          totalBytes += bytes;
+          if (fields[0] === null) dataDirBytes = bytes;
+        } else {
           boundaries.push(parseLsn(fields[0] ?? ""));
           endTimeline = Number(fields[1]);
         }
@@ -133,7 +143,7 @@ export async function streamBaseBackup(
         isWriting = true;
         // PostgreSQL 15 and later: n = new archive, m = manifest, d = data, p = progress.
         const kind = String.fromCharCode(message[0] as number);
-        if (kind === "n" && !hasStarted) onBegin?.(boundaries[0] ?? 0);
+        if (kind === "n" && !hasStarted) onBegin?.(boundaries[0] ?? 0, { totalBytes, dataDirBytes });
         hasStarted = true;
         if (kind === "n") await sink.beginArchive(message.toString("utf8", 1, message.indexOf(0, 1)));
         if (kind === "m") await sink.beginManifest();

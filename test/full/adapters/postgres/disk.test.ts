@@ -11,6 +11,7 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  statfsSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
@@ -129,6 +130,41 @@ test("a standby with a failing disk is not reseeded, and streams again once the 
     for (const until = performance.now() + 30_000; (await rejoin(standby, lab)).kind !== "succeeded"; )
       assert.ok(performance.now() < until, "it does not come back");
     assert.equal((await standby.inspect(1000)).streaming, true);
+  } finally {
+    await killTree(lab.treePlace("pg-b"), within(10_000));
+    removeDisksBelow(lab.root);
+  }
+});
+
+test("a clone that does not fit beside the old data is refused at once, until an operator lets it replace that data", {
+  timeout: 180_000,
+}, async (context) => {
+  if (isLeftOut(context)) return;
+  await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
+  const disk = join(lab.root, "pg-b");
+  try {
+    makeDisk(disk, false, 128);
+    const [, standby] = await lab.cluster(0);
+    assert.ok(standby);
+    const { bavail, bsize } = statfsSync(disk);
+    const { dataDir } = lab.member("pg-b");
+    const [usersFile, consent] = [join(dataDir, "export.csv"), `${dataDir}.holdfast/discard-before-clone`];
+    writeFileSync(usersFile, Buffer.alloc(bavail * bsize - 20e6, 1), { flush: true });
+    const progress: string[] = [];
+    const request = {
+      upstream: lab.upstream("pg-a", 1),
+      replace: true,
+      onProgress: (text: string) => progress.push(text),
+    };
+    const { incarnation } = await standby.inspect(5000);
+    const refused = await standby.rejoin(request, within(60_000));
+    assert.ok(refused.kind === "failed" && refused.because.includes(consent), JSON.stringify(refused));
+    const after = await standby.inspect(5000);
+    assert.deepEqual([progress, after.streaming, after.incarnation], [[], true, incarnation]);
+
+    writeFileSync(consent, "");
+    assert.equal(ok(await standby.rejoin(request, within(60_000))).how, "seeded");
+    assert.deepEqual([existsSync(consent), existsSync(usersFile)], [false, true]);
   } finally {
     await killTree(lab.treePlace("pg-b"), within(10_000));
     removeDisksBelow(lab.root);
