@@ -12,6 +12,8 @@ export interface ObjectInfo {
 export interface Objects {
   /** The display name, such as `folder /srv/archive` or `bucket acme at https://…`. */
   readonly title: string;
+  /** How many uploads may run at a time. Default: 2, because a write to a hung disk blocks one of the four threads for file I/O. */
+  readonly uploadsMax?: number | undefined;
   /**
    * Resolves when the object is durable. Returns `there` if it already exists with the same content, or
    * cannot be read for comparison. Returns `differs` if it exists with other content, which is kept.

@@ -2,7 +2,7 @@
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { ArchiveBucket } from "../../core/model/topology.ts";
 import type { ObjectInfo, Objects } from "../../ports/objects.ts";
-import { isNotImplemented, type OutagePolicy, S3Client, type S3Response } from "./s3-client.ts";
+import { inFlightMax, isNotImplemented, type OutagePolicy, S3Client, type S3Response } from "./s3-client.ts";
 import { elementsIn, fieldIn } from "./s3-xml.ts";
 
 const probe = Buffer.from("Whether this store keeps the first of two objects with one name.\n");
@@ -13,6 +13,7 @@ export const keyPrefix = ({ prefix }: ArchiveBucket, below: string) =>
 
 export class BucketObjects implements Objects {
   readonly title: string;
+  readonly uploadsMax = inFlightMax;
   readonly #client: S3Client;
   readonly #prefix: string;
   /** Whether the store supports `If-None-Match`. Null until it has been probed. */

@@ -8,6 +8,7 @@ import type { ArchiveKeys } from "../../core/model/archive.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { ObjectInfo, Objects } from "../../ports/objects.ts";
 import { type AgeKeys, decrypt, encrypt, NoMatchingKey } from "./age.ts";
+import { RequestLimit } from "./request-limit.ts";
 
 type Codec = (
   content: Buffer,
@@ -37,11 +38,15 @@ const params = { 100: 1, 201: 1 };
 const chunkOptionsFor = ({ length }: Buffer) => ({ chunkSize: length < 2 ** 16 ? 2 ** 18 : 17 * 2 ** 20 });
 const [gzip, gunzip] = [promisify(zlib.gzip), promisify(zlib.gunzip)];
 
+/** WAL is packed in the agent, which needs its event loop and some of its four threads for the lease and for files. */
+const walPacking = new RequestLimit(2);
+
 /** Small metadata files contain no table data, and stay human-readable. */
 const isPlain = (name: string) => /\.(json|history)$/.test(name);
 
 export class PackedObjects implements Objects {
   readonly title: string;
+  readonly uploadsMax: number | undefined;
   readonly #destination: Objects;
   readonly #readKeys: () => Promise<AgeKeys | null>;
 
@@ -50,6 +55,7 @@ export class PackedObjects implements Objects {
     this.#destination = destination;
     this.#readKeys = readKeys;
     this.title = destination.title;
+    this.uploadsMax = destination.uploadsMax;
   }
 
   async put(name: string, content: Buffer, signal: AbortSignal): Promise<"stored" | "there" | "differs"> {
@@ -57,8 +63,12 @@ export class PackedObjects implements Objects {
     const keys = await this.#readKeys();
     const packed = `${name}${zstd ? ".zst" : ".gz"}`;
     const stored = keys ? `${packed}.age` : packed;
-    const bytes = await pack(packed, content);
-    const outcome = await this.#destination.put(stored, keys ? await encrypt(bytes, keys) : bytes, signal);
+    const prepare = async () => {
+      const bytes = await pack(packed, content);
+      return keys ? encrypt(bytes, keys) : bytes;
+    };
+    const bytes = await (name.startsWith("wal/") ? walPacking.run(prepare, signal) : prepare());
+    const outcome = await this.#destination.put(stored, bytes, signal);
     if (outcome !== "differs") return outcome;
     // Encryption is randomized, and another version may compress differently.
     try {
@@ -123,9 +133,10 @@ export class PackedObjects implements Objects {
 }
 
 async function pack(stored: string, content: Buffer): Promise<Buffer> {
-  if (stored.endsWith(".gz")) return gzip(content, { level: 1, ...chunkOptionsFor(content) });
+  const chunkSize = content.length + 2 ** 17;
+  if (stored.endsWith(".gz")) return gzip(content, { level: 1, chunkSize });
   if (!stored.endsWith(".zst") || zstd === null) return content;
-  return zstd.pack(content, { params, ...chunkOptionsFor(content) });
+  return zstd.pack(content, { params, chunkSize });
 }
 
 async function unpack(stored: string, packed: Buffer): Promise<Buffer> {

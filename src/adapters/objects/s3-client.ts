@@ -49,7 +49,7 @@ const contentMaxBytes = 32 * 2 ** 20;
 /** Every request gets these attempts, with or without an `OutagePolicy`. */
 const attemptsMin = 3;
 /** Each takes a connection, and so a port of a NAT gateway. */
-const inFlightMax = 16;
+export const inFlightMax = 16;
 const firstPauseMs = 200;
 const pauseMaxMs = 15_000;
 

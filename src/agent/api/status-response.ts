@@ -429,6 +429,7 @@ export const statusResponse = z.looseObject({
           .literal(true)
           .optional()
           .describe("the problem is a backlog of WAL that is still being archived"),
+        unchecked: text.optional().describe("why the check for missing objects keeps failing"),
         undone: z
           .looseObject({
             kind: openEnum("back-up", "prove"),

@@ -60,6 +60,8 @@ export interface ArchiveRecord {
   readonly isPlaceFault?: true | undefined;
   /** Why the last base backup or restore test could not run. */
   readonly undone?: FailedArchiveTask | undefined;
+  /** Why the check for missing objects keeps failing. */
+  readonly unchecked?: string | undefined;
   /** Set if the destination ignores conditional writes, and overwrites existing objects. */
   readonly replaces?: true | undefined;
   /** WAL that was removed before or after it was archived. Recovery from an earlier backup cannot pass this gap. */
@@ -234,6 +236,8 @@ export interface ArchiveView {
   readonly isPlaceFault?: true;
   /** Why the last base backup or restore test could not run. */
   readonly undone?: FailedArchiveTask;
+  /** Why the check for missing objects keeps failing. */
+  readonly unchecked?: string;
   /** Describes the part of the archive that no listed key can decrypt, and the fix. Absent if there is no such part. */
   readonly keyless?: string;
   /** Set while WAL is missing, and no base backup has been taken since. */

@@ -58,6 +58,7 @@ export function viewArchive(
     ...(last && { lastBackup: { name: last.name, takenAt: last.takenAt, endedAt: last.endedAt } }),
     ...(earlier.length > 0 && { earlier }),
     ...(record?.problem && record.isPlaceFault && { isPlaceFault: true }),
+    ...(record?.unchecked && { unchecked: record.unchecked }),
     ...(record?.undone && { undone: record.undone }),
     ...(record?.backups &&
       record.backups.first.takenAt < keylessUntil(record.keys) && {

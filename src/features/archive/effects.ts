@@ -32,7 +32,10 @@ const taskAgainMs: SpanMs = 300_000;
 const taskSoonMs: SpanMs = 10_000;
 /** It lists the objects since the last base backup: some requests to a bucket. */
 const findLossEveryMs: SpanMs = 300_000;
-const findLossWithinMs: SpanMs = 150_000;
+/** Each request has its own deadline. A week of WAL at 50 MB/s is 7,000 pages of a listing. */
+const findLossWithinMs: SpanMs = 3_600_000;
+/** Such checks take at most a tenth of the time, because base backups and restore tests wait for them. */
+const pausePerCheckTime = 9;
 const markWithinMs: SpanMs = 5000;
 const probeWithinMs: SpanMs = 5000;
 /** A new primary's host starts no backup or restore test for this long, so that a standby's host can take the turn. */
@@ -173,11 +176,13 @@ export function createTaskRunner(
         return await update((before) => ({ ...afterBackup(before, backups, branch), damaged }));
       }
       case "find-loss": {
-        findLossAt = clock.now() + findLossEveryMs;
+        const startedAt = clock.now();
         const { position } = task.upTo;
         const within = clock.timeout(findLossWithinMs, signal);
-        // If the destination does not respond, shipping WAL reports that.
-        const { loss } = await run({ ...order, ...task }, within).catch(() => ({ loss: "" }));
+        const { loss } = await run({ ...order, ...task }, within).finally(() => {
+          findLossAt = clock.now() + Math.max(findLossEveryMs, pausePerCheckTime * (clock.now() - startedAt));
+        });
+        await update(({ unchecked }) => unchecked !== undefined && { unchecked: undefined });
         if (!loss) return;
         log("alarm", `the archive of ${store.name} has a gap, and gets a new base backup: ${loss}`);
         return await update(() => ({ gap: { at: now, from: position, to: position }, walFrom: position }));
@@ -218,6 +223,7 @@ export function createTaskRunner(
     retryAt.set(kind, clock.now() + (isFirst ? taskSoonMs : taskAgainMs));
     if (isFirst)
       return log("info", `work on ${objects.title} was interrupted, and will be retried: ${because}`);
+    if (kind === "find-loss") return void (await update(() => ({ unchecked: because })));
     const text = `the last attempt at a ${kind === "back-up" ? "base backup" : "trial restore"} of ${store.name} in ${objects.title} failed, and will be retried; the error was: ${because}`;
     if (text !== before?.text) log("warning", text);
     // The record has room for one failure, and that of a backup matters more.

@@ -56,6 +56,7 @@ const archiveRecord = z.looseObject({
       isPersistent: z.literal(true).optional(),
     })
     .optional(),
+  unchecked: z.string().optional(),
   isPlaceFault: z.literal(true).optional(),
   replaces: z.literal(true).optional(),
   gap: z.looseObject({ at: z.number(), from: z.number(), to: z.number() }).optional(),

@@ -22,7 +22,7 @@ function agentAt(
   position: number,
   meanwhile: () => void = () => undefined,
   more: { readonly runArchiveTask?: (order: never) => Promise<unknown>; readonly clock?: object } = {},
-  loss = "a segment is gone",
+  loss: string | (() => string) = "a segment is gone",
   places = ["far"],
 ) {
   const records = new Map<string, { value: string; revision: number }>();
@@ -73,7 +73,9 @@ function agentAt(
     runArchiveTask:
       more.runArchiveTask &&
       (async (order: { kind: string }) =>
-        order.kind === "find-loss" ? { loss } : more.runArchiveTask?.(order as never)),
+        order.kind === "find-loss"
+          ? { loss: typeof loss === "string" ? loss : loss() }
+          : more.runArchiveTask?.(order as never)),
   };
   const ending = new AbortController();
   const runtime = timedRuntime(parts as unknown as Ports, ending.signal);
@@ -187,7 +189,7 @@ test("an interrupted task is retried soon, and only a second failure is shown", 
 });
 
 /** Runs an agent with a fake clock. `round` lets it ship once. */
-function withRounds(t: TestContext, place: object, more: object = {}) {
+function withRounds(t: TestContext, place: object, more: object = {}, findLoss = () => "") {
   t.mock.timers.enable({ apis: ["setTimeout"] });
   const orders: BackUpOrder[] = [];
   let wall = 9e7;
@@ -200,7 +202,7 @@ function withRounds(t: TestContext, place: object, more: object = {}) {
   };
   const clock = { ...systemClock, now: () => startedAt, wall: () => wall };
   const parts = { runArchiveTask, clock, openDestination: () => ({ title: "bucket", ...place }), ...more };
-  const agent = agentAt(900, undefined, parts, "");
+  const agent = agentAt(900, undefined, parts, findLoss);
   t.after(() => {
     t.mock.timers.reset();
     return agent.end();
@@ -212,6 +214,7 @@ function withRounds(t: TestContext, place: object, more: object = {}) {
     wal: agent.wal,
     requestBackup: (name: string) => agent.archiving.requestBackup({ place: name }, t.signal),
     reports: agent.reports,
+    seeAllAt: agent.seeAllAt,
     view: () => agent.archiving.view()[0],
     async round() {
       await new Promise(setImmediate);
@@ -377,6 +380,21 @@ test("a WAL backlog is reported as one, and delays no base backup", async (t) =>
   agent.rewrite({ backups: undefined });
   for (let round = 0; round < 8; round++) await agent.round();
   assert.deepEqual([agent.orders.length, agent.view()?.isBacklog, agent.view()?.from], [2, true, null]);
+});
+
+test("a check for missing objects that keeps failing is reported, until one completes", async (t) => {
+  let [now, isFailing] = [startedAt, true];
+  const clock = { ...systemClock, now: () => now, wall: () => 9e7 };
+  const agent = withRounds(t, {}, { clock }, () => (isFailing ? assert.fail("timed out") : ""));
+  const afterNextCheck = async () => {
+    for (let round = 0; round < 3; round++) await agent.round();
+    now += 300_000;
+    agent.seeAllAt(now);
+    return agent.view()?.unchecked;
+  };
+  assert.deepEqual([await afterNextCheck(), await afterNextCheck()], [undefined, "timed out"]);
+  isFailing = false;
+  assert.equal(await afterNextCheck(), undefined);
 });
 
 test("a request causes exactly one more base backup", async (t) => {

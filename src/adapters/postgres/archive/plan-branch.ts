@@ -8,7 +8,7 @@ import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { historiesOf } from "./catalogue.ts";
 import { findRecoveryStop, type RecoveryStop } from "./find-stop.ts";
-import { type Segment, segmentsFrom } from "./segments.ts";
+import { type Segment, settledSegmentsFrom } from "./segments.ts";
 
 export interface BranchPlan {
   readonly backup: ArchivedBackup;
@@ -45,7 +45,7 @@ export async function planOnBranch(
     );
   const early = usable.filter(({ endedAt }) => to === null || endedAt <= to);
   for (const backup of early.toReversed()) {
-    const { segments, gap } = await segmentsFrom(place, lineage, backup.begin, segmentBytes, signal);
+    const { segments, gap } = await settledSegmentsFrom(place, lineage, backup.begin, segmentBytes, signal);
     const isWhole = backup.end <= (segments.at(-1)?.end ?? 0);
     if (gap && !isWhole) throw gap;
     if (!isWhole) continue;

@@ -1,4 +1,5 @@
 /** The WAL that leads to a timeline, segment after segment, as PostgreSQL's recovery asks for it. */
+import { setTimeout as pause } from "node:timers/promises";
 import type { BranchRange } from "../../../core/archive/history.ts";
 import { segmentName, withoutCovered, withoutGap } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
@@ -34,6 +35,9 @@ interface Segments {
 
 /** Agents store some segments at a time, and a later one may be there first. */
 export const settlesWithinMs = 2000;
+
+/** UPLOAD-3. How many segments can be on their way at a time. */
+export const uploadWindow = (segmentBytes: number): number => Math.max(2, (64 * 2 ** 20) / segmentBytes);
 
 const partsAtATime = 16;
 /** Only earlier releases have left more parts than this in a segment. */
@@ -80,6 +84,39 @@ export async function segmentsFrom(
   }
   return { segments: found, gap: null, listings };
 }
+
+/**
+ * Like `segmentsFrom`, but waits for uploads in progress. The archive of a busy database nearly always lacks one of its newest segments
+ * (UPLOAD-3), so a gap counts only if it is among the WAL that was listed first, and does not close.
+ */
+export const settledSegmentsFrom: typeof segmentsFrom = async (
+  place,
+  lineage,
+  from,
+  segmentBytes,
+  signal,
+) => {
+  const endOf = ({ segments }: Segments) => segments.at(-1)?.end ?? from;
+  let found = await segmentsFrom(place, lineage, from, segmentBytes, signal);
+  const newest = found.listings.at(-1)?.reduce((end, { to }) => Math.max(end, to), 0) ?? 0;
+  while (
+    found.gap &&
+    endOf(found) < newest &&
+    newest <= endOf(found) + uploadWindow(segmentBytes) * segmentBytes
+  ) {
+    const end = endOf(found);
+    await pause(settlesWithinMs, undefined, { signal });
+    const rest = await segmentsFrom(place, lineage, end, segmentBytes, signal);
+    if (endOf(rest) <= end) break;
+    const segments = [...found.segments.filter(({ begin }) => begin + segmentBytes <= end), ...rest.segments];
+    found = {
+      ...found,
+      segments,
+      gap: newest <= endOf(rest) && (lineage.at(-1)?.begin ?? 0) <= endOf(rest) ? null : rest.gap,
+    };
+  }
+  return found;
+};
 
 /** Returns null if `parts` lack the start of the segment. */
 function segmentOf(parts: readonly StoredWal[], begin: Lsn, segmentBytes: number): Segment | null {

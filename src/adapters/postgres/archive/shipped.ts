@@ -19,11 +19,9 @@ import type { Objects } from "../../../ports/objects.ts";
 import { parseHistory, type TimelineRange } from "../replication/local-timeline.ts";
 import { isSameStart } from "./branch-start.ts";
 import { readTimelines } from "./catalogue.ts";
+import { uploadWindow } from "./segments.ts";
 import { listStoredWal } from "./wal-listing.ts";
 import { unlessWriteOnly } from "./write-only.ts";
-
-/** Each upload is packed by one of the four threads that also do all of the agent's file I/O. */
-export const concurrentUploads = 2;
 
 /**
  * Called when the primary that the archive followed had no successor, or after a PITR. Goes back to where the
@@ -112,7 +110,7 @@ export async function lastIn(
   const objects = await listWal(place, timeline, 0, segmentBytes, signal);
   const starts = objects.map(({ from }) => from - (from % segmentBytes)).sort((a, b) => b - a);
   // The last segments were uploaded concurrently, and some may not have arrived.
-  const from = Math.max(starts.at(-1) ?? 0, (starts[0] ?? 0) - concurrentUploads * segmentBytes);
+  const from = Math.max(starts.at(-1) ?? 0, (starts[0] ?? 0) - uploadWindow(segmentBytes) * segmentBytes);
   return { upTo: { timeline, position: withoutGap(objects, from).at(-1)?.to ?? from }, from };
 }
 

@@ -14,7 +14,7 @@ import type { Objects } from "../../../ports/objects.ts";
 import { pieceName } from "./base-backup.ts";
 import { findUnrecorded, readHistory, requireNewest } from "./catalogue.ts";
 import { listMonthly } from "./monthly.ts";
-import { readArchived, type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
+import { readArchived, type Segment, settledSegmentsFrom, settlesWithinMs } from "./segments.ts";
 
 export interface Verified {
   readonly backups: number;
@@ -138,7 +138,8 @@ export async function verifyArchive(
     // Behind a gap, the next backup begins again.
     for (let [from] = onWay; from; ) {
       const { name, begin, end } = from;
-      const list = () => segmentsFrom(place, branch.lineage, begin, branch.record.segmentBytes, signal);
+      const list = () =>
+        settledSegmentsFrom(place, branch.lineage, begin, branch.record.segmentBytes, signal);
       const seen = await list();
       const lacks = ({ segments, gap }: typeof seen) => {
         const reached = segments.at(-1)?.end ?? 0;

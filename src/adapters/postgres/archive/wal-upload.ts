@@ -6,6 +6,8 @@
  * UPLOAD-2. The first part that an agent stores of a segment on each day starts at the segment's beginning. It
  *     replaces any number of parts from an earlier release. And the segment of an idle database, which takes
  *     months to fill, does not lose its beginning to a bucket's expiry rule.
+ * UPLOAD-3. With a backlog, segments are uploaded in parallel, within a window that begins at the oldest one that is not
+ *     stored yet. A later segment may then remain after a gap if the host is lost, so without a backlog they go one by one.
  */
 import { rangeToStore, walName } from "../../../core/archive/layout.ts";
 import type { ArchivedUpTo, WalShipResult } from "../../../core/model/archive.ts";
@@ -14,7 +16,7 @@ import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import type { Server } from "../server/server.ts";
-import { concurrentUploads } from "./shipped.ts";
+import { uploadWindow } from "./segments.ts";
 import { readLocalWal, readWal } from "./wal-bytes.ts";
 
 /**
@@ -22,8 +24,11 @@ import { readLocalWal, readWal } from "./wal-bytes.ts";
  * archived.
  */
 const patienceMs = 600_000;
-/** Limits each call, so that the position is reported regularly. */
-const bytesPerCall = 64 * 2 ** 20;
+/** A call starts no upload after this time, so that the position is reported regularly. */
+const callMs = 10_000;
+const backlogBytes = 64 * 2 ** 20;
+/** The window grows while uploads are quicker than this. On a slow link, more uploads would only make each of them time out. */
+const quickUploadMs = 3000;
 const dayMs = 24 * 3_600_000;
 
 export class WalUploader {
@@ -33,6 +38,8 @@ export class WalUploader {
   readonly #stuck = new Map<string, { readonly position: Lsn; readonly since: WallMs }>();
   /** By destination title, the day and the segment of the last upload. */
   readonly #current = new Map<string, string>();
+  /** By destination title, the number of parallel uploads that its link has carried. */
+  readonly #windows = new Map<string, number>();
 
   constructor(server: Server, wall: () => WallMs) {
     this.#server = server;
@@ -48,53 +55,61 @@ export class WalUploader {
     isLast: boolean,
     signal: AbortSignal,
   ): Promise<WalShipResult> {
-    const goal = Math.min(end, upTo.position + bytesPerCall);
     const day = Math.floor(this.#wall() / dayMs);
     const segmentKey = (lsn: Lsn) => `${day} ${upTo.timeline} ${Math.floor(lsn / segmentBytes)}`;
+    const windowMax = Math.min(place.uploadsMax ?? 2, uploadWindow(segmentBytes));
+    const window = () => (backlogBytes < end - upTo.position ? (this.#windows.get(place.title) ?? 2) : 1);
+    const store = async (from: Lsn, to: Lsn, bytes: Buffer) => {
+      const startedAt = performance.now();
+      await this.#put(place, upTo.timeline, { timeline, from, to, segmentBytes }, bytes, signal);
+      const step = performance.now() - startedAt < quickUploadMs ? 1 : -1;
+      if (1 < window()) this.#windows.set(place.title, Math.max(2, Math.min(windowMax, window() + step)));
+    };
+    const pending: Promise<void>[] = [];
+    const stopAt = performance.now() + callMs;
     let at = upTo.position;
-    while (at < goal) {
-      // With parallel uploads, a later segment may arrive first and remain after a gap if the host is lost or
-      // the disk is full. Only a backlog justifies that risk.
-      const most = bytesPerCall < end - at ? concurrentUploads : 1;
-      const pieces: { readonly from: Lsn; readonly to: Lsn }[] = [];
-      for (let next = at; next < goal && pieces.length < most; next = pieces.at(-1)?.to as number) {
-        const range = rangeToStore(next, end, segmentBytes);
+    let isMissing = false;
+    try {
+      while (at < end && performance.now() < stopAt) {
+        const { to, ...range } = rangeToStore(at, end, segmentBytes);
         // UPLOAD-2
-        const isKnown = this.#current.get(place.title) === segmentKey(next);
-        pieces.push(isKnown ? range : { ...range, from: next - (next % segmentBytes) });
-      }
-      const stored = await Promise.all(
-        pieces.map(async ({ from, to }) => {
-          const read = readWal(this.#server, timeline, from, to - from, segmentBytes, signal);
-          const bytes = await read.catch((error: unknown) => {
+        const from =
+          this.#current.get(place.title) === segmentKey(at) ? range.from : at - (at % segmentBytes);
+        const isWhole = to - from === segmentBytes;
+        const bytes = await readWal(this.#server, timeline, from, to - from, segmentBytes, signal).catch(
+          (error: unknown) => {
             signal.throwIfAborted();
-            if (to - from === segmentBytes && this.#isGivenUp(place, upTo.position)) return null;
+            if (isWhole && this.#isGivenUp(place, upTo.position)) return null;
             throw error;
-          });
-          if (bytes === null) return false;
-          await this.#put(place, upTo.timeline, { timeline, from, to, segmentBytes }, bytes, signal);
-          this.#current.set(place.title, segmentKey(from));
-          return true;
-        }),
-      );
-      const missing = stored.indexOf(false);
-      if (missing >= 0) {
-        const lacking = pieces[missing] as (typeof pieces)[number];
-        // The newest WAL is never removed, but a standby may still be receiving it.
-        if (lacking.to - lacking.from < segmentBytes)
-          throw new Error(`no member has written its WAL up to ${formatLsn(lacking.to)} yet`);
-        const from = Math.max(at, lacking.from);
-        const to = await this.#firstKept(timeline, from, end, segmentBytes);
-        return {
-          upTo: { ...upTo, position: to },
-          isComplete: isLast && end <= to,
-          gap: { from, to },
-          begins: to,
-        };
+          },
+        );
+        if (bytes === null) {
+          // The newest WAL is never removed, but a standby may still be receiving it.
+          if (!isWhole) throw new Error(`no member has written its WAL up to ${formatLsn(to)} yet`);
+          isMissing = true;
+          break;
+        }
+        const stored = store(from, to, bytes);
+        // Its error is thrown when it is the oldest.
+        stored.catch(() => undefined);
+        pending.push(stored);
+        while (window() <= pending.length) await pending.shift();
+        at = to;
       }
-      at = pieces.at(-1)?.to as number;
+      await Promise.all(pending);
+    } catch (error) {
+      await Promise.allSettled(pending);
+      this.#windows.delete(place.title);
+      throw error;
     }
-    return { upTo: { ...upTo, position: at }, isComplete: isLast && end <= at, gap: null, begins: null };
+    if (upTo.position < at) this.#current.set(place.title, segmentKey(at - 1));
+    const position = isMissing ? await this.#firstKept(timeline, at, end, segmentBytes) : at;
+    return {
+      upTo: { ...upTo, position },
+      isComplete: isLast && end <= position,
+      gap: isMissing ? { from: at, to: position } : null,
+      begins: isMissing ? position : null,
+    };
   }
 
   async #put(

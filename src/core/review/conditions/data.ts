@@ -326,6 +326,16 @@ export function archiveConditions(view: StatusView): readonly Diagnostic[] {
       found.push(diagnostic("archive", `${subject}/trial`, "warning", undone.text));
     if (undone?.kind === "back-up" && problem === "")
       found.push(diagnostic("archive", `${subject}/backup`, "warning", undone.text));
+    if (archive.unchecked && problem === "")
+      found.push(
+        diagnostic(
+          "archive",
+          `${subject}/unchecked`,
+          "warning",
+          `${where} could not be checked for missing objects: ${archive.unchecked}`,
+          `holdfast restore ${dataStore} --verify --from ${place}`,
+        ),
+      );
     if (archive.keyless)
       found.push(diagnostic("archive", `${subject}/key`, "warning", `${where}: ${archive.keyless}`));
     if (proof && proof.problem !== "")
