@@ -82,6 +82,10 @@ export function register(program: Command): void {
       ).implies({ profile: "fitted", distance: 70 }),
     )
     .option(
+      "--large",
+      "as in a large database, the faults strike during long checkpoints, while one standby replays slowly",
+    )
+    .option(
       "--power",
       "killed hosts also lose their unsynced data, and clocks jump; needs root and libfaketime",
     )

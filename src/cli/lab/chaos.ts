@@ -7,6 +7,7 @@ import { linksWithRoundTrip } from "../../lab/net/hub.ts";
 import { exemptionChecks } from "../../lab/scenarios/availability.ts";
 import { drawRound, withPowerFaults, withRewindTime } from "../../lab/scenarios/chaos.ts";
 import type { InstallationOptions } from "../../lab/scenarios/lab.ts";
+import { slowDown, withPreparationTime } from "../../lab/scenarios/large-database.ts";
 import type { ScenarioOptions } from "../../lab/scenarios/play.ts";
 import { whyNoDisks } from "../../lab/scenarios/requirements.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
@@ -29,6 +30,7 @@ interface ChaosOptions {
   readonly rpo?: number;
   readonly zones?: boolean;
   readonly power?: boolean;
+  readonly large?: boolean;
   readonly json?: string;
   readonly logs?: string;
 }
@@ -46,6 +48,7 @@ export async function chaos(options: ChaosOptions): Promise<void> {
   enterOwnNamespaces();
   const { for: forMs = 600_000, seed = 1, rpo = 0, drivers = ["pg-simple", "pg-extended"] } = options;
   const chance = seededRandom(seed, "faults");
+  const sizeChance = seededRandom(seed, "size");
   const powerChance = seededRandom(seed, "power");
   const installed = options.installed ? asInstalled : undefined;
   const topology: Scenario["topology"] = {
@@ -83,11 +86,12 @@ export async function chaos(options: ChaosOptions): Promise<void> {
           reportProgress(`--- ${scenario.name}: ${scenario.about}`);
           const verdict = await runAndSaveLogs(options.logs, {
             lab,
-            scenario,
+            scenario: options.large ? withPreparationTime(scenario) : scenario,
             reportProgress,
             signal,
             onOrders,
             isRandom: true,
+            ...(options.large && { accompany: () => slowDown(lab, sizeChance, reportProgress) }),
           });
           faults.push(...scenario.faults.map(({ fault }) => fault));
           results.push({ name: `${scenario.name} ${scenario.about}`, verdict, because: null });

@@ -39,6 +39,8 @@ export interface ScenarioOptions {
   readonly isRandom?: boolean;
   /** Receives what the clients recorded, and the rows at the end. */
   readonly onOrders?: (histories: readonly LoadHistory[], stored: StoredOrders) => void;
+  /** Starts a condition just before the faults. It is disposed of when they are over. */
+  readonly accompany?: () => Promise<Disposable>;
 }
 
 /**
@@ -100,6 +102,7 @@ export async function executeScenario(options: ScenarioOptions): Promise<Verdict
       afterMs,
       loads: clients.map(({ load }) => load),
       async inject() {
+        using _condition = await options.accompany?.();
         reportProgress(await leaders());
         const asking = new AbortController();
         const { statusSays } = scenario.expect;
