@@ -56,6 +56,8 @@ export function startWarming(runtime: Runtime, state: () => AgentState, { member
       const store = storeOf(name);
       const lease = store?.lease?.record;
       if (!store?.local.inspection?.streaming || lease?.phase !== "committed") return null;
+      // A listing writes a little WAL, which must not happen while the primary stops.
+      if (lease.handover) return null;
       return peers.readHotPages(
         hostOfMember(store.dataStore, lease.holder) ?? "",
         lease.holder,

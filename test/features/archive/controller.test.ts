@@ -79,7 +79,8 @@ function agentAt(
   };
   const ending = new AbortController();
   const runtime = timedRuntime(parts as unknown as Ports, ending.signal);
-  const options = { region: "west", parts, state: () => state, isAgentAlive: wasSeenAlive };
+  const clocks = { counted: () => runtime.clock.wall(), areUnanimous: () => true };
+  const options = { region: "west", clocks, parts, state: () => state, isAgentAlive: wasSeenAlive };
   const archiving = startArchiving(runtime, options as unknown as Parameters<typeof startArchiving>[1]);
   return {
     archiving: { ...archiving, hear: runtime.hear },
