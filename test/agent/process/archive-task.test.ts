@@ -21,6 +21,7 @@ test("a data store with hundreds of roles is archived like any other", async (t)
     keepMs: 0,
     dueAfter: 0,
     walFrom: 0,
+    time: { at: 0, agreed: 0, counted: 0 },
     place: { name: "disk", to: { kind: "folder", region: "west", path: folder } },
     store: { name: "orders-db", members: [], roles },
   };
