@@ -84,7 +84,7 @@ export async function warnOfLoss(dataStore: string, connection: Connection): Pro
       if (key === coldCacheKey && role === "standby") process.stderr.write(`note: ${name}: ${text}\n`);
 }
 
-/** Longest time that a command follows its request. Agents wait for a standby for a minute, and the change takes a second or two. */
+/** Longest time that a command follows a request that reports nothing new. Agents wait for a standby for a minute, and the change takes a second or two. */
 const waitMaxMs = 90_000;
 /** Members restart one after the other, and each may have much to write. Agents give up after 10 minutes without progress. */
 const restartWaitMaxMs = 1_800_000;
@@ -151,16 +151,18 @@ export async function onlyStore(named: string | undefined, connection: Connectio
 
 /** Polls until the request finishes or the wait times out, and resolves with its last known record. */
 export async function follow(connection: Connection, submitted: RequestRecord): Promise<RequestRecord> {
-  const startedAt = Date.now();
+  let changedAt = Date.now();
   let record = submitted;
   const showProgress = progress();
   while (
     (record.status === "pending" || record.status === "running") &&
-    Date.now() < startedAt + waitOf(record)
+    Date.now() < changedAt + waitOf(record)
   ) {
     await sleep(100);
     if (isShown(record)) showProgress(record.detail);
+    const { detail } = record;
     record = (await nullWhilePending(connection.ask((client) => client.request(submitted.id)))) ?? record;
+    if (record.detail !== detail) changedAt = Date.now();
   }
   return record;
 }

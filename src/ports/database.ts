@@ -130,12 +130,12 @@ export interface Database {
   ): Promise<Outcome<{ readonly position: Lsn }>>;
   /**
    * Fetches the WAL that a sealed member lacks through `read`. Resolves with the replay position. Call it
-   * again if that is still before `position`.
+   * again if that is still before `position`, unless `isComplete` says that the rest is only a part of a record.
    */
   takeWal(
     request: { readonly basis: number; readonly position: Lsn; readonly read: ReadWalTail },
     signal: AbortSignal,
-  ): Promise<Outcome<{ readonly position: Lsn }>>;
+  ): Promise<Outcome<{ readonly position: Lsn; readonly isComplete?: true }>>;
   /**
    * Replays the archived WAL that continues a sealed member's. Call it again while `summary` is null. It then says what each
    * destination has contributed, or why not.
@@ -220,6 +220,8 @@ export interface Database {
    * Runs one read-only statement and returns its value as text, or "" for NULL or no row. Rejects on failure.
    */
   queryScalar(query: ScalarQuery, timeoutMs: SpanMs): Promise<string>;
+  /** Returns a value that changes while the member starts, replays or receives WAL for an operation, or writes a checkpoint. */
+  readonly progress?: () => string;
   /** Not set if the member has no buffers to write. */
   readonly checkpoints?: Checkpoints;
   /** Runs a checkpoint, so that the following orderly stop is quick. */
@@ -249,6 +251,4 @@ export interface Database {
 export interface Checkpoints {
   /** Repeats checkpoints in the background until one is short. Resolves within about a second: call it again until `isDone`. */
   flush(): Promise<Outcome<{ readonly isDone: boolean }>>;
-  /** A value that changes while a checkpoint makes progress, including the checkpoint of a shutdown. */
-  progress(): string;
 }

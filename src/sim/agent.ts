@@ -17,6 +17,7 @@ import type {
 } from "../core/machine/event.ts";
 import { transition } from "../core/machine/machine.ts";
 import { createDuplicateAgentWatch } from "../core/machine/observers/duplicate-agent.ts";
+import { isLimitedByProgress } from "../core/machine/progress/progress.ts";
 import { type AgentState, initialState } from "../core/machine/state.ts";
 import { ownVersionInfo } from "../core/model/formats.ts";
 import type { Random } from "../core/model/primitives/random.ts";
@@ -24,6 +25,7 @@ import { inspectEveryMs } from "../core/model/profile.ts";
 import { recordKeys } from "../core/model/record.ts";
 import type { SignedTable } from "../core/model/routing.ts";
 import type { Topology } from "../core/model/topology.ts";
+import { isOlder } from "../core/model/version.ts";
 import { emptyWindow, observe, type Window } from "../core/observe/window.ts";
 import type { Fencer } from "./fencer.ts";
 import type { Host } from "./host.ts";
@@ -558,13 +560,23 @@ export class Agent {
       this.#kernel.dispatch("part", `agent ${this.region}`, `${op.kind} ${member}`);
     // Seeding runs in the agent's process and ends with it. Work that SQL has begun continues.
     const isWanted = () => !done && (op.kind !== "rejoin" || life === this.process.life);
-    operations.perform(op, isWanted, finish);
-    this.#kernel.at(this.#host.whenMonotonic(this.#host.monotonicMs() + timeoutMs), () =>
-      this.process.deliverTo(life, () => {
-        if (done) return;
-        finish({ kind: "unknown", op: op.kind, because: `no answer within ${timeoutMs} ms` });
-        if (op.kind === "stop-in-order") postgres.kill();
-      }),
-    );
+    const isOld = this.#release !== thisRelease && isOlder(this.#release.ownVersionInfo.version, "0.8.0");
+    operations.perform(op, isWanted, finish, {
+      isRunning: () => life === this.process.life,
+      sealsEarly: isOld,
+    });
+    // Before 0.8.0, only the progress of a checkpoint extended a limit.
+    const isExtended = isOld ? op.kind === "stop-in-order" || op.kind === "restart" : isLimitedByProgress(op);
+    const expireAfter = (ms: number) =>
+      this.#kernel.at(this.#host.whenMonotonic(this.#host.monotonicMs() + ms), () =>
+        this.process.deliverTo(life, () => {
+          if (done) return;
+          const stalledMs = isExtended ? (postgres.replay?.stalledMs ?? timeoutMs) : timeoutMs;
+          if (stalledMs + 1 < timeoutMs) return expireAfter(timeoutMs - stalledMs);
+          finish({ kind: "unknown", op: op.kind, because: `no answer within ${timeoutMs} ms` });
+          if (op.kind === "stop-in-order") postgres.kill();
+        }),
+      );
+    expireAfter(timeoutMs);
   }
 }

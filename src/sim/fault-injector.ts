@@ -4,9 +4,9 @@ import { regionOfHost } from "../core/model/hosts.ts";
 import type { LeaseRecord, RequestRecord } from "../core/model/record.ts";
 import { recordKeys } from "../core/model/record.ts";
 import { restartAfter } from "./agent.ts";
-import type { Disk } from "./disk.ts";
 import { type Fault, forever } from "./fault.ts";
 import { type Micros, millis } from "./kernel.ts";
+import type { Disk } from "./member/disk.ts";
 import type { Cause } from "./storage.ts";
 import type { Site, World } from "./world.ts";
 
@@ -350,6 +350,8 @@ export class FaultInjector {
           if (site.host.up && !agent.process.alive) agent.start();
         });
       }
+      case "batch":
+        return postgres?.writeBatch(fault.size);
       case "damage":
         if (postgres) postgres.disk.damage = { failures: 1, since: 0 };
         return;

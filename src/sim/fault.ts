@@ -93,6 +93,7 @@ export const faultKinds = {
   "lose-lease": "the record of the lease is deleted",
   "clock-jump": "a wall clock jumps by `size` milliseconds",
   "restart-all": "all processes stop, and restart in random order",
+  batch: "a batch job writes `size` bytes of WAL",
   switchover: "an operator requests a switchover to a region",
   failback: "an operator requests a failback",
   reseed: "an operator requests a reseed of a damaged standby",

@@ -3,8 +3,8 @@
 import type { MemberOp } from "../core/machine/command.ts";
 import type { MemberOutcome } from "../core/machine/event.ts";
 import type { Random } from "../core/model/primitives/random.ts";
-import { raiseFloor } from "./disk.ts";
 import { millis } from "./kernel.ts";
+import { raiseFloor } from "./member/disk.ts";
 import type { Cluster, Postgres } from "./postgres.ts";
 import { canFollow, type Timeline } from "./timeline.ts";
 
@@ -25,10 +25,18 @@ const writesFiles: ReadonlySet<MemberOp["kind"]> = new Set([
   "thaw",
 ]);
 
+/** The agent that has ordered an operation. */
+interface Caller {
+  readonly isRunning: () => boolean;
+  /** Before 0.8.0, a seal did not wait for a started server to find the end of its WAL. */
+  readonly sealsEarly: boolean;
+}
+
 export class Operations {
   readonly #member: Postgres;
   readonly #cluster: Cluster;
   readonly #random: Random;
+  #isCheckpointing = false;
 
   constructor(cluster: Cluster, member: Postgres) {
     this.#member = member;
@@ -37,7 +45,12 @@ export class Operations {
   }
 
   /** Performs `op`. Calls `reply` at its end, and never if PostgreSQL hangs. */
-  perform(op: MemberOp, isWanted: () => boolean, reply: (outcome: MemberOutcome) => void): void {
+  perform(
+    op: MemberOp,
+    isWanted: () => boolean,
+    reply: (outcome: MemberOutcome) => void,
+    caller?: Caller,
+  ): void {
     const succeed = (details: object = {}) =>
       this.#schedule(0.2, 1, () => reply({ kind: "succeeded", op: op.kind, ...details }));
     const fail: Fail = (because, details) =>
@@ -71,12 +84,28 @@ export class Operations {
         // A caller that waits for a stopped server usually notices its death, because the connection is reset.
         if (!done && this.#random.chance(0.7)) this.#member.onKilled(once);
       });
+    const afterReplay = (action: () => void) =>
+      this.#afterWork(action, fail, () => isWanted() && caller?.isRunning() !== false);
+    const seal = (basis: number) => {
+      if (!this.#member.isStandby) return fail("it is not a running standby");
+      this.#member.seal(basis);
+      succeed({ position: this.#member.disk.position });
+    };
+    const sealRecovering = (basis: number) => {
+      const { state, position } = this.#member.inspect();
+      if (caller?.sealsEarly && state !== "standby") return fail("it is starting up");
+      this.#member.seal(caller?.sealsEarly ? basis : 0);
+      if (!caller?.sealsEarly) return afterReplay(() => seal(basis));
+      this.#member.disk.sealedPosition = position;
+      succeed({ position });
+    };
     switch (op.kind) {
       case "initialize":
         return this.#initialize(op.epoch, afterDelay, succeed, fail);
       case "rejoin":
         return this.#rejoin(op, isWanted, succeed, fail);
       case "start-sealed":
+        if (this.#member.isStandby && this.#member.replay?.isRecovering) return sealRecovering(op.basis);
         if (this.#member.process.alive || this.#member.disk.incarnation === null)
           return fail(this.#member.process.alive ? "it is running" : "there is no data");
         return afterDelay(50, 500, () => {
@@ -84,17 +113,17 @@ export class Operations {
           this.#member.disk.upstream = null;
           this.#member.disk.followEpoch = 0;
           this.#member.disk.frozen = false;
+          this.#member.disk.sealedBasis = 0;
           this.#member.start("standby");
-          this.#member.seal(op.basis);
-          succeed({ position: this.#member.disk.position });
+          afterReplay(() => seal(op.basis));
         });
       case "seal":
         if (!this.#member.isStandby) return fail("it is not a running standby");
-        return afterDelay(3, 30, () => {
-          if (!this.#member.isStandby) return fail("it is not a running standby");
-          this.#member.seal(op.basis);
-          succeed({ position: this.#member.disk.position });
-        });
+        return afterDelay(3, 30, () =>
+          this.#member.isStandby && this.#member.replay?.isRecovering
+            ? sealRecovering(op.basis)
+            : seal(op.basis),
+        );
       case "switch-data":
         return fail("there is no other data");
       case "replay-archive":
@@ -107,11 +136,11 @@ export class Operations {
           const because = this.#member.takeWal(this.#cluster.members.get(op.from), op.position);
           if (because !== "") return fail(because);
           this.#cluster.kernel.hit("took over the end of the WAL");
-          succeed({ position: disk.position });
+          afterReplay(() => succeed({ position: disk.position }));
         });
       case "follow":
         if (!this.#member.isStandby) return fail("it is not a running standby");
-        return afterDelay(10, 80, () => this.#follow(op, succeed, fail));
+        return afterDelay(10, 80, () => this.#follow(op, () => afterReplay(succeed), fail));
       case "promote":
         return this.#promote(op, afterDelay, succeed, fail);
       case "set-quorum":
@@ -137,6 +166,7 @@ export class Operations {
       case "prepare-stop":
         return afterDelay(20, 300, () => {
           const { members, network, kernel } = this.#cluster;
+          if (this.#continueCheckpoint(() => succeed({ isPartial: true }))) return;
           const target = op.next && members.get(op.next.member);
           const flushes = (standby: Postgres) =>
             standby.process.running &&
@@ -164,6 +194,44 @@ export class Operations {
       default:
         return op satisfies never;
     }
+  }
+
+  /** Calls `action` when the member has started, replayed its WAL and written its buffers. */
+  #afterWork(action: () => void, fail: Fail, isWanted = () => true): void {
+    const { effect: killCount, replay } = this.#member;
+    const poll = () => {
+      const left = replay?.timeLeft() ?? 0;
+      if (left === 0) return action();
+      this.#cluster.kernel.after(Math.min(left + millis(3), millis(500)), () =>
+        killCount === this.#member.effect && isWanted() ? poll() : fail("it was stopped"),
+      );
+    };
+    poll();
+  }
+
+  /** The checkpoint before a planned stop is awaited a second at a time. Returns false once it is complete. */
+  #continueCheckpoint(onPartial: () => void): boolean {
+    const { replay, isPrimary } = this.#member;
+    if (!replay || !isPrimary) return false;
+    if (!this.#isCheckpointing) replay.write(replay.size.checkpointMs);
+    this.#isCheckpointing = 0 < replay.timeLeft();
+    if (this.#isCheckpointing)
+      this.#cluster.kernel.after(Math.min(replay.timeLeft(), millis(1000)), onPartial);
+    else replay.checkpointed();
+    return this.#isCheckpointing;
+  }
+
+  /** Stops a primary's writes, and calls `action` after the checkpoint of its shutdown. */
+  #shutDown(action: () => void): void {
+    const { replay } = this.#member;
+    this.#member.beginStop();
+    replay?.write(replay.size.stopMs);
+    const finish = () => {
+      replay?.checkpointed();
+      action();
+    };
+    // The caller of an interrupted shutdown gets no reply.
+    this.#afterWork(finish, () => {});
   }
 
   #schedule(minMs: number, maxMs: number, action: () => void): void {
@@ -240,7 +308,7 @@ export class Operations {
     if (op.epoch <= disk.floor && op.epoch !== disk.floor)
       return fail(`epoch ${op.epoch} is below the floor ${disk.floor}`);
     raiseFloor(disk, op.epoch);
-    afterDelay(30, 600, () => {
+    const promote = () => {
       if (isPromoted()) return reapplySettings();
       if (!this.#member.isStandby || !disk.timeline) return fail("it is not a running standby");
       if (disk.floor > op.epoch) return fail(`epoch ${op.epoch} is below the floor ${disk.floor}`);
@@ -248,7 +316,8 @@ export class Operations {
       this.#member.lead(this.#newTimeline(number + 1, disk.timeline, disk.position, op.epoch), op);
       this.#cluster.onPromoted(this.#member, op.epoch);
       done();
-    });
+    };
+    afterDelay(30, 600, () => this.#afterWork(promote, fail));
   }
 
   #newTimeline(number: number, parent: Timeline | null, forkedAt: number, epoch: number): Timeline {
@@ -315,9 +384,10 @@ export class Operations {
     const { kernel, network } = this.#cluster;
     const primary = this.#cluster.members.get(upstream);
     if (!primary || this.#member.rejoining) return fail("it is being replaced already");
-    this.#member.kill();
+    // A standby that is replaying keeps running.
+    if (!this.#member.isStandby || !this.#member.replay?.timeLeft()) this.#member.kill();
     this.#member.rejoining = true;
-    const killCount = this.#member.effect;
+    let killCount = this.#member.effect;
     const end = (action: () => void) => {
       this.#member.rejoining = false;
       action();
@@ -335,13 +405,14 @@ export class Operations {
       disk.sealedBasis = 0;
       disk.sealedPosition = 0;
       disk.frozen = false;
-      this.#member.start("standby");
+      if (!this.#member.replay || !this.#member.isStandby) this.#member.start("standby");
       this.#member.connect();
-      const startedAt = kernel.now;
+      let startedAt = kernel.now;
       const life = this.#member.process.life;
       const poll = () => {
         if (life !== this.#member.process.life || !isWanted()) return end(() => fail("it was stopped"));
         if (this.#member.streaming) return end(() => succeed({ incarnation: disk.incarnation as string }));
+        if (this.#member.replay?.timeLeft()) startedAt = kernel.now;
         if (kernel.now - startedAt > millis(10_000)) return end(() => fail("it does not stream"));
         kernel.after(millis(50), poll);
       };
@@ -360,6 +431,8 @@ export class Operations {
       if (!rewinds && op.neighbour) kernel.hit("seeded from a neighbour");
       // An incomplete copy is useless, so an interrupted one starts again from nothing.
       const { incarnation: previousIncarnation, damage } = disk;
+      if (this.#member.replay) this.#member.kill();
+      killCount = this.#member.effect;
       this.#member.eraseData();
       this.#schedule(500, 4000, () => {
         if (!isStillWanted()) return end(() => fail("it was stopped"));
@@ -368,6 +441,7 @@ export class Operations {
         disk.damage = rewinds ? damage : null;
         disk.timeline = primary.disk.timeline;
         disk.position = primary.disk.position;
+        this.#member.replay?.checkpointed();
         if (this.#member.isWalCopy) disk.begins = primary.disk.position;
         finish();
       });
@@ -385,7 +459,6 @@ export class Operations {
     if (!hasExpectedRole() || this.#member.disk.sealedBasis !== 0) return fail(`it is not a running ${as}`);
     afterDelay(20, 200, () => {
       if (!hasExpectedRole() || this.#member.disk.sealedBasis !== 0) return fail(`it is not a running ${as}`);
-      if (as === "primary") this.#member.beginStop();
       const { life } = this.#member.process;
       const poll = () => {
         if (life !== this.#member.process.life || !isWanted()) return;
@@ -396,10 +469,11 @@ export class Operations {
         this.#schedule(50, 300, () => {
           if (killCount !== this.#member.effect || this.#member.process.alive) return;
           this.#member.start(as);
-          succeed();
+          this.#afterWork(succeed, () => {});
         });
       };
-      poll();
+      if (as === "primary") this.#shutDown(poll);
+      else poll();
     });
   }
 
@@ -407,7 +481,6 @@ export class Operations {
     if (!this.#member.isPrimary) return fail("it is not a running primary");
     afterDelay(20, 200, () => {
       if (!this.#member.isPrimary) return fail("it is not a running primary");
-      this.#member.beginStop();
       const life = this.#member.process.life;
       const poll = () => {
         if (life !== this.#member.process.life || !isWanted()) return;
@@ -417,7 +490,7 @@ export class Operations {
         this.#member.kill();
         succeed({ position });
       };
-      poll();
+      this.#shutDown(poll);
     });
   }
 }

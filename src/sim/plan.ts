@@ -25,6 +25,8 @@ export interface Plan {
   readonly staysLocal?: boolean;
   /** The indexes of the hosts whose faults never end (`liveness/plans.ts`). The field is absent in other plans. */
   readonly minority?: readonly number[];
+  /** The last fault strikes just before `healAt`, and its outage is compared with the shortest possible one (`size/oracle.ts`). */
+  readonly boundsOutage?: boolean;
   /** An event that must have been counted by the end of the run. */
   readonly expects?: { readonly rule: string; readonly event: string };
 }

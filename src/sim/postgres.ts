@@ -8,8 +8,9 @@ import { hostOf } from "../core/model/hosts.ts";
 import type { MemberInspection } from "../core/model/inspection.ts";
 import type { Random } from "../core/model/primitives/random.ts";
 import type { Member } from "../core/model/topology.ts";
-import { type Disk, emptyDisk } from "./disk.ts";
 import { type Kernel, type Micros, millis } from "./kernel.ts";
+import { type Disk, emptyDisk } from "./member/disk.ts";
+import type { Replay } from "./member/replay.ts";
 import type { Network } from "./network.ts";
 import { Process } from "./process.ts";
 import { Volume } from "./storage.ts";
@@ -69,6 +70,8 @@ export class Postgres {
   isUnreadable = false;
   readonly volume: Volume;
   diskSlowness = 1;
+  /** Null while the database is so small that replay and checkpoints take no time. */
+  replay: Replay | null = null;
   /** Statements fail, a standby receives nothing more, and operations that write a file fail. PostgreSQL keeps running. */
   diskFull = false;
   readonly #cluster: Cluster;
@@ -122,6 +125,7 @@ export class Postgres {
   // ---------------------------------------------------------------- the process
 
   start(role: "standby" | "primary"): void {
+    this.replay?.restart();
     this.disk.role = role;
     if (role === "primary") this.#hasPendingLowerSetting = false;
     this.process.start();
@@ -142,6 +146,7 @@ export class Postgres {
 
   /** SIGKILL to the whole process tree: flushed data stays, and waiting clients get no reply. */
   kill(): void {
+    this.replay?.update();
     this.effect++;
     if (this.process.alive) {
       this.process.kill();
@@ -162,10 +167,12 @@ export class Postgres {
   }
 
   pause(): void {
+    this.replay?.update();
     this.process.stop();
   }
 
   resume(): void {
+    this.replay?.update();
     this.process.resume();
   }
 
@@ -240,6 +247,13 @@ export class Postgres {
     this.#flushSoon();
   }
 
+  /** A batch job writes this much WAL, for which no client waits. */
+  writeBatch(bytes: number): void {
+    if (!this.isPrimary || this.#stopping || this.diskFull) return;
+    this.#written += bytes;
+    this.#flushSoon();
+  }
+
   #flushSoon(): void {
     if (this.#flushing) return;
     this.#flushing = true;
@@ -306,6 +320,8 @@ export class Postgres {
   connect(): void {
     const { disk } = this;
     if (this.#receiver || !disk.timeline || disk.upstream === null || disk.role !== "standby") return;
+    // PostgreSQL starts a WAL receiver only when it runs out of WAL.
+    if (this.replay?.timeLeft()) return this.#connectSoon();
     const upstream = this.#cluster.members.get(disk.upstream);
     const { network } = this.#cluster;
     const reachable =
@@ -410,6 +426,7 @@ export class Postgres {
         if (this.#cluster.network.reaches(standby.region, this.region))
           standby.#lastMessageAt = this.#cluster.kernel.now;
         if (position > standby.disk.position) {
+          standby.replay?.update();
           standby.disk.position = position;
           standby.disk.timeline = lineAt(timeline, position);
         }
@@ -459,7 +476,7 @@ export class Postgres {
     if (primary)
       for (const { standby, flushed } of this.#senders.values())
         replicas.push({ member: standby.name, streaming: true, flushed });
-    return {
+    const inspection: MemberInspection = {
       state,
       incarnation: disk.incarnation,
       timeline: disk.timeline?.number ?? 0,
@@ -480,6 +497,7 @@ export class Postgres {
       ...(this.#hasPendingLowerSetting &&
         primary && { pending: [{ name: "max_connections", is: "300", will: "100" }] }),
     };
+    return this.replay?.describe(inspection) ?? inspection;
   }
 
   /** Stops receiving WAL from now on. */
@@ -511,6 +529,7 @@ export class Postgres {
       return "the copy of the WAL cannot be reached";
     if (!this.couldTakeFrom(from)) return "the WAL copy does not continue this member's WAL";
     if (position <= disk.position) return "";
+    this.replay?.update();
     disk.ownEnd ??= disk.position;
     disk.position = position;
     disk.timeline = lineAt(from.disk.timeline as Timeline, position);

@@ -9,6 +9,7 @@ import type { Shape } from "./shapes.ts";
 export const excludedFaults: ReadonlySet<FaultKind> = new Set([
   "store-restored",
   "damage",
+  "batch",
   "reseed",
   "disk-full",
   "restart",

@@ -14,6 +14,7 @@ import { replaceSlowLeaders } from "./liveness/store-leader.ts";
 import type { Plan } from "./plan.ts";
 import type { Postgres } from "./postgres.ts";
 import { storeName } from "./shapes.ts";
+import { expectShortOutage, isWorking, workBudget } from "./size/oracle.ts";
 import { type Site, World } from "./world.ts";
 
 export interface RunResult {
@@ -54,6 +55,7 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
     if (plan.staysLocal) expectLocal(world);
     if (plan.minority)
       expectService(world, injector, plan, (lost) => findProvenCandidate(world, lost) !== "");
+    else if (plan.boundsOutage) expectShortOutage(world);
     else if (!kernel.violation) runLivenessPhase(world, injector, plan);
     if (plan.expects && !kernel.sometimes.has(plan.expects.event))
       kernel.violate(plan.expects.rule, `this did not happen: ${plan.expects.event}`);
@@ -131,12 +133,14 @@ function runLivenessPhase(world: World, injector: FaultInjector, plan: Plan): vo
   const { lost } = injector;
   let healedAt = kernel.now;
   let hasAcceptedLoss = false;
+  const worksUntil = kernel.now + workBudget(world, plan);
   for (;;) {
-    kernel.run(kernel.now + seconds(plan.world.shape.layout ? 0.5 : 2));
+    kernel.run(kernel.now + seconds(plan.world.shape.layout || plan.world.size ? 0.5 : 2));
     if (kernel.violation) return;
     const sinceHealed = kernel.now - healedAt;
     const writing = oracle.lastAckAt > kernel.now - seconds(1) && oracle.lastAckAt > healedAt;
     if (writing && incompleteRecoveryReason(world, lost) === "") return;
+    if (kernel.now < worksUntil && isWorking(world)) healedAt = Math.max(healedAt, kernel.now - seconds(1));
     const reason = waitReasons(world);
     if (oracle.storeRestored && sinceHealed > resumeWithin && reason !== "") {
       kernel.hit("stuck: the store was restored");

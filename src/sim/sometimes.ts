@@ -1,6 +1,7 @@
 /** Events that must occur in a large enough set of runs. A count of zero fails, because the runs then proved nothing about it. */
 
 import { firstHostSeed } from "./host-plans.ts";
+import { firstSizeSeed } from "./size/plans.ts";
 import { firstTwoRegionSeed } from "./two-regions/plans.ts";
 
 const inEveryLayout: readonly string[] = [
@@ -45,6 +46,7 @@ export const sometimes: readonly string[] = [
 const oneHost = { often: sometimes, seldom: ["a reply passed the gate late"] };
 const severalHosts = { often: [...inEveryLayout, "seeded from a neighbour"], seldom: withFewHosts };
 const twoRegions = { often: ["writes resumed in time", "the store's leader changed"], seldom: [] };
+const largeDatabase = ["an outage was as short as possible", "took over the end of the WAL"];
 
 /** The smallest set of runs that is checked. */
 const runsMin = 2000;
@@ -56,6 +58,7 @@ export function neverHappened(
   runs: number,
 ): string[] {
   if (runs < runsMin) return [];
+  if (firstSizeSeed <= firstSeed) return largeDatabase.filter((name) => !counts.has(name));
   const { often, seldom } =
     firstSeed < firstHostSeed ? oneHost : firstSeed < firstTwoRegionSeed ? severalHosts : twoRegions;
   const required = runs < runsMinForRareEvents ? often : [...often, ...seldom];

@@ -11,12 +11,14 @@ import { isFair, noTimingGuarantees, type Plan } from "./plan.ts";
 import { excludedFaults, faultFor } from "./random-faults.ts";
 import { firstRpoSeed, rpoPlan } from "./rpo/plans.ts";
 import { plainShape, type Shape } from "./shapes.ts";
+import { firstSizeSeed, sizePlan } from "./size/plans.ts";
 import { withStorageFaults } from "./storage-plans.ts";
 import { firstTwoRegionSeed, twoRegionPlan } from "./two-regions/plans.ts";
 import type { WorldOptions } from "./world.ts";
 
 /** `profile` overrides the seed's own profile. */
 export function planFor(seed: number, tellStory = false, profile?: ProfileName): Plan {
+  if (firstSizeSeed <= seed) return sizePlan(seed, tellStory);
   if (firstRpoSeed <= seed) return rpoPlan(seed, tellStory);
   if (firstTwoRegionSeed <= seed) return twoRegionPlan(seed, tellStory);
   if (firstHostSeed <= seed) return hostPlan(seed, tellStory);

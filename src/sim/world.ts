@@ -17,6 +17,7 @@ import { Fencer } from "./fencer.ts";
 import { Gate } from "./gate.ts";
 import { Host } from "./host.ts";
 import { Kernel, type Micros, millis } from "./kernel.ts";
+import { type MemberSize, Replay } from "./member/replay.ts";
 import { Network } from "./network.ts";
 import { Operations } from "./operations.ts";
 import { Oracle } from "./oracle.ts";
@@ -44,6 +45,8 @@ export interface WorldOptions {
   readonly asText?: boolean;
   /** Between regions. Defaults to 2 to 30 ms. */
   readonly oneWayMs?: number;
+  /** From `from` on, the members are large, in the order of the topology. If omitted, their data takes no time. */
+  readonly size?: { readonly from: Micros; readonly members: readonly MemberSize[] };
   readonly coverage?: Coverage;
   /** Region whose agent looks to the others like version 0.1.0. Defaults to none. */
   readonly firstVersionIn?: string;
@@ -114,7 +117,7 @@ export class World {
       network: this.network,
       members: this.members,
       timelines: [],
-      quickUntil: options.shape.layout ? millis(2500) : 0,
+      quickUntil: options.shape.layout || options.size ? millis(2500) : 0,
       withoutSeal: options.ablation.seal,
       withoutSynchronousSet: options.ablation.synchronousSet,
       onPromoted: (member, epoch) => this.#onPromoted(member, epoch),
@@ -167,6 +170,11 @@ export class World {
         : null,
     };
     site.agent = this.#agentOf(site, this.siteList.length);
+    const size = member && options.size?.members[members.indexOf(member)];
+    if (postgres && size)
+      kernel.at(options.size?.from ?? 0, () => {
+        postgres.replay = new Replay(kernel, postgres, size);
+      });
     if (postgres) this.members.set(postgres.name, postgres);
     this.sites.set(region, site);
     this.siteList.push(site);

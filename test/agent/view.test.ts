@@ -591,7 +591,7 @@ const acts: readonly (readonly [
       east: { replay: { behindBytes: 2 ** 30, behindMs: 9e6, heldBy: "a pause" } },
     },
     committedLease,
-    / after it has replayed 1024 MiB of WAL; /,
+    / after it has replayed 1024 MiB of WAL \(about 16 s\); /,
   ],
   [
     "a person has given the copies up for a maintenance",
@@ -630,6 +630,21 @@ for (const [act, reports, change, says] of acts)
     assert.doesNotMatch(servedBy, promise);
     assert.match(servedBy, says);
   });
+
+test("a takeover that would miss the RTO raises an alert, unless another standby could serve sooner", () => {
+  const statusWith = (centralMs: number, eastMs: number) => {
+    const needs = (ms: number) => ({ timeToServe: { ms, walBytes: 20e6 } });
+    const view = viewStatus(
+      stateWith({ central: needs(centralMs), east: needs(eastMs) }, committedLease),
+      1010,
+    );
+    const { region, replayMs } = view.dataStores[0]?.takeover ?? {};
+    return [region, replayMs, conditionsOf(view).some(({ code }) => code === "slow-takeover")];
+  };
+  assert.deepEqual(statusWith(2000, 0), ["central", undefined, false]);
+  assert.deepEqual(statusWith(60_000, 10_000), ["east", 10_000, false]);
+  assert.deepEqual(statusWith(60_000, 200_000), ["central", 60_000, true]);
+});
 
 test("a restarted agent does not treat agents that have not reported yet as unresponsive", () => {
   const received = stateWith({}, committedLease);

@@ -14,6 +14,9 @@ const root = fileURLToPath(new URL("../..", import.meta.url));
 /** The last release that holds writes instead of withdrawing an asynchronous standby. */
 export const version060 = "c9a134437";
 
+/** The last release that assumes a replay rate, and limits the whole duration of a start or a promotion. */
+export const version070 = "5660577a9";
+
 export async function loadRelease(commit: string): Promise<Release> {
   const directory = mkdtempSync(join(tmpdir(), "holdfast-release-"));
   try {
@@ -37,5 +40,5 @@ export function withRelease(plan: Plan, release: Release): Plan {
     const random = new Random(plan.world.seed, `release ${options.site.region}`);
     return new Agent({ ...options, releaseIn: () => (random.chance(0.5) ? release : undefined) });
   };
-  return { ...plan, ...noTimingGuarantees, world: { ...plan.world, createAgent } };
+  return { ...plan, ...noTimingGuarantees, boundsOutage: false, world: { ...plan.world, createAgent } };
 }

@@ -55,8 +55,8 @@ export const mutants: readonly Mutant[] = [
     name: "a promotion may take for ever",
     trap: 3,
     file: "machine/holder.ts",
-    find: "const giveUpAt = holderState.since + withinMs;",
-    replace: "const giveUpAt = holderState.since + 3_600_000;",
+    find: "const giveUpAt = progressAt + withinMs;",
+    replace: "const giveUpAt = progressAt + 3_600_000;",
   },
   {
     name: "a copy is trusted by its name",

@@ -3,6 +3,7 @@
 import { managedSettingReason } from "../../core/model/database/postgres.ts";
 import type { Epoch } from "../../core/model/id.ts";
 import type { MemberInspection } from "../../core/model/inspection.ts";
+import { watchProgress } from "../../host/stall.ts";
 import type { ExternalStandby } from "./adopt/external-standby.ts";
 import type { Inspector } from "./inspect.ts";
 import type { Operations } from "./operations.ts";
@@ -14,8 +15,8 @@ import type { RoleSettings } from "./server/settings/settings.ts";
 import { withSlot } from "./server/settings/slot-settings.ts";
 import type { MemberFile } from "./server/storage/member-file.ts";
 
-/** A standby restarts in less than a second, or more slowly if it has much to write. */
-const restartWithinMs = 60_000;
+/** The restart of a standby fails after this long without progress. */
+const restartStallMs = 60_000;
 /** Enough for terabytes. A copy without progress fails on its own. */
 const copyWithinMs = 7 * 24 * 3_600_000;
 const setWithinMs = 1000;
@@ -177,7 +178,7 @@ export class Housekeeping {
     const wanted = slots.pendingSlotCopy;
     slots.pendingSlotCopy = null;
     if (wanted === null) return;
-    void this.#operations.run("copy slots", AbortSignal.timeout(restartWithinMs), async (signal) => {
+    void this.#runRestart("copy slots", async (signal) => {
       const { role, epoch, sealedBasis, member } = this.#file.state;
       const { upstream, names } = wanted;
       const follows = role === "standby" && epoch === upstream.epoch && sealedBasis === 0;
@@ -200,7 +201,7 @@ export class Housekeeping {
   #raiseSettings(): void {
     const what = this.#inspector.toRaise;
     this.#inspector.toRaise = "";
-    void this.#operations.run("raise settings", AbortSignal.timeout(restartWithinMs), async (signal) => {
+    void this.#runRestart("raise settings", async (signal) => {
       const { role, sealedBasis, member } = this.#file.state;
       if (role !== "standby" || sealedBasis !== 0 || !this.#server.hasProcesses()) return {};
       this.#server.log(`${member} restarts as a standby, to raise ${what}`);
@@ -212,8 +213,13 @@ export class Housekeeping {
     });
   }
 
+  async #runRestart(what: string, action: (signal: AbortSignal) => Promise<object>): Promise<void> {
+    using stall = watchProgress(restartStallMs, this.#server.progress.read);
+    await this.#operations.run(what, stall.signal, action);
+  }
+
   #resumeReplay(): void {
-    void this.#operations.run("resume WAL replay", AbortSignal.timeout(restartWithinMs), async (signal) => {
+    void this.#runRestart("resume WAL replay", async (signal) => {
       if (this.#file.state.sealedBasis !== 0) await unblockReplay(this.#server, signal);
       return {};
     });

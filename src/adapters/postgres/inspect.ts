@@ -12,6 +12,7 @@ import { rotateLogIfLarge } from "../../host/files/log-rotation.ts";
 import type { ClockReadings } from "../../ports/clock.ts";
 import { stagedRestoreOf } from "./archive/restored.ts";
 import { RetainedData } from "./changes/retained-data.ts";
+import { BacklogWatch } from "./replication/backlog.ts";
 import { LocalTimeline } from "./replication/local-timeline.ts";
 import { ReplayWatch, settingsToRaise } from "./replication/replay.ts";
 import { onePerMember } from "./replication/replicas.ts";
@@ -27,6 +28,7 @@ import { UnfencedRoles } from "./server/checks/unfenced-roles.ts";
 import { UnloggedTables, unloggedDiagnostic } from "./server/checks/unlogged-tables.ts";
 import { readControlFile } from "./server/hot-standby-limits.ts";
 import { havePasswordsChanged, isRefusedLogin } from "./server/passwords.ts";
+import { statusOf } from "./server/process/activity.ts";
 import {
   exitsSoon,
   isConnectionLost,
@@ -38,7 +40,6 @@ import {
 } from "./server/process/connection-errors.ts";
 import { PostmasterWatch } from "./server/process/postmaster.ts";
 import { isStopped } from "./server/process/process-tree.ts";
-import { statusOf } from "./server/process/starting.ts";
 import type { Server } from "./server/server.ts";
 import type { PreparedQuery } from "./server/session.ts";
 import { blockAllCommitsNames, bridgeSyncNames, standbyName } from "./server/settings/settings.ts";
@@ -62,6 +63,7 @@ interface Row {
   is_heard: boolean | null;
   replayed: string | null;
   paused: boolean | null;
+  has_requested_wal: boolean;
   replayed_ms_ago: number | null;
   replicas: readonly { name: string; state: string; flushed: string | null }[] | null;
 }
@@ -90,6 +92,7 @@ const inspectQuery: PreparedQuery = {
     (select sum(checksum_failures) from pg_stat_database)::text as checksum_failures,
     (select status from pg_stat_wal_receiver) as receiver_status, ${hasReceivedSql} as is_heard,
     case when r.standby then coalesce(pg_last_wal_replay_lsn(), '0/0')::text end as replayed,
+    pg_last_wal_receive_lsn() is not null as has_requested_wal,
     case when r.standby then pg_get_wal_replay_pause_state() <> 'not paused' end as paused,
     case when r.standby
       then greatest(0, round(extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000))::float8
@@ -128,6 +131,7 @@ export class Inspector {
   readonly #unfenced: UnfencedRoles;
   readonly #unlogged: UnloggedTables;
   readonly #replay: ReplayWatch;
+  readonly #backlog: BacklogWatch;
   readonly #postmaster: PostmasterWatch;
   readonly #space: DiskSpace;
   readonly #storage: StorageProbe;
@@ -162,6 +166,7 @@ export class Inspector {
     this.#unfenced = new UnfencedRoles(server);
     this.#unlogged = new UnloggedTables(server);
     this.#replay = new ReplayWatch(server);
+    this.#backlog = new BacklogWatch(server);
     this.#postmaster = new PostmasterWatch(server.dataDir);
     this.#space = new DiskSpace(server.dataDir);
     this.#storage = new StorageProbe(server.dataDir);
@@ -238,6 +243,7 @@ export class Inspector {
         problem: isPending(adoption) ? adoption.problem : "its cluster was returned to its former service",
       };
     if (!this.#server.hasData() || state.unfinished !== "") {
+      this.#backlog.reset();
       const problem =
         state.unfinished === ""
           ? activity
@@ -316,6 +322,7 @@ export class Inspector {
       epoch: state.role === (row.standby ? "standby" : "primary") ? state.epoch : 0,
       streaming,
       frozen: isFrozen,
+      ...this.#backlogOf(row, activity),
       sealedBasis: row.standby ? state.sealedBasis : 0,
       sealedPosition: row.standby ? state.sealedPosition : 0,
       replicas,
@@ -334,6 +341,17 @@ export class Inspector {
       problem: activity,
       inserted,
     };
+  }
+
+  #backlogOf(row: Row, activity: string): Pick<MemberInspection, "backlog"> {
+    if (row.replayed === null) {
+      this.#backlog.reset();
+      return {};
+    }
+    const knowsEnd = row.has_requested_wal || this.#file.state.sealedPosition !== 0;
+    const backlog = this.#backlog.ofStandby(parseLsn(row.replayed), knowsEnd ? parseLsn(row.position) : null);
+    if (backlog) return { backlog };
+    return activity === "" ? {} : { backlog: { replayed: this.#lastPosition, end: this.#lastPosition } };
   }
 
   /** Uses PostgreSQL's own positions, because those of an inspection advance in steps and so show no rate. */
@@ -427,7 +445,7 @@ export class Inspector {
     };
   }
 
-  #stopped(activity: string): MemberInspection {
+  #stopped(activity: string, isStarting = false): MemberInspection {
     const { state } = this.#file;
     const control = readControlFile(this.#server.dataDir);
     return {
@@ -436,6 +454,7 @@ export class Inspector {
       epoch: state.epoch,
       timeline: this.#lastTimeline || (control?.timeline ?? 0),
       position: Math.max(this.#lastPosition, state.sealedPosition, control?.position ?? 0),
+      ...(control && { backlog: this.#backlog.ofStopped(control.redo, this.#lastPosition, isStarting) }),
       sealedBasis: state.sealedBasis,
       sealedPosition: state.sealedPosition,
       problem: activity,
@@ -444,7 +463,8 @@ export class Inspector {
 
   #unresponsive(error: unknown, timeoutMs: number, activity: string): MemberInspection {
     const status = statusOf(this.#server.dataDir);
-    if (isStarting(error, status)) return { ...this.#stopped(activity), problem: activity || "starting up" };
+    if (isStarting(error, status))
+      return { ...this.#stopped(activity, true), problem: activity || "starting up" };
     if (status === "stopping" || this.#server.isStopping)
       return { ...this.#stopped(activity), problem: activity || "shutting down" };
     return {

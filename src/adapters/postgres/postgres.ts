@@ -296,6 +296,7 @@ export class PostgresMember implements Database {
       this.#requireData("start it");
       this.#commits.reset();
       if (this.#server.hasOrphans()) await this.#server.kill(operationSignal);
+      await this.#server.finishStart(operationSignal);
       const start = () => startSealedMember(this.#server, this.#file, request.basis, operationSignal);
       if (this.#server.hasProcesses())
         await sealStandby(this.#server, this.#file, request.basis, operationSignal);
@@ -313,13 +314,15 @@ export class PostgresMember implements Database {
     });
   }
 
+  readonly progress = () => this.#server.progress.read();
+
   readonly readSealed = (from: number, length: number) =>
     readSealedWal(this.#server, this.#file, from, length);
 
   takeWal(request: Parameters<Database["takeWal"]>[0], signal: AbortSignal) {
     return this.#operations.run("takeWal", signal, async (operationSignal) => {
       this.#requireRunning("complete its WAL");
-      return { position: await fetchMissingWal(this.#server, this.#file, request, operationSignal) };
+      return await fetchMissingWal(this.#server, this.#file, request, operationSignal);
     });
   }
 

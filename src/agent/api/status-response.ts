@@ -20,6 +20,8 @@ const takeover = z.looseObject({
     .optional()
     .describe("regions that take over instead if their standby has more WAL"),
   member: text.optional(),
+  replayMs: millis.optional().describe("how long the successor must replay WAL first"),
+  missedRtoMs: millis.optional().describe("the RTO that the takeover would miss because of that replay"),
   lossMaxMs: millis.optional().describe("how much of the latest writes that member may lack"),
   needs: openEnum("nothing", "approval", "recovery", "repair"),
   text,
@@ -71,6 +73,9 @@ const member = z.looseObject({
   slots: text.optional().describe("logical replication slots that no other member has, and what that means"),
   replayLagBytes: wholeNumber.optional().describe("WAL that was received but not yet replayed; absent: none"),
   replayLagMs: millis.optional().describe("how long its replay has been behind what it received"),
+  timeToServeMs: millis
+    .optional()
+    .describe("how long it must replay before it can be promoted, if over a second"),
   replayHeldBy: text.optional().describe("the session or setting that blocks WAL replay"),
   adoption: text
     .optional()

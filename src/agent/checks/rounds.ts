@@ -74,6 +74,7 @@ function shapeOf(seen: MemberInspection): string {
     ...seen,
     position: 0,
     inserted: 0,
+    backlog: seen.streaming ? undefined : seen.backlog,
     replicas,
     replay,
     storage,

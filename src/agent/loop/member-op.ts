@@ -2,26 +2,23 @@
 
 import type { MemberOp } from "../../core/machine/command.ts";
 import type { MemberOutcome } from "../../core/machine/event.ts";
+import { isLimitedByProgress } from "../../core/machine/progress/progress.ts";
 import { messageOf } from "../../core/model/error-code.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import { describeRisks, hasWork } from "../../core/model/session.ts";
 import { anySignal } from "../../host/any-signal.ts";
+import { watchProgress, workMaxMs } from "../../host/stall.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { Checkpoints, Outcome } from "../../ports/database.ts";
+import type { Outcome } from "../../ports/database.ts";
 import type { ReadWalTail } from "../../ports/wal-tail.ts";
 import type { AgentParts, MemberParts } from "../parts.ts";
 
 /** Time that an operation has after its deadline to report how it ended. */
 const graceMs = 1000;
-const progressEveryMs = 1000;
-/** Progress extends an operation by at most this. */
-const extensionMaxMs = 3_600_000;
-/** These operations write all dirty buffers, so their time limit counts from the last progress. */
 /** A shutdown waits no longer for a standby. */
 const flushStallMs = 3000;
 /** The same while writes are held. It allows for one retransmission between distant regions. */
 const flushInPauseMs = 600;
-const checkpointing: readonly MemberOp["kind"][] = ["prepare-stop", "stop-in-order", "restart"];
 /** Clients wait while the gate lists the sessions that a drain has left. */
 const listInPauseWithinMs = 250;
 
@@ -29,33 +26,31 @@ interface Limits {
   readonly timeoutMs: number;
   readonly superseded: AbortSignal;
   readonly stopping: AbortSignal;
-  readonly checkpoints: Pick<Checkpoints, "progress"> | undefined;
+  /** See `Database.progress`. */
+  readonly progress: (() => string) | undefined;
 }
 
 /**
- * Runs an operation within its time limit. Later the outcome is `unknown`, and the next inspection shows it: an
+ * Runs an operation within its time limit (TIMELIMIT-1). Later the outcome is `unknown`, and the next inspection shows it: an
  * operation without an end would block all further ones on the member for ever.
  */
 export function withDeadline(
   clock: Clock,
   op: MemberOp,
-  { timeoutMs, superseded, stopping, checkpoints }: Limits,
+  { timeoutMs, superseded, stopping, progress }: Limits,
   work: (signal: AbortSignal) => Promise<MemberOutcome>,
 ): Promise<MemberOutcome> {
-  const expired = new AbortController();
-  const expire = () => expired.abort(new Error(`no progress for ${Math.round(timeoutMs)} ms`));
-  const stopWatching =
-    checkpoints && checkpointing.includes(op.kind)
-      ? onStall(clock, timeoutMs, checkpoints, expire)
-      : undefined;
-  const limitMs = stopWatching ? timeoutMs + extensionMaxMs : timeoutMs;
-  const interrupted = anySignal([superseded, expired.signal]);
-  const running = work(clock.timeout(limitMs, stopping, interrupted));
+  const stall = progress && isLimitedByProgress(op) ? watchProgress(timeoutMs, progress, clock) : undefined;
+  const limitMs = stall ? timeoutMs + workMaxMs : timeoutMs;
+  const interrupted = stall ? anySignal([superseded, stall.signal]) : superseded;
+  const running = work(
+    stall ? anySignal([stopping, interrupted]) : clock.timeout(limitMs, stopping, interrupted),
+  );
   return new Promise<MemberOutcome>((resolve) => {
     const settle = (outcome: MemberOutcome) => {
       interrupted.removeEventListener("abort", hurry);
       cancel();
-      stopWatching?.();
+      stall?.[Symbol.dispose]();
       resolve(outcome);
     };
     const giveUp = (because: string) => settle({ kind: "unknown", op: op.kind, because });
@@ -71,26 +66,6 @@ export function withDeadline(
     interrupted.addEventListener("abort", hurry, { once: true });
     running.then(settle, (error: unknown) => giveUp(String(error)));
   });
-}
-
-/** Calls `expire` when `progress` has not changed for `stallMs`. Returns the function that cancels this. */
-function onStall(
-  clock: Clock,
-  stallMs: number,
-  source: Pick<Checkpoints, "progress">,
-  expire: () => void,
-): () => void {
-  let last: string | undefined;
-  let changedAt = clock.now();
-  const check = () => {
-    const progress = source.progress();
-    if (progress !== (last ?? progress)) changedAt = clock.now();
-    last = progress;
-    if (changedAt + stallMs <= clock.now()) expire();
-    else cancel = clock.after(progressEveryMs, check);
-  };
-  let cancel = clock.after(progressEveryMs, check);
-  return () => cancel();
 }
 
 /** Runs one operation on the member, and translates the outcome for the machine. */

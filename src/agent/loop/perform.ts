@@ -140,7 +140,7 @@ export function createPerformer(options: PerformerOptions): Performer {
               timeoutMs,
               superseded: lane.signal,
               stopping: stopping.signal,
-              checkpoints: unit.database.checkpoints,
+              progress: unit.database.progress,
             },
             (signal) => runWithSingletons(unit, name, op, signal),
           );

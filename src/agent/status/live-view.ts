@@ -17,6 +17,7 @@ const ages = new Set([
   "position",
   "replayLagBytes",
   "replayLagMs",
+  "timeToServeMs",
   "roundTripMs",
   "servedBy",
   "saidAt",

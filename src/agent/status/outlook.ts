@@ -144,7 +144,7 @@ function ofStore(
       {
         severity: "pause",
         text: `writes to ${name} pause: ${takeover.text}`,
-        withinMs: store.survival?.at(-1)?.downtimeMs ?? recoverMs,
+        withinMs: store.survival?.at(-1)?.downtimeMs ?? Math.max(recoverMs, takeover.replayMs ?? 0),
       },
     ];
   }

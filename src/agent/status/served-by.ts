@@ -7,6 +7,7 @@ import type { AgentState, DataStoreState, ObservedAgent } from "../../core/machi
 import { isKnownAlive } from "../../core/machine/state.ts";
 import type { Timing } from "../../core/machine/timing.ts";
 import { writersOf } from "../../core/model/database/active-active.ts";
+import { describeBacklog, isDelayed, timeToServeOf } from "../../core/model/database/time-to-serve.ts";
 import { hostOf, hostOfMember } from "../../core/model/hosts.ts";
 import type { HostName, MemberName } from "../../core/model/id.ts";
 import {
@@ -14,8 +15,9 @@ import {
   unloggedKey,
   unresponsiveGateText,
 } from "../../core/model/member-diagnostic.ts";
-import { describeNames, describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
-import { hasLargeReplayBacklog, rankSuccessors, sealsNeeded } from "../../core/model/promotion.ts";
+import { describeNames, describeSpan } from "../../core/model/primitives/describe.ts";
+import { rankSuccessors, sealsNeeded } from "../../core/model/promotion.ts";
+import type { MemberReport } from "../../core/model/record.ts";
 import {
   type DataStoreView,
   isBlocked,
@@ -248,14 +250,19 @@ function standbyTakeoverOf(
     return none(`no member can take over: only ${votes} of the other regions can vote, ${quorum} are needed`);
   // The decision compares positions, so a published standby competes whether or not it was last reported as streaming.
   const rivals = store.members
-    .filter(({ name, damaged }) => standbys.includes(name) && !damaged)
+    .filter(
+      ({ name, damaged }) =>
+        standbys.includes(name) && !damaged && !isDelayed(reportOf(state, dataStore, name)),
+    )
     .filter(({ name }) => whyNotPermitted(dataStore, regions, name) === "")
     .filter((one) => one.region !== region && isLeft(one.name) && isReporting(hostOf(one)));
   const alternatives = [...new Set(rivals.map((one) => one.region))];
   const who = region === store.primary?.region ? successor.name : region;
+  const report = reportOf(state, dataStore, successor.name);
   const outcome = {
     region,
     alternatives,
+    ...(isDelayed(report) && { replayMs: Math.round(timeToServeOf(report).ms) }),
     ...(hasMultiHostRegion(dataStore) && { member: successor.name }),
   };
   const rival = alternatives.length === 1 ? alternatives[0] : "another region";
@@ -271,7 +278,7 @@ function standbyTakeoverOf(
     : early.length > 0
       ? `, and loses the latest commits of ${describeNames(early.map(({ who }) => who))}, which wait for no standby`
       : ` (${streaming.map(({ name }) => name).join(" and ")} ${streaming.length === 1 ? "holds" : "together hold"} every acknowledged write${since}${remarks.some(({ key }) => key === unloggedKey) ? " except those to unlogged tables" : ""})`;
-  const text = `${who} takes over${loss}${replayText(successor)}${other}`;
+  const text = `${who} takes over${loss}${replayText(successor, report)}${other}`;
   const isKnown = outcome.member && early.length === 0 && !remarks.some(({ key }) => key === unloggedKey);
   return {
     ...outcome,
@@ -282,10 +289,8 @@ function standbyTakeoverOf(
 }
 
 /** What delays the promotion; empty if that takes only milliseconds. */
-function replayText(successor: MemberView): string {
-  const left = hasLargeReplayBacklog(successor.replayLagBytes)
-    ? ` after it has replayed ${describeSize(successor.replayLagBytes ?? 0)} of WAL`
-    : "";
+function replayText(successor: MemberView, report: MemberReport | undefined): string {
+  const left = isDelayed(report) ? ` after it has replayed ${describeBacklog(report)}` : "";
   return successor.replayHeldBy === undefined
     ? left
     : `${left}; only then does Holdfast terminate what blocks its replay`;

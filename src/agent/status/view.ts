@@ -6,6 +6,7 @@ import { localReport } from "../../core/machine/reports.ts";
 import type { AgentState, DataStoreState } from "../../core/machine/state.ts";
 import { isKnownAlive } from "../../core/machine/state.ts";
 import type { Lsn } from "../../core/model/database/lsn.ts";
+import { describeBacklog, isReadyToServe, timeToServeOf } from "../../core/model/database/time-to-serve.ts";
 import { hostLocationOf, hostOf, hostOfMember, regionOfHost } from "../../core/model/hosts.ts";
 import type { HostName, MemberName } from "../../core/model/id.ts";
 import {
@@ -283,6 +284,7 @@ function viewStore(state: AgentState, known: DataStoreState, now: InstantMs): Da
           replayLagBytes: report.replay.behindBytes,
           ...(report.replay.behindMs !== null && { replayLagMs: report.replay.behindMs }),
         }),
+        ...(!isReadyToServe(report) && { timeToServeMs: Math.round(timeToServeOf(report).ms) }),
         ...(report?.shared && { shared: report.shared }),
         ...fieldsOf(remarks),
         remarks,
@@ -395,8 +397,10 @@ function heldBy(
   now: InstantMs,
 ): Pick<DataStoreView, "holding" | "asks"> {
   const { record } = lease ?? {};
+  const claimant = reportOf(state, dataStore, record?.holder ?? "");
+  const replay = isReadyToServe(claimant) ? "" : `, and has ${describeBacklog(claimant)} left to replay`;
   const claim =
-    record?.phase === "claimed" ? `${record.holder} is taking over with epoch ${record.epoch}` : "";
+    record?.phase === "claimed" ? `${record.holder} is taking over with epoch ${record.epoch}${replay}` : "";
   // A failed operation is remembered until the next one runs, but a member that recovered without it needs none.
   const isHealthy = local.inspection?.state === "primary" || local.inspection?.streaming === true;
   const problem = isHealthy && local.retryAt + state.timing.retryMaxMs < now ? "" : local.problem;

@@ -141,6 +141,7 @@ export const memberReport = z.object({
       isPausedByUser: z.literal(true).optional(),
     })
     .optional(),
+  timeToServe: z.object({ ms: whole, walBytes: whole, isAdvancing: z.literal(true).optional() }).optional(),
   refused: z.string().optional(),
   because: z.string().optional(),
   isFailing: z.literal(true).optional(),

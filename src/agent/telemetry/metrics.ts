@@ -199,6 +199,12 @@ export function agentMetrics(
       rows: memberRows((member) => (member.role === "standby" ? (member.replayLagMs ?? 0) / 1000 : null)),
     },
     {
+      name: "holdfast_member_time_to_serve_seconds",
+      help: "How long a member must replay before it can be promoted, or 0 if under a second.",
+      type: "gauge",
+      rows: memberRows((member) => (member.role === "primary" ? null : (member.timeToServeMs ?? 0) / 1000)),
+    },
+    {
       name: "holdfast_shared_behind_seconds",
       help: "Active-active replication: age of the newest write of another region (from) that has not arrived here yet.",
       type: "gauge",

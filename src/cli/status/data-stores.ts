@@ -109,13 +109,22 @@ const formatBytes = (bytes: number) => (bytes < 2 ** 20 ? `${bytes} bytes` : des
 /** Shorter replay lags are normal and not shown. */
 const replayLagMinMs = 1000;
 
-function replayLag({ replayLagBytes, replayLagMs, replayHeldBy }: MemberView): readonly string[] {
-  if (!replayLagBytes || (replayHeldBy === undefined && (replayLagMs ?? 0) < replayLagMinMs)) return [];
+function replayLag({
+  replayLagBytes,
+  replayLagMs,
+  replayHeldBy,
+  timeToServeMs,
+}: MemberView): readonly string[] {
+  const left =
+    timeToServeMs === undefined
+      ? []
+      : [`can serve in about ${formatDuration(Math.ceil(timeToServeMs / 1000) * 1000)}`];
+  if (!replayLagBytes || (replayHeldBy === undefined && (replayLagMs ?? 0) < replayLagMinMs)) return left;
   const age =
     replayLagMs === undefined
       ? ""
       : `; replay is ${formatDuration(Math.ceil(replayLagMs / 1000) * 1000)} behind`;
-  return [`${formatBytes(replayLagBytes)} of WAL received but not replayed${age}`];
+  return [`${formatBytes(replayLagBytes)} of WAL received but not replayed${age}`, ...left];
 }
 
 export function dataStoreLines(view: StatusView, paint: Paint): readonly string[] {

@@ -8,8 +8,8 @@
  * CLAIM-1. A member with corrupt pages counts in the proofs of others. It takes over itself only if an operator accepts data
  *   loss and no intact member is sealed. The last primary is an exception, because it already served with that corruption: it
  *   ranks last, and takes over if no other member has a proof.
- * CLAIM-2. A standby with a large replay backlog does not take over, because its promotion would take too long. Of two
- *   standbys with the same proof, the one with less to replay goes first.
+ * CLAIM-2. A member claims only when its replay is about to end, so the first one that can serve takes over, even the last
+ *   primary. No candidate waits for a delayed member, except for writes that only that member has (SERVE-1).
  * CLAIM-3. Of the standbys with every write, those on a better host go first (`hostRank`), such as one in the last primary's
  *   region. The others wait briefly, so that it can be sealed and fetch the last commits that it missed (PROOF-8).
  * CLAIM-5. The rank decides, not the speed of an agent. A candidate's wait for better ones starts when they have everything
@@ -17,12 +17,12 @@
  *   them. Every wait is bounded, because a responding agent may be unable to claim.
  */
 
+import { describeBacklog, isDelayed, isReadyToServe } from "../model/database/time-to-serve.ts";
 import { hostOfMember } from "../model/hosts.ts";
 import type { Epoch, HostName, MemberName, Revision } from "../model/id.ts";
 import type { PendingDecision } from "../model/pending-decision.ts";
 import { forcedFailoverCommand } from "../model/pending-decision.ts";
-import { describeSize } from "../model/primitives/describe.ts";
-import { compareCandidates, hasLargeReplayBacklog, hostRank, type RankingFacts } from "../model/promotion.ts";
+import { compareCandidates, hostRank, type RankingFacts } from "../model/promotion.ts";
 import { diskEpochOf, isSealedAt, type MemberReport } from "../model/record.ts";
 import { standbysAndFollowers } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
@@ -49,6 +49,8 @@ export interface ClaimFacts extends RpoFacts, Omit<RankingFacts, "lease"> {
   readonly member: MemberName;
   /** WAL that the local member fetched after its seal (PROOF-8), or null. */
   readonly fetchedWal: FetchedWal | null;
+  /** Whether the local member's replay has stopped advancing. A promotion then either completes it, or ends in a restart. */
+  readonly isReplayStalled?: boolean;
   /** Hosts that vote on this lease (VOTER-2). */
   readonly voters: VotersByRegion;
   /** Voters that saw the lease expire at `revision`. */
@@ -133,7 +135,12 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
   // back.
   const proof = proofFor(facts, trusted, member);
   const forced = acceptsLoss && sealedList.some((sealed) => sealed.member === member);
+  const replayReason = facts.isReplayStalled ? "" : whyNotReplayed(facts, member);
   if (proof.kind === "unproven" && !forced) {
+    if (replayReason && isProvableByFetch(facts, trusted)) {
+      const reason = whyApprovalNeeded(facts, member, replayReason);
+      return reason ? awaitOperator(reason, { kind: "approval", awaits: [] }) : hold(replayReason);
+    }
     const { text, suggestsDataLoss } = adviceWithoutProof(facts, trusted);
     const because = `${proof.because}; ${text}`;
     return suggestsDataLoss
@@ -157,6 +164,7 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
     handoverTarget !== undefined &&
     handoverTarget !== member &&
     now < handoverUntil &&
+    !isDelayed(facts.reports.get(handoverTarget)) &&
     whyNotEligible(facts, handoverTarget) === ""
   )
     return hold(
@@ -164,7 +172,6 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
       handoverUntil,
     );
 
-  const replayReason = whyNotReplayed(facts, member);
   if (replayReason) return hold(replayReason);
 
   const isAcceptedLoss = proof.kind === "unproven" || outdatedReason !== "";
@@ -190,6 +197,9 @@ export function decideClaim(facts: ClaimFacts): ClaimDecision {
     return hold(`waiting for ${unsealed} to report which writes it has`, unsealedUntil);
 
   const ranked = rank(facts, sealedList, trusted);
+  const replaying = dataLoss && replayingWithMoreWrites(facts, ranked);
+  if (replaying)
+    return hold(`waiting for the member with the most writes: ${whyNotReplayed(facts, replaying)}`);
   const claimAt = waitsFrom + delayForBetterCandidates(facts, ranked, dataLoss !== null);
   if (now < claimAt) return hold(`${ranked[0]?.member} is a better candidate`, claimAt);
 
@@ -215,8 +225,23 @@ function delayForBetterCandidates(
     mayLoseWrites && position !== ranked[index]?.position && isRespondingStandby(facts, member);
   const delays = ranked
     .slice(0, index)
+    .filter(({ member }) => !isDelayed(facts.reports.get(member)))
     .reduce((sum, better) => sum + (savesWrites(better) ? delaysForNewerWrites : 1), 0);
   return delays * facts.candidateDelayMs;
+}
+
+/** Finds a better candidate that still replays, and whose newer writes the local member has not fetched (SERVE-1). */
+function replayingWithMoreWrites(facts: ClaimFacts, ranked: readonly SealedMember[]): MemberName | undefined {
+  const index = ranked.findIndex(({ member }) => member === facts.member);
+  const ownPosition = Math.max(ranked[index]?.position ?? 0, facts.fetchedWal?.position ?? 0);
+  return ranked
+    .slice(0, index)
+    .find(
+      ({ member, position }) =>
+        ownPosition < position &&
+        isRespondingStandby(facts, member) &&
+        !isReadyToServe(facts.reports.get(member)),
+    )?.member;
 }
 
 /** Finds a responding standby that may turn out to be the better candidate once its seal arrives (CLAIM-5). */
@@ -247,6 +272,7 @@ function preferredCandidate(facts: ClaimFacts, trusted: readonly SealedMember[])
   return standbysAndFollowers(lease.durable).find(({ member }) => {
     if (hostRank(facts, facts.member) <= hostRank(facts, member)) return false;
     if (whyNotEligible(facts, member) || whyApprovalNeeded(facts, member, "")) return false;
+    if (isDelayed(facts.reports.get(member))) return false;
     // A late agent's seal can arrive before its heartbeat. Sealed asynchronous standbys are ranked by position instead.
     if (trusted.some((sealed) => sealed.member === member)) return lease.durable.acknowledgements > 0;
     return isRespondingStandby(facts, member);
@@ -284,7 +310,7 @@ function whyApprovalNeeded(facts: ClaimFacts, member: MemberName, proof: string)
 }
 
 /**
- * Advises the operator when the local member has no proof. Data loss is not suggested while running standbys may still prove
+ * Advises the operator when the local member has no proof. Data loss is not suggested while running or starting members may still prove
  * that nothing is lost.
  */
 function adviceWithoutProof(
@@ -308,14 +334,32 @@ function adviceWithoutProof(
   const names = (sealedList: typeof awaited) => sealedList.map(({ member }) => member).join(" and ");
   const wait = (text: string) => ({ text, suggestsDataLoss: false });
   if (isProvable(facts, trusted)) return wait("another member has more WAL, and may take over");
+  // The last report of a primary that has crashed precedes its restart.
+  const starting = awaited.filter(({ member, state }) =>
+    state === "primary" ? lease.phase === "vacant" : reports.get(member)?.timeToServe?.isAdvancing,
+  );
+  // Until a member is sealed, its WAL may end anywhere up to the newest write.
+  const mayBeProvableWith = (members: typeof awaited) => {
+    const atBest = [...new Set(members)].map(({ member }) => ({ member, position: Number.MAX_SAFE_INTEGER }));
+    const all = [...atBest, ...trusted];
+    return members.length > 0 && (isProvable(facts, all) || isProvableByFetch(facts, all));
+  };
+  const sealing = running.filter((one) => !starting.includes(one) || isReadyToServe(reports.get(one.member)));
+  if (mayBeProvableWith(sealing)) return wait(`waiting for ${names(sealing)} to report which writes it has`);
+  if (mayBeProvableWith([...running, ...starting])) {
+    const each = starting.map(({ member }) =>
+      isReadyToServe(reports.get(member))
+        ? `${member} to start`
+        : `${member} to replay ${describeBacklog(reports.get(member))}`,
+    );
+    return wait(`waiting for ${each.join(", and for ")}`);
+  }
   const walCopy = trusted.find((sealed) => sealed.member === dataStore.walCopy?.name);
   if (walCopy && facts.fetchedWal === null)
     return {
       text: `${walCopy.member} has newer WAL, which ${facts.member} could not fetch; if that remains impossible, ${command}`,
       suggestsDataLoss: true,
     };
-  if (isProvable(facts, [...trusted, ...running]))
-    return wait(`waiting for ${names(running)} to report which writes it has`);
   if (isProvable(facts, [...trusted, ...awaited]))
     return {
       text: `waiting for ${names(awaited)} to come back; if that is impossible, ${command}`,
@@ -351,11 +395,20 @@ function isProvable(facts: ClaimFacts, sealedList: readonly SealedMember[]): boo
   );
 }
 
-/** CLAIM-2. Returns an empty string if the replay backlog is small. */
+/** Whether the local member would have a proof with the WAL of the member or WAL copy that has the most (PROOF-8). */
+function isProvableByFetch({ lease, member }: ClaimFacts, trusted: readonly SealedMember[]): boolean {
+  const [source] = trusted;
+  if (!source) return false;
+  const fetched = withFetchedWal(trusted, member, { from: source.member, position: source.position });
+  return prove(lease, fetched, member).kind === "proven";
+}
+
+/** CLAIM-2. Returns an empty string if the member's replay is about to end. */
 function whyNotReplayed({ reports }: ClaimFacts, name: MemberName): string {
-  const { behindBytes = 0, heldBy: blockedBy = "" } = reports.get(name)?.replay ?? {};
-  if (!hasLargeReplayBacklog(behindBytes)) return "";
-  const backlogText = `${name} has every write, but must replay ${describeSize(behindBytes)} of WAL before it can take over`;
+  const report = reports.get(name);
+  if (isReadyToServe(report)) return "";
+  const blockedBy = report?.replay?.heldBy ?? "";
+  const backlogText = `${name} must replay ${describeBacklog(report)} before it can take over`;
   return blockedBy === "" ? backlogText : `${backlogText}; the replay is blocked by ${blockedBy}`;
 }
 

@@ -13,6 +13,7 @@
  */
 
 import { hotStandbySettingNames, type PendingSetting } from "../model/database/postgres.ts";
+import { describeBacklog, isReadyToServe } from "../model/database/time-to-serve.ts";
 import type { MemberName } from "../model/id.ts";
 import { updateStateOf } from "../model/package-update.ts";
 import type { LeaseRecord, MemberReport, MemberRestart, RestartProgress } from "../model/record.ts";
@@ -88,6 +89,12 @@ export function decideRestart(facts: RestartFacts): RestartDecision {
   if (because !== "") return { kind: "wait", because };
   if (next !== holder) return { kind: "restart", next: { member: next, how: "start" } };
   if (shortfall !== null) return { kind: "wait", because: shortfall.because };
+  const replaying = [...facts.reports].find(
+    ([, one]) => one.timeToServe?.isAdvancing && !isReadyToServe(one),
+  );
+  // A standby reconnects to a restarted primary only after its replay, so commits would wait in either case.
+  if (replaying && !facts.canHandOver)
+    return { kind: "wait", because: `${replaying[0]} has ${describeBacklog(replaying[1])} to replay` };
   const how = isLowered || facts.isAfterUpdate || !facts.canHandOver ? "in-place" : "hand-over";
   return { kind: "restart", next: { member: next, how } };
 }

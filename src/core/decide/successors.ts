@@ -1,8 +1,9 @@
 /** Which standbys could take over from a running primary, as far as its own agent can tell (MOVE-1, MOVE-2). */
 
+import { isDelayed } from "../model/database/time-to-serve.ts";
 import type { MemberName } from "../model/id.ts";
 import { hasUnresponsiveGate } from "../model/member-diagnostic.ts";
-import { hasLargeReplayBacklog, type RankingFacts, rankSuccessors } from "../model/promotion.ts";
+import { type RankingFacts, rankSuccessors } from "../model/promotion.ts";
 import type { LeaseRecord, MemberReport } from "../model/record.ts";
 import { standbysAndFollowers } from "../model/survival.ts";
 import { type Member, type Region, whyNotPermitted } from "../model/topology.ts";
@@ -29,8 +30,7 @@ export function successorsOf(facts: SuccessorFacts): readonly Successor[] {
     if (!report || !canHaveAllWrites(facts, member.name, report)) return [];
     // A stall that all regions share does not end everywhere at the same moment.
     if (report.storage?.isRecovering) return [];
-    const canServe =
-      !report.damaged && !hasUnresponsiveGate(report) && !hasLargeReplayBacklog(report.replay?.behindBytes);
+    const canServe = !report.damaged && !hasUnresponsiveGate(report) && !isDelayed(report);
     const isPermitted = whyNotPermitted(dataStore, regions, member.name) === "";
     return canServe && isPermitted ? [{ member, report }] : [];
   });

@@ -1,16 +1,11 @@
 /** Decides whether a requested switchover or failback may start now, and chooses its target. */
 
+import { describeBacklog, isReadyToServe } from "../model/database/time-to-serve.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { HostName, MemberName, RegionName } from "../model/id.ts";
 import { hasUnresponsiveGate, unresponsiveGateText } from "../model/member-diagnostic.ts";
-import { describeSize } from "../model/primitives/describe.ts";
 import { type RankingFacts, rankSuccessors } from "../model/promotion.ts";
-import {
-  type LeaseRecord,
-  type MemberReport,
-  type RequestRecord,
-  replayLeftMaxBytes,
-} from "../model/record.ts";
+import type { LeaseRecord, MemberReport, RequestRecord } from "../model/record.ts";
 import { isInScope } from "../model/scope.ts";
 import { isTargetOf, standbysAndFollowers, targetName } from "../model/survival.ts";
 import type { Member, Region } from "../model/topology.ts";
@@ -104,9 +99,9 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
       waitReasons.push(
         `${member.name} is ${facts.position - report.position} bytes behind, but can catch up only ${facts.lagMaxBytes} during the pause`,
       );
-    else if ((report.replay?.behindBytes ?? 0) > replayLeftMaxBytes)
+    else if (!isReadyToServe(report))
       waitReasons.push(
-        `${member.name} has ${describeSize(report.replay?.behindBytes ?? 0)} of WAL to replay, and writes would wait for that${report.replay?.heldBy ? `; the replay is blocked by ${report.replay.heldBy}` : ""}`,
+        `${member.name} has ${describeBacklog(report)} to replay, and writes would wait for that${report.replay?.heldBy ? `; the replay is blocked by ${report.replay.heldBy}` : ""}`,
       );
     else if (
       !standbysAndFollowers(lease.durable).some(

@@ -12,6 +12,12 @@ import {
 import { effectiveProfile, type ObservedLease, sealRevisionOfLease } from "../lease/lease.ts";
 import { withoutPromotion } from "../lease/promotion-wal.ts";
 import { unusableAfterMs } from "../model/database/reachability.ts";
+import {
+  describeBacklog,
+  isDelayed,
+  isReadyToServe,
+  withoutBacklog,
+} from "../model/database/time-to-serve.ts";
 import { hostOf, hostOfMember } from "../model/hosts.ts";
 import type { HostName, MemberName, Revision } from "../model/id.ts";
 import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
@@ -34,7 +40,8 @@ import { disarm } from "./fencing.ts";
 import { killIfHung } from "./follow-primary.ts";
 import { caughtUpBytes } from "./followers.ts";
 import { writeLease } from "./lease-write.ts";
-import { rankingFacts, reportsOf } from "./reports.ts";
+import { isReplayStalled, isReplayUnmeasured } from "./progress/progress.ts";
+import { localReport, rankingFacts, reportsOf } from "./reports.ts";
 import { approvalFor } from "./requests.ts";
 import { isRestoring } from "./restore.ts";
 import { awaitsWarmStart } from "./startup/cold-start.ts";
@@ -48,7 +55,13 @@ export function sealLocalMember(
   sealRevision = sealRevisionOfLease(lease.record, lease.revision),
 ): void {
   const { local } = draft;
-  if (context.at < local.retryAt) return scheduleWakeUp(draft, local.retryAt);
+  // The pause after a planned stop or a failed rejoin would add to a long outage.
+  const isUrgent =
+    inspection.state === "stopped" &&
+    !local.hasStartFailed &&
+    [...reportsOf(context, draft).values()].some(isDelayed) &&
+    isNeeded(context, draft, lease.record);
+  if (context.at < local.retryAt && !isUrgent) return scheduleWakeUp(draft, local.retryAt);
   if (local.fencingOp || inspection.adoptable) return;
   if (inspection.state === "hung") return killIfHung(context, draft, context.state.timing.hungMs);
   // The timer restarts when there is a primary to stream from.
@@ -57,7 +70,8 @@ export function sealLocalMember(
     if (sealRevisionOf(inspection) === sealRevision) return;
     // A seal preempts a running `follow`, which may be waiting for the dead primary.
     if (local.op && local.op.op.kind !== "follow") return;
-    if (!local.op && hasFinalPosition(lease.record, inspection)) return;
+    // A delayed standby is sealed even then, so that others can fetch its WAL.
+    if (!local.op && hasFinalPosition(lease.record, inspection) && !isDelayed(localReport(draft))) return;
     // After a clean shutdown (`final`), wait briefly for a new inspection: a standby that has all WAL needs no seal.
     const inspectionDeadline = lease.seenAt + context.state.timing.candidateWaitMs;
     if (
@@ -93,7 +107,7 @@ function startDelayMs(context: TransitionContext, draft: DataStoreDraft, record:
   return isNeeded(context, draft, record) ? 0 : timing.startStoppedAfterMs;
 }
 
-/** Whether an automatic failover is impossible without this stopped member. */
+/** Whether an automatic failover is impossible without this stopped member, or would wait for replay (CLAIM-2). */
 function isNeeded(
   context: TransitionContext,
   draft: DataStoreDraft,
@@ -102,6 +116,10 @@ function isNeeded(
   const wasPrimary = primary?.member === draft.member;
   if (durable.acknowledgements === 0 || context.state.topology.mode !== "auto") return wasPrimary;
   const reports = reportsOf(context, draft);
+  const standbys = draft.dataStore.members
+    .map(({ name }) => reports.get(name))
+    .filter((report) => report?.state === "standby");
+  if (wasPrimary && standbys.length > 0 && standbys.every(isDelayed)) return true;
   const others = durable.standbys.filter(({ member }) => member !== draft.member);
   const sealable = others.filter(({ member }) => reports.get(member)?.state === "standby").length;
   const isPublished = others.length < durable.standbys.length;
@@ -111,8 +129,8 @@ function isNeeded(
 }
 
 /**
- * Starts fetching missing WAL if the local member has no proof without it (PROOF-8), and returns whether the claim must wait.
- * The member and the source must both be sealed against this lease.
+ * Starts fetching missing WAL if the local member has no proof without it (PROOF-8), or would lose writes that a delayed
+ * standby has (SERVE-1). Returns whether the claim must wait. The member and the source must both be sealed against this lease.
  */
 function fetchMissingWal(
   context: TransitionContext,
@@ -123,20 +141,20 @@ function fetchMissingWal(
   const { dataStore, member, local } = draft;
   const { inspection } = local;
   const { walCopy } = dataStore;
-  if (
-    !member ||
-    !inspection ||
-    sealRevisionOf(inspection) !== sealRevision ||
-    fetchedWalOf(local, sealRevision)
-  )
-    return false;
+  if (!member || !inspection || sealRevisionOf(inspection) !== sealRevision) return false;
+  // A fetch lasts until its WAL is replayed, and the member could not be sealed again meanwhile.
+  if (!isReadyToServe(localReport(draft)) && !isReplayStalled(local)) return false;
   if (whyNotPermitted(dataStore, context.state.topology.regions, member) !== "") return false;
   const trusted = trustedMembers(record, sealRevision, reportsOf(context, draft));
+  const delayed = delayedWithMissingWal(context, draft, record, sealRevision);
+  if (fetchedWalOf(local, sealRevision) && !delayed) return false;
   const survivor = survivorWithMissingWal(context, draft, record, sealRevision);
-  const source =
+  const usual =
     survivor ??
     standbyWithMissingWal(context, draft, record, trusted) ??
     trusted.find((sealed) => sealed.member === walCopy?.name);
+  // After a failure the sources take turns, because either may be out of reach.
+  const source = local.failures % 2 === 0 ? (delayed ?? usual) : (usual ?? delayed);
   if (!source || prove(record, trusted, member).kind === "proven") return false;
   if (context.at < local.retryAt) {
     scheduleWakeUp(draft, local.retryAt);
@@ -150,10 +168,36 @@ function fetchMissingWal(
     region,
     position: source.position,
   } as const;
-  if (local.failures === 0)
-    note(context, "info", dataStore.name, `${member} is fetching the newest WAL from ${source.member}`);
+  if (local.failures === 0) {
+    draft.waitReason = `${member} is fetching the newest WAL from ${source.member}`;
+    note(context, "info", dataStore.name, draft.waitReason);
+  }
   runOp(context, draft, op, context.state.timing.takeWalWithinMs);
   return true;
+}
+
+/** Finds the standby with the most WAL, if the local member lacks some of it and could serve much sooner (CLAIM-2). */
+function delayedWithMissingWal(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  record: LeaseRecord,
+  sealRevision: Revision,
+): SealedMember | undefined {
+  const { dataStore, local } = draft;
+  const reports = reportsOf(context, draft);
+  const ownPosition = fetchedWalOf(local, sealRevision)?.position ?? local.inspection?.sealedPosition ?? 0;
+  const sources =
+    approvalFor(context, draft, record)?.kind === "allow-data-loss"
+      ? sealedMembers(sealRevision, reports)
+      : trustedMembers(record, sealRevision, reports);
+  return sources.find(
+    ({ member, position }) =>
+      ownPosition < position &&
+      member !== draft.member &&
+      isDelayed(reports.get(member)) &&
+      reports.get(member)?.state === "standby" &&
+      isAlive(context, hostOfMember(dataStore, member) ?? ""),
+  );
 }
 
 /** A forced failover must finish even if the survivor's WAL does not continue the member's. */
@@ -207,6 +251,8 @@ export function claimIfEligible(
 ): void {
   const { member, local } = draft;
   const { inspection } = local;
+  if (local.op && !isReadyToServe(localReport(draft)))
+    draft.waitReason = `${member} must replay ${describeBacklog(localReport(draft))} before it can take over`;
   if (!member || draft.write || local.op || local.fencingOp || member === draft.dataStore.walCopy?.name)
     return;
   if (inspection?.state !== "standby") {
@@ -214,6 +260,7 @@ export function claimIfEligible(
     return;
   }
   if (awaitsWarmStart(context, draft)) return;
+  if (isReplayUnmeasured(local)) return;
   const votes = votesFor(context, draft, lease);
   const approval = approvalFor(context, draft, lease.record);
   const reports = reportsOf(context, draft);
@@ -250,6 +297,7 @@ export function claimIfEligible(
     mode: context.state.topology.mode,
     member,
     fetchedWal: fetchedWalOf(local, sealRevision),
+    isReplayStalled: isReplayStalled(local),
     votes,
     voters: votersOn(lease.record, context.state.topology),
     silent: new Set(votersOf(context.state.topology).filter((region) => !isAlive(context, region))),
@@ -264,7 +312,7 @@ export function claimIfEligible(
     approval: approval ? { request: approval.id, allowDataLoss: approval.kind === "allow-data-loss" } : null,
   });
   if (decision.kind === "hold") {
-    if (decision.because !== draft.waitReason)
+    if (withoutBacklog(decision.because) !== withoutBacklog(draft.waitReason))
       note(context, "info", draft.dataStore.name, `not taking over yet: ${decision.because}`);
     draft.waitReason = decision.because;
     draft.pendingDecision = decision.pendingDecision && {

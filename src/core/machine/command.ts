@@ -71,7 +71,10 @@ export type Command =
       readonly epoch: Epoch;
       readonly publication: number;
     }
-  /** Run an operation on the member. Yields `member-replied` within `timeoutMs`. `end`, `freeze` and `thaw` preempt others. */
+  /**
+   * Run an operation on the member. Yields `member-replied` within `timeoutMs`, which for most operations counts from the last
+   * progress (TIMELIMIT-1). `end`, `freeze` and `thaw` preempt others.
+   */
   | {
       readonly kind: "member";
       readonly id: number;

@@ -140,6 +140,8 @@ export type MemberOutcome =
       readonly timeline?: number;
       readonly fork?: TimelineFork;
       readonly detail?: string;
+      /** `take-wal`: only a part of a record lies between `position` and the end of the source's WAL. */
+      readonly isComplete?: true;
       /** `prepare-stop`: a checkpoint is still running, so the operation must be repeated. */
       readonly isPartial?: true;
       /** `prepare-stop`: the sessions because of which it did nothing. `drain`: those that could not move. */

@@ -3,14 +3,15 @@
 import { minimumSettingsFor } from "../decide/hot-standby-settings.ts";
 import type { ObservedLease } from "../lease/lease.ts";
 import type { Lsn } from "../model/database/lsn.ts";
+import { isDelayed } from "../model/database/time-to-serve.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
 import { type MemberInspection, sealRevisionOf } from "../model/inspection.ts";
-import { hasLargeReplayBacklog } from "../model/promotion.ts";
 import { diskEpochOf, type LeaseRecord } from "../model/record.ts";
 import { hasMultiHostRegion } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import { regionOf } from "../model/topology.ts";
+import { replayAdvancedAt } from "../observe/replay.ts";
 import type { Upstream } from "./command.ts";
 import {
   type DataStoreDraft,
@@ -96,7 +97,8 @@ export function followPrimary(context: TransitionContext, draft: DataStoreDraft,
       }
       const since = local.notStreamingSince ?? context.at;
       if (local.notStreamingSince === null) patchLocal(draft, { notStreamingSince: since });
-      const until = since + timing.rejoinAfterMs;
+      // PostgreSQL connects to its upstream only when it has replayed its own WAL.
+      const until = Math.max(since, replayAdvancedAt(local.replayRate)) + timing.rejoinAfterMs;
       if (context.at < until) return scheduleWakeUp(draft, until);
       return rejoin(context, draft, upstream);
     }
@@ -235,12 +237,7 @@ function seedSourceOf(
   const found = dataStore.members.find((one) => {
     if (one.name === member || one.region !== localRegion || !isAlive(context, hostOf(one))) return false;
     const report = reportOf(context, hostOf(one), one.name);
-    return (
-      report?.streaming &&
-      report.epoch === upstream.epoch &&
-      !report.damaged &&
-      !hasLargeReplayBacklog(report.replay?.behindBytes)
-    );
+    return report?.streaming && report.epoch === upstream.epoch && !report.damaged && !isDelayed(report);
   });
   return found && { member: found.name, address: found.address, epoch: upstream.epoch };
 }

@@ -2,7 +2,7 @@
  * The behaviour of the agent that holds a data store's lease: it promotes its member, renews the lease, or gives it up.
  *
  * HOLDER-1. The agent compares its member's expected and actual role at each step, and gives up the lease if they differ
- *   (TRAP-2). It also abandons a claim that does not produce a primary in time (TRAP-3).
+ *   (TRAP-2). It also abandons a claim that makes no progress towards a primary (TRAP-3).
  * HOLDER-5. The agent promotes only the data that had the proof. If the member was rolled back since, the agent gives up.
  * HOLDER-6. If a claim predates the agent's restart or a promise to another holder, the promotion waits until every such
  *   promise has expired (LEASE-6).
@@ -16,6 +16,7 @@ import { promotionOf } from "../lease/promotion-wal.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { isChosenByOperator, type LeaseRecord, type MemberRef } from "../model/record.ts";
 import type { InstantMs } from "../model/time.ts";
+import { replayAdvancedAt } from "../observe/replay.ts";
 import { advanceAsynchronous } from "./asynchronous/asynchronous.ts";
 import { whyDataUnusable } from "./bootstrap.ts";
 import {
@@ -219,16 +220,18 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
   if (!holderState || !draft.member) return;
   const { promoteWithinMs, initializeWithinMs } = context.state.timing;
   const withinMs = needsInitialization(record) ? initializeWithinMs : promoteWithinMs;
-  const giveUpAt = holderState.since + withinMs;
-  if (context.at >= giveUpAt) {
+  const { local } = draft;
+  const progressAt = Math.max(holderState.workedAt ?? holderState.since, replayAdvancedAt(local.replayRate));
+  const giveUpAt = progressAt + withinMs;
+  // A running operation fails by itself once it stalls (TIMELIMIT-1). A kill would make the replay start over.
+  if (context.at >= giveUpAt && !local.op) {
     giveUpLease(
       draft,
-      `${draft.member} did not become primary of epoch ${holderState.epoch} within ${withinMs} ms`,
+      `${draft.member} did not become primary of epoch ${holderState.epoch} within ${withinMs} ms of its last progress`,
     );
     return relinquish(context, draft);
   }
-  scheduleWakeUp(draft, giveUpAt);
-  const { local } = draft;
+  if (context.at < giveUpAt) scheduleWakeUp(draft, giveUpAt);
   const { inspection } = local;
 
   const { promoted } = holderState;

@@ -2,6 +2,7 @@
 
 import type { QuorumSet } from "../act/quorum.ts";
 import { sealRevisionOfLease } from "../lease/lease.ts";
+import { isDelayed } from "../model/database/time-to-serve.ts";
 import { hostOfMember } from "../model/hosts.ts";
 import { sealRevisionOf } from "../model/inspection.ts";
 import { diskEpochOf, isSealedAt, type LeaseRecord, type MemberRef } from "../model/record.ts";
@@ -58,6 +59,8 @@ function initialStandbys(
       continue;
     const isStoppedPrimary = durable.final && name === primary.member;
     if (!isStoppedPrimary && (report.state !== "standby" || name === before?.holder)) continue;
+    // A standby streams only when it has replayed its own WAL, and commits would wait for that.
+    if (!isStoppedPrimary && !dataStore.strict && isDelayed(report)) continue;
     // The member may have fetched WAL after its seal (PROOF-8).
     const isSealed = isSealedAt(report, sealRevision) && report.seal.position <= walEnd;
     const isPrefix = report.position <= walEnd && (durable.final || isSealed);

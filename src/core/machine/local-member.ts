@@ -1,9 +1,11 @@
 /** Updates the state with the results of inspections of the local member, and of operations on it. */
 
 import { storagePolicyOf } from "../model/database/storage.ts";
+import { isDelayed } from "../model/database/time-to-serve.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import { membersAndWalCopy } from "../model/topology.ts";
+import { observeReplay } from "../observe/replay.ts";
 import { observeStorage } from "../observe/storage.ts";
 import type { MemberOp } from "./command.ts";
 import {
@@ -21,6 +23,7 @@ import type { MemberOutcome } from "./event.ts";
 import { isUrgentChange } from "./heartbeat.ts";
 import { describeHandover, markStep } from "./incident.ts";
 import { logLowDiskSpace } from "./moves/disk-space.ts";
+import { localTimeToServe } from "./progress/progress.ts";
 import { notifyPeers, reportOf } from "./reports.ts";
 import { completeReseed } from "./reseed.ts";
 import { recordRestartOutcome } from "./restart.ts";
@@ -64,7 +67,13 @@ export function handleInspection(
     inspectionStartedAt: startedAt,
     storage,
     lastResponsive: lastResponsiveOf(local, latest, startedAt),
+    uninspectedBytes: 0,
+    replayRate: observeReplay(local.replayRate, latest, startedAt),
   });
+  // During a change of primary, other agents decide by this whether to wait for the member.
+  const isChanging = draft.leaseEndedAt !== null || draft.lease?.record.handover;
+  const isDelayedIn = (state: LocalMemberState) => isDelayed({ timeToServe: localTimeToServe(state) });
+  if (isChanging && isDelayedIn(local) !== isDelayedIn(draft.local)) requestHeartbeat(context);
 }
 
 function lastResponsiveOf(
@@ -92,6 +101,9 @@ function haveSamePasswords(context: TransitionContext, draft: DataStoreDraft, pa
   });
 }
 
+/** Quicker operations do not count as progress, because a member that keeps crashing could repeat them for ever. */
+const longOperationMs = 1000;
+
 export function handleMemberOutcome(
   context: TransitionContext,
   draft: DataStoreDraft,
@@ -117,6 +129,8 @@ export function handleMemberOutcome(
     patchLocal(draft, { op: null, changedAt: context.at, failures, retryAt: context.at + pauseMs });
   }
   if (!running) return;
+  if (ok && running.startedAt + longOperationMs < context.at)
+    patchHolderState(draft, { workedAt: context.at });
   const because = outcome.kind === "succeeded" ? (outcome.detail ?? "") : outcome.because;
   markStep(context, draft, running.op.kind, outcome.kind, because);
   // A failed `follow` is the normal way for a standby to detect divergence, for example after an in-place restore.
@@ -125,6 +139,7 @@ export function handleMemberOutcome(
       ? `${draft.member} cannot stream from the primary at its WAL position, so it is rejoining`
       : `${running.op.kind} of ${draft.member} failed: ${because}`;
   patchLocal(draft, { problem: ok ? "" : problem });
+  if (ok || running.op.kind === "start-sealed") patchLocal(draft, { hasStartFailed: !ok });
   if (!ok) {
     context.commands.push({
       kind: "note",
@@ -173,9 +188,9 @@ function applyOperation(
       if (!ok || outcome.position === undefined) return;
       // `sealedPosition` stays, because fetched WAL is not this member's own evidence.
       patchInspection({ position: outcome.position });
-      if (outcome.position < op.position) return;
+      if (outcome.position < op.position && !outcome.isComplete) return;
       return patchLocal(draft, {
-        fetchedWal: { basis: op.basis, from: op.from, position: outcome.position },
+        fetchedWal: { basis: op.basis, from: op.from, position: Math.max(op.position, outcome.position) },
       });
     case "replay-archive":
       if (ok && outcome.position !== undefined) patchInspection({ position: outcome.position });
@@ -185,6 +200,10 @@ function applyOperation(
       });
     case "seal":
     case "start-sealed":
+      if (ok && op.kind === "seal")
+        patchLocal(draft, {
+          uninspectedBytes: (outcome.position ?? 0) - (draft.local.inspection?.position ?? 0),
+        });
       if (ok && outcome.position !== undefined)
         patchInspection({
           state: "standby",
@@ -193,6 +212,7 @@ function applyOperation(
           position: outcome.position,
           streaming: false,
           epoch: 0,
+          ...(op.kind === "start-sealed" && { backlog: undefined, replay: undefined }),
         });
       if (ok) notifyPeers(context, draft);
       return;
@@ -232,6 +252,7 @@ function applyOperation(
           sealedBasis: 0,
           replicas: [],
           frozen: false,
+          backlog: undefined,
           adoptable: undefined,
           restored: undefined,
           follows: undefined,

@@ -5,6 +5,7 @@ import { majoritySees } from "../decide/usability.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { RegionName } from "../model/id.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
+import { isTargetOf } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import {
   type DataStoreDraft,
@@ -14,6 +15,7 @@ import {
   type TransitionContext,
 } from "./context.ts";
 import { regionsInMaintenance } from "./drains.ts";
+import { catchUpProgressAt } from "./progress/progress.ts";
 import { reachabilityOf } from "./reachability.ts";
 import { confirmedReports, rankingFacts, reachableReports } from "./reports.ts";
 import { writeRequest } from "./requests.ts";
@@ -57,7 +59,7 @@ export function wantedRegion(
   return draft.dataStore.members.find((member) => member.promotable)?.region ?? null;
 }
 
-/** Keeps a request pending, and writes the reason into it. Returns false once the wait has timed out. */
+/** Keeps a request pending, and writes the reason into it. Returns false once the wait has timed out (TIMELIMIT-1). */
 export function awaitReadiness(
   context: TransitionContext,
   draft: DataStoreDraft,
@@ -66,7 +68,13 @@ export function awaitReadiness(
   because: string,
 ): boolean {
   const { since = seenAt, waitReportedAt = Number.NEGATIVE_INFINITY } = draft.holderState ?? {};
-  const until = Math.max(seenAt, since) + readyWithinMs;
+  const toRegion = wantedRegion(draft, request);
+  const reports = reachableReports(context, draft);
+  const targets = draft.dataStore.members
+    .filter((member) => !toRegion || isTargetOf({ ...request, toRegion }, member))
+    .map(({ name }) => reports.get(name));
+  const until =
+    Math.max(seenAt, since, catchUpProgressAt(context, draft, request.id, targets)) + readyWithinMs;
   if (until <= context.at) return false;
   draft.waitReason = `the ${request.kind} waits: ${because}`;
   scheduleWakeUp(draft, until);

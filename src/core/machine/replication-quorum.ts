@@ -10,6 +10,7 @@ import { effectiveProfile } from "../lease/lease.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { unusableAfterMs } from "../model/database/reachability.ts";
 import { storagePolicyOf } from "../model/database/storage.ts";
+import { isDelayed } from "../model/database/time-to-serve.ts";
 import { allAgentsSupport } from "../model/formats.ts";
 import { hostOf, hostOfMember } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
@@ -186,7 +187,10 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
     const isManaged = isAttached && (isAlive(context, hostOf(member)) || !isStoreAvailable);
     // A host in maintenance gets no grace period, because it was probably shut down.
     const since = holderState?.detachedSince[member.name] ?? context.at;
-    const until = since + (isInAnyScope(inMaintenance, member) ? 0 : graceMs);
+    // Nor does a standby of the first quorum whose backlog was not known at the promotion.
+    const isReplaying =
+      !record.durable.publication && !streaming && report?.state === "standby" && isDelayed(report);
+    const until = since + (isInAnyScope(inMaintenance, member) || isReplaying ? 0 : graceMs);
     if (!isManaged) detachedSince[member.name] = since;
     const isPastGrace = !isManaged && until <= context.at;
     const usualTier = isWalCopy ? wal : intact;

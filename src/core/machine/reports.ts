@@ -22,6 +22,7 @@ import { type DataStore, membersAndWalCopy, regionOf } from "../model/topology.t
 import { unsuitedRegions } from "../traffic/failover/region-fit.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import { drainedRegions } from "./drains.ts";
+import { localTimeToServe } from "./progress/progress.ts";
 import { unreachableMembers } from "./reachability.ts";
 import { rpoReportOf } from "./rpo/standbys.ts";
 import type { AgentState } from "./state.ts";
@@ -102,6 +103,7 @@ export function localReport(draft: DataStoreDraft): MemberReport | null {
   const inspection = reportedInspection(draft.local);
   if (!inspection) return null;
   const rpo = rpoReportOf(draft);
+  const timeToServe = localTimeToServe(draft.local);
   return {
     state: inspection.state,
     incarnation: inspection.incarnation,
@@ -125,6 +127,7 @@ export function localReport(draft: DataStoreDraft): MemberReport | null {
     ...(inspection.connections && { connections: inspection.connections }),
     ...(inspection.damaged && { damaged: inspection.damaged }),
     ...(inspection.replay && { replay: inspection.replay }),
+    ...(timeToServe && { timeToServe }),
     ...(inspection.refused && { refused: inspection.refused }),
     ...whyIdle(inspection, draft.local.problem),
     ...(inspection.pending && { pending: inspection.pending }),

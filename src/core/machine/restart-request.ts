@@ -1,9 +1,12 @@
 /** Stores the progress and result of a rolling restart in its request record. A `MemberRestart` is the restart of one member. */
+
 import { withMemberRestart } from "../decide/restart.ts";
 import type { MemberName } from "../model/id.ts";
 import type { LeaseRecord, MemberRestart, RestartProgress } from "../model/record.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { type DataStoreDraft, patchHolderState, scheduleWakeUp, type TransitionContext } from "./context.ts";
+import { catchUpProgressAt } from "./progress/progress.ts";
+import { reachableReports } from "./reports.ts";
 import { writeRequest } from "./requests.ts";
 import type { ObservedRequest } from "./state.ts";
 
@@ -101,7 +104,7 @@ export function stepSince(
 }
 
 /**
- * Reports what the restart waits for, and returns false after `withinMs`. A long wait is also written into the request, which
+ * Reports what the restart waits for, and returns false after `withinMs` without progress. A long wait is also written into the request, which
  * every agent shows. While a standby restarts, only its agent writes the request, so that its update is not lost in a
  * conflict.
  */
@@ -113,7 +116,8 @@ export function waitFor(
   withinMs: SpanMs,
 ): boolean {
   const since = stepSince(context, draft, cached);
-  const until = since + withinMs;
+  const reports = [...reachableReports(context, draft).values()];
+  const until = Math.max(since, catchUpProgressAt(context, draft, `restart ${since}`, reports)) + withinMs;
   if (until <= context.at) return false;
   scheduleWakeUp(draft, until);
   draft.waitReason = `the rolling restart waits: ${because}`;

@@ -43,6 +43,7 @@ import { type DataStore, membersAndWalCopy, type Topology } from "../model/topol
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import type { VersionInfo } from "../model/version.ts";
+import type { ReplayRate } from "../observe/replay.ts";
 import type { StorageWatch } from "../observe/storage.ts";
 import type { Observation, Window } from "../observe/window.ts";
 import type { IncidentRecord } from "../review/incident.ts";
@@ -266,6 +267,8 @@ export interface LeaseWrite {
 export interface HolderState {
   readonly epoch: Epoch;
   readonly since: InstantMs;
+  /** When a long operation on the member last succeeded. The time limit of a claim then begins again (TIMELIMIT-1). */
+  readonly workedAt?: InstantMs;
   /** No promotion before this instant: this agent may have promised a holder to wait, perhaps before a restart (LEASE-6). */
   readonly promoteFrom: InstantMs;
   /** When the last confirmed renewal was sent (LEASE-1); -Infinity after a restart, until the first. */
@@ -339,6 +342,8 @@ export interface HolderState {
   readonly restart?: { readonly step: string; readonly since: InstantMs };
   /** When the holder last wrote a reason for waiting into a request. */
   readonly waitReportedAt?: InstantMs;
+  /** The least WAL that standbys have had left to replay during each wait for them, and when (TIMELIMIT-1). */
+  readonly catchUp?: Readonly<Record<string, { readonly walBytes: number; readonly at: InstantMs }>>;
   readonly gateOpen: boolean;
   /** The primary's WAL positions, oldest first, each with the earliest time of its writes. Recorded only with an RPO. */
   readonly walSamples: WalSamples;
@@ -395,6 +400,12 @@ export interface LocalMemberState {
   readonly inspectionStartedAt: InstantMs;
   /** The observed health of the member's storage. The field is absent if storage is not measured. */
   readonly storage?: StorageWatch | undefined;
+  /** Absent until the member has had WAL to replay. */
+  readonly replayRate?: ReplayRate | undefined;
+  /** The WAL that a seal has revealed since the last inspection. */
+  readonly uninspectedBytes?: number;
+  /** Set from a failed start until the next operation that succeeds. */
+  readonly hasStartFailed?: boolean;
   /** While a primary's inspections time out: the last successful one, and when the timeouts began. */
   readonly lastResponsive?: { readonly inspection: MemberInspection; readonly since: InstantMs } | undefined;
   /** When an operation last changed the member: older inspections are dropped. */

@@ -8,6 +8,7 @@
 
 import { nextSagaStep, type SagaEntry, type SagaStep } from "../act/saga.ts";
 import type { SwitchoverDecision } from "../decide/switchover.ts";
+import { describeBacklog, isDelayed } from "../model/database/time-to-serve.ts";
 import { hostOfMember } from "../model/hosts.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
 import type { NextPrimary } from "../model/session.ts";
@@ -31,6 +32,7 @@ import { writeLease } from "./lease-write.ts";
 import { countSwitchover, movesToRecord } from "./moves/history.ts";
 import { dueSwitchover } from "./moves/moves.ts";
 import { awaitReadiness, evaluateSwitchover, wantedRegion } from "./planned-change.ts";
+import { reportOf } from "./reports.ts";
 import { refuseStaleApprovals, writeRequest } from "./requests.ts";
 import { advanceRestart, recordRestartOutcome } from "./restart.ts";
 import { completeCommittedRestores, isRestored, stagedRestoreRequest } from "./restore.ts";
@@ -60,7 +62,7 @@ export function advanceChange(context: TransitionContext, draft: DataStoreDraft,
   if (awaitsCheckpoint(holderState.change))
     draft.waitReason = holderState.change.sessionWait
       ? `the planned change waits for SQL sessions: ${holderState.change.sessionWait.sessions}`
-      : `${draft.member} writes its dirty buffers before it stops, and serves clients meanwhile`;
+      : `${draft.member} writes its dirty buffers ${holderState.change.inPlace ? "" : `and lets ${holderState.change.to} warm its cache `}before it stops, and serves clients meanwhile`;
   const next = nextSagaStep(steps, holderState.change.log);
   switch (next.kind) {
     case "run":
@@ -296,6 +298,8 @@ function whyTargetUnavailable(
   if (inPlace || !inspection?.waitsFor) return "";
   const host = hostOfMember(dataStore, to);
   if (host !== undefined && !isAlive(context, host)) return `the agent of ${host} is silent`;
+  const report = reportOf(context, host ?? "", to);
+  if (isDelayed(report)) return `${to} has fallen behind, and must replay ${describeBacklog(report)}`;
   const streams = inspection.replicas.some(({ member, streaming }) => member === to && streaming);
   return streams ? "" : `${to} does not stream any more`;
 }

@@ -1,4 +1,4 @@
-/** Computes all time limits of an agent from its lease profile. All formulas are here. */
+/** Computes all time limits of an agent from its lease profile. Limits of work that grows with the data count from its last progress (TIMELIMIT-1). */
 import { type LeaseProfile, profileForLease } from "../model/profile.ts";
 import type { SpanMs } from "../model/time.ts";
 
@@ -22,7 +22,7 @@ export interface Timing {
   readonly lostMs: SpanMs;
   /** A hung primary, whose processes exist but do not respond, is killed after this time. */
   readonly hungMs: SpanMs;
-  /** A claim that has not produced a primary by then is abandoned (TRAP-3). */
+  /** A claim whose promotion makes no progress for this long is abandoned (TRAP-3). */
   readonly promoteWithinMs: SpanMs;
   /** The promotion timeout for the first primary, which must be created, and has no clients yet. */
   readonly initializeWithinMs: SpanMs;
@@ -47,9 +47,9 @@ export interface Timing {
   /** A primary whose shutdown makes no progress for this long counts as hung, and is killed. */
   readonly shutdownStallMs: SpanMs;
   readonly seedWithinMs: SpanMs;
-  /** Timeout of one `take-wal`. Meanwhile the member does nothing else, even if its primary returns. */
+  /** A `take-wal` fails after this long without progress. Meanwhile the member does nothing else, even if its primary returns. */
   readonly takeWalWithinMs: SpanMs;
-  /** In a rolling restart each member must be back within this time, or the others do not restart. */
+  /** In a rolling restart each member must be back within this time of its last progress, or the others do not restart. */
   readonly restartWithinMs: SpanMs;
   /** In a rolling restart the primary hands over this long after the last standby is back. */
   readonly settledAfterMs: SpanMs;

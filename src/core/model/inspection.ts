@@ -11,6 +11,8 @@ export interface MemberInspection extends MemberFacts {
    * members report 0.
    */
   readonly inserted: Lsn;
+  /** The WAL that the member must replay before it can be promoted. A stopped member begins at its last checkpoint. */
+  readonly backlog?: WalBacklog | undefined;
   /** Whether a freeze is in force. */
   readonly frozen: boolean;
   /** The revision that the member is sealed against, which survives restarts; 0 once it follows a primary again. */
@@ -46,6 +48,12 @@ export interface MemberInspection extends MemberFacts {
     | undefined;
   /** The member's problem, for operators, or empty. */
   readonly problem: string;
+}
+
+/** Approximate while a server is stopped or starting. Empty if only a part of a record is left, or only a start or a rejoin. */
+export interface WalBacklog {
+  readonly replayed: Lsn;
+  readonly end: Lsn;
 }
 
 export interface ReplicaInspection {

@@ -1,10 +1,11 @@
 /** Rules of promotion, and the one ranking of candidates that failovers, switchovers and the status share. */
 
 import type { AbandonedPrimary } from "./database/reachability.ts";
+import { delayClass } from "./database/time-to-serve.ts";
 import { hostOfMember } from "./hosts.ts";
 import type { Epoch, HostName, MemberName, RegionName } from "./id.ts";
 import { hasUnresponsiveGate } from "./member-diagnostic.ts";
-import { type MemberReport, replayLeftMaxBytes } from "./record.ts";
+import type { MemberReport } from "./record.ts";
 import { isInAnyScope } from "./scope.ts";
 import type { SpanMs } from "./time.ts";
 import type { DataStore } from "./topology.ts";
@@ -13,11 +14,6 @@ import { regionOf } from "./topology.ts";
 /** PROOF-1. Any this many of the published standbys together have every acknowledged write. */
 export function sealsNeeded(durable: { acknowledgements: number; standbys: readonly unknown[] }): number {
   return durable.standbys.length - durable.acknowledgements + 1;
-}
-
-/** CLAIM-2. Whether a standby must replay WAL before it can be promoted in time. */
-export function hasLargeReplayBacklog(behindBytes = 0): boolean {
-  return replayLeftMaxBytes < behindBytes;
 }
 
 export interface RankingFacts {
@@ -44,7 +40,7 @@ interface Candidate {
 
 /**
  * Orders standbys with equal proof: negative if `a` is promoted before `b`. If they may lack acknowledged writes, the WAL
- * position matters more than the host.
+ * position matters more than the time to serve and the host.
  */
 export function compareCandidates(
   facts: RankingFacts,
@@ -55,8 +51,8 @@ export function compareCandidates(
   const { dataStore, reports, storeMs } = facts;
   const by = (key: (member: MemberName) => number) => key(a.member) - key(b.member);
   return (
-    by((member) => Number(hasLargeReplayBacklog(reports.get(member)?.replay?.behindBytes))) ||
     (mayLackWrites ? b.position - a.position : 0) ||
+    by((member) => delayClass(reports.get(member))) ||
     by((member) => hostRank(facts, member)) ||
     b.position - a.position ||
     by((member) => storeMs.get(hostOfMember(dataStore, member) ?? "") ?? 0) ||

@@ -14,6 +14,7 @@ import type {
 } from "./database/postgres.ts";
 import type { AbandonedPrimary, ReachabilityReport } from "./database/reachability.ts";
 import type { StorageMove, StorageReport } from "./database/storage.ts";
+import type { TimeToServe } from "./database/time-to-serve.ts";
 import type {
   Epoch,
   Generation,
@@ -323,6 +324,8 @@ export interface MemberFacts {
 export interface MemberReport extends MemberFacts {
   /** Set while the member is sealed. */
   readonly seal: Seal | null;
+  /** Absent if the member runs and has nothing to replay, or a version before 0.8.0 wrote the record. */
+  readonly timeToServe?: TimeToServe | undefined;
   /** Set if the disk is full. */
   readonly full?: true | undefined;
   /**
@@ -360,9 +363,6 @@ export interface ExternalPrimary {
   /** The operation that is preparing the standby to follow. */
   readonly activity?: string | undefined;
 }
-
-/** Replay runs at about 100 MB/s, so a backlog of this size finishes while a claim is in flight. */
-export const replayLeftMaxBytes = 64 * 1024 * 1024;
 
 /**
  * A standby's replay backlog. Received WAL is durable and counts in every proof, but the standby must replay it before it can

@@ -294,6 +294,10 @@ export interface TakeoverView {
   readonly member?: MemberName;
   /** How much of the latest acknowledged writes `member` may lack. If the field is absent, only `text` describes the loss. */
   readonly lossMaxMs?: SpanMs;
+  /** How long the successor must replay first. Absent unless that delays the takeover by several seconds. */
+  readonly replayMs?: SpanMs;
+  /** The RTO that the takeover would miss because of that replay. */
+  readonly missedRtoMs?: SpanMs;
   /** The region that takes over, or null if no region can. */
   readonly region: RegionName | null;
   /** Regions that take over instead if their standby has more WAL at the failure. */
@@ -335,6 +339,8 @@ export interface MemberView extends DiagnosticFields, HostLocation {
   readonly shared?: ActiveActiveReport;
   /** The age of the last replayed transaction, capped at how long unreplayed WAL has been waiting. */
   readonly replayLagMs?: SpanMs;
+  /** How long the member must replay before it can be promoted, at its measured rate. Absent if that takes under a second. */
+  readonly timeToServeMs?: SpanMs;
 }
 
 export interface RegionView {

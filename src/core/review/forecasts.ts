@@ -69,7 +69,8 @@ export function lossOf(
   const pauses = affectedStores.map(
     (store) => pauseOf(silences, store.name, facts.topology) ?? { medianMs: writesWithinMs ?? 0, of: 0 },
   );
-  const pauseMs = Math.max(0, ...pauses.map(({ medianMs }) => medianMs));
+  const replayMs = Math.max(0, ...affectedStores.map(({ takeover }) => takeover?.replayMs ?? 0));
+  const pauseMs = Math.max(replayMs, ...pauses.map(({ medianMs }) => medianMs));
   const count = affectedStores.length === 0 ? 0 : Math.min(...pauses.map(({ of }) => of));
   const { loadRps, load } = loadWithout(facts, lost);
   const percent = `${Math.round((load ?? 0) * 100)} % of the highest load that they have served`;
@@ -111,7 +112,7 @@ export function lossOf(
       "objective",
       "warning",
       `writes pause for longer than ${describeSpan(rtoMs)}`,
-      "holdfast config check",
+      rtoMs < replayMs ? "let the standby catch up: holdfast status" : "holdfast config check",
     );
   if (isLoadUntested)
     addFinding(
@@ -132,7 +133,11 @@ export function lossOf(
       severity === "gone"
         ? `${name} ${alreadyLostSuffix}`
         : `${name} lost now: ${[
-            isStop ? effects[0] : affectedStores.length === 0 ? "writes continue" : pauseText(pauseMs, count),
+            isStop
+              ? effects[0]
+              : affectedStores.length === 0
+                ? "writes continue"
+                : pauseText(pauseMs, count, replayMs),
             ...(isStop || affectedStores.length === 0 ? [] : [lossText(facts.topology, affectedStores)]),
             ...(isStop ? [] : latencyAfterLoss(facts.topology, facts.view, lost)),
             ...caching.texts,
@@ -326,8 +331,9 @@ function pauseOf(
   return medianMs === null ? null : { medianMs, of: spans.length };
 }
 
-function pauseText(pauseMs: SpanMs, count: number): string {
+function pauseText(pauseMs: SpanMs, count: number, replayMs = 0): string {
   const text = `writes back after ${describeSpan(Math.round(pauseMs / 10) * 10)}`;
+  if (0 < replayMs && pauseMs <= replayMs) return `${text}, when the standby has replayed its WAL`;
   return count === 0 ? `${text} by computation (never measured here)` : text;
 }
 

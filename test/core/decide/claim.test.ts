@@ -336,20 +336,37 @@ test("a standby with a replay backlog claims after replaying, and yields to an e
     ["pg-central", central],
     ["pg-east", east],
   ]);
-  check({ reports }, /pg-central has every write, but must replay 859 MiB of WAL before it can take over/);
+  check({ reports }, /pg-central must replay 859 MiB/);
   check({ reports, member: "pg-east" }, "claim");
   const both = new Map([
     ["pg-central", { ...central, replay: { ...replay, behindBytes: 1e6 } }],
     ["pg-east", { ...east, replay }],
   ]);
   check({ reports: both }, "claim");
-  check({ reports: both, member: "pg-east", now: 9000 }, /pg-east has every write, but must replay 859 MiB/);
+  check({ reports: both, member: "pg-east", now: 9000 }, /pg-east must replay 859 MiB/);
   // Only this standby has enough WAL, so the failover waits for its replay.
   const alone = new Map([
     ["pg-central", central],
     ["pg-east", sealed(150, "e#1")],
   ]);
   check({ reports: alone, member: "pg-east" }, /another member has more WAL, and may take over/);
+});
+
+test("a forced failover waits for a replaying standby's newer writes until it has fetched them (SERVE-1)", () => {
+  const timeToServe = { ms: 60_000, walBytes: 20e6 };
+  const reports = new Map([
+    ["pg-central", { ...sealed(200, "c#1"), timeToServe }],
+    ["pg-east", sealed(150, "e#1")],
+  ]);
+  const forced = {
+    reports,
+    member: "pg-east",
+    approval: { request: "r", allowDataLoss: true },
+    now: 900_000,
+  };
+  assert.equal(decideClaim(facts(forced)).kind, "hold");
+  const decision = decideClaim(facts({ ...forced, fetchedWal: { from: "pg-central", position: 200 } }));
+  assert.equal(decision.kind === "claim" && decision.dataLoss, null);
 });
 
 test("a replay backlog only delays or reorders claims, and never enables one (CLAIM-2)", () => {
@@ -364,7 +381,7 @@ test("a replay backlog only delays or reorders claims, and never enables one (CL
   for (let round = 0; round < 2000; round++) {
     const plain = names.map((name) => [name, sealed(90 + 10 * below(12), incarnations[name])] as const);
     const busy = plain.map(([name, report]) => {
-      const behindBytes = below(3) * 200e6;
+      const behindBytes = below(3) * 300e6;
       const replay = { behindBytes, behindMs: null, heldBy: "" };
       return [name, behindBytes === 0 ? report : { ...report, replay }] as const;
     });

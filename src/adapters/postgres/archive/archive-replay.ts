@@ -64,7 +64,9 @@ export class ArchiveReplay {
       if (end <= replay.position) continue;
       try {
         const request = { basis, position: end, read };
-        replay.position = await fetchMissingWal(this.#server, this.#file, request, signal);
+        const { position, isComplete } = await fetchMissingWal(this.#server, this.#file, request, signal);
+        replay.position = position;
+        if (isComplete) replay.sources.shift();
         replay.results.set(
           place,
           `${member} replayed WAL up to ${formatLsn(replay.position)} from ${place.title}`,

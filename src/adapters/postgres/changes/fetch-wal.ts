@@ -15,9 +15,10 @@ import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.
 import type { SpanMs } from "../../../core/model/time.ts";
 import { move } from "../../../host/files/durable.ts";
 import { noFollow, textNoFollow } from "../../../host/files/no-follow.ts";
+import { StallDetector } from "../../../host/stall.ts";
 import type { ReadWalTail, WalChunk } from "../../../ports/wal-tail.ts";
 import { DatabaseError } from "../database-error.ts";
-import { endOfRecords } from "../replication/complete-records.ts";
+import { endOfRecords, isPartialRecord } from "../replication/complete-records.ts";
 import {
   compareHistories,
   historyOf,
@@ -41,19 +42,16 @@ const chunkBytes = 4 * 1024 * 1024;
 /** Limits for one call, which blocks the member's other operations. The next call continues the transfer. */
 const transferMaxBytes = 64 * 1024 * 1024;
 const transferMaxMs: SpanMs = 5000;
-/** How long replay may stall: at the start, at the end, and before the next chunk, which completes a partial record. */
-const initialStallMs: SpanMs = 3000;
-const finalStallMs: SpanMs = 1000;
-const chunkStallMs: SpanMs = 100;
+const replayStallMs: SpanMs = 3000;
 const wakeEveryMs = 50;
 
-/** Resolves with the replayed position, which may be before `position`. */
+/** Resolves with the replayed position, which may be before `position`. See `Database.takeWal`. */
 export async function fetchMissingWal(
   server: Server,
   file: MemberFile,
   request: { readonly basis: number; readonly position: Lsn; readonly read: ReadWalTail },
   signal: AbortSignal,
-): Promise<Lsn> {
+): Promise<{ readonly position: Lsn; readonly isComplete?: true }> {
   const { member } = server.context.conf;
   const refuse = (because: string) =>
     new DatabaseError("HOLDFAST_PG_DIVERGED", `${member.name} cannot fetch the remaining WAL: ${because}`);
@@ -82,15 +80,17 @@ export async function fetchMissingWal(
   const localBytes = readWalRange(walDir, history, from, commonEnd);
   if (forkedAt !== null || !localBytes.equals(firstChunk.bytes.subarray(0, commonEnd - from)))
     throw refuse(`its own WAL, up to ${formatLsn(localEnd)}, has records that no other member has`);
-  const replay = async (stallMs: SpanMs) => {
+  const replay = async (to: Lsn) => {
     const before = parseLsn(row.replayed);
-    const end = await replayTo(server, { from: before, to: request.position, stallMs }, signal);
+    const end = await replayTo(server, to, signal);
+    if (to === request.position && end < to && isPartialRecord(server.dataDir, end, to))
+      return { position: end, isComplete: true } as const;
     // Fail if there is no progress, because endless retries would prevent an operator from deciding.
     if (end <= before && end < request.position)
       throw refuse(`PostgreSQL replays nothing beyond ${formatLsn(end)}`);
-    return end;
+    return { position: end };
   };
-  if (request.position <= localEnd) return replay(finalStallMs);
+  if (request.position <= localEnd) return replay(request.position);
 
   // TAKEWAL-2
   if (!endBeforeFetch) await file.update({ ownEnd: Math.min(received, sealedPosition || received) });
@@ -106,6 +106,7 @@ export async function fetchMissingWal(
       historyOf(timeline, firstChunk.history),
       server.context.account,
     );
+  let writtenEnd = localEnd;
   try {
     for (const { timeline, begin, end } of truncateHistory(sourceHistory, firstChunk.end)) {
       if (end <= localEnd || transferEnd <= begin || isOutOfTime()) continue;
@@ -118,12 +119,14 @@ export async function fetchMissingWal(
         if (bytes.length === 0) throw refuse(`the source ends at ${formatLsn(at)}`);
         await files.write(timeline, at, bytes);
         at += bytes.length;
+        writtenEnd = Math.max(writtenEnd, at);
+        server.progress.report(at);
       }
     }
   } finally {
     await files.close();
   }
-  return replay(transferEnd < request.position || isOutOfTime() ? chunkStallMs : finalStallMs);
+  return replay(writtenEnd);
 }
 
 /** Serves WAL to another member's `fetchMissingWal`. The standby must be sealed, so that its WAL cannot change. */
@@ -136,7 +139,8 @@ export async function readSealedWal(
   const row = await requireStandbyStatus(server, "read the WAL of");
   if (file.state.sealedBasis === 0 || row.receiver !== null)
     throw new DatabaseError("HOLDFAST_PG_DIVERGED", `${file.state.member} is not sealed`);
-  const end = endOfRecords(server.dataDir, row);
+  // The seal includes a partial last record. The reader needs it too, to see that it lacks no complete one.
+  const end = positionOf(row);
   const ranges = readLocalHistory(server.dataDir, end);
   const { timeline = 1, begin = 0 } = ranges.at(-1) ?? {};
   const walDir = join(server.dataDir, "pg_wal");
@@ -147,22 +151,20 @@ export async function readSealedWal(
   return { history, timeline, begins, end, bytes };
 }
 
-/** Waits until replay reaches `to`, or has stalled for `stallMs`. */
-async function replayTo(
-  server: Server,
-  { from, to, stallMs }: { readonly from: Lsn; readonly to: Lsn; readonly stallMs: SpanMs },
-  signal: AbortSignal,
-): Promise<Lsn> {
-  let [at, since, wokenAt] = [from, performance.now(), 0];
+/** Waits until the last complete record before `to` is replayed, or the replay has stalled. */
+async function replayTo(server: Server, to: Lsn, signal: AbortSignal): Promise<Lsn> {
+  const stall = new StallDetector(replayStallMs, server.progress.read);
+  let [at, since, wokenAt] = [0, performance.now(), 0];
   return until(
     async () => {
       const row = await requireStandbyStatus(server, "complete the WAL of");
       const replayed = parseLsn(row.replayed);
       const now = performance.now();
       if (at < replayed) [at, since] = [replayed, now];
-      if (to <= replayed || since + (at === from ? initialStallMs : stallMs) < now) return replayed;
+      if (to <= replayed || stall.isStalled()) return replayed;
       // The startup process rescans pg_wal when it wakes up, and checks for new timelines in every second loop.
       if (wokenAt + wakeEveryMs < now) {
+        if (isPartialRecord(server.dataDir, replayed, to)) return replayed;
         // The promotion would terminate them too.
         if (since + wakeEveryMs < now) await terminateReplayBlockers(server);
         signalReload(row.startup);

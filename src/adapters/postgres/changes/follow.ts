@@ -5,6 +5,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { historyFileName } from "../../../core/archive/layout.ts";
 import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { TimelineFork } from "../../../core/model/record.ts";
+import { StallDetector } from "../../../host/stall.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
 import { endOfRecords } from "../replication/complete-records.ts";
@@ -18,7 +19,6 @@ import {
   type StandbyRow,
 } from "../server/checks/standby-status.ts";
 import { readLog } from "../server/process/postmaster.ts";
-import { StallDetector } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
 import { resolveHost } from "../server/settings/configuration.ts";
 import { isLogPlain } from "../server/settings/plain-log.ts";
@@ -221,13 +221,12 @@ async function awaitStreaming(
 ): Promise<void> {
   const { member } = server.context.conf;
   const name = standbyName(member.name, upstream.epoch);
-  let position = 0;
   let polls = 0;
-  const stall = new StallDetector(stallTimeoutMs, () => String(position));
+  const stall = new StallDetector(stallTimeoutMs, server.progress.read);
   await until(
     async () => {
       const row = await readStandbyStatus(server);
-      position = positionOf(row);
+      const position = positionOf(row);
       if (stall.isStalled())
         throw new DatabaseError(
           "HOLDFAST_PG_UPSTREAM",

@@ -134,7 +134,10 @@ async function awaitPromotion(server: Server, signal: AbortSignal): Promise<void
   const poll = async () => {
     if (!(await inRecovery(server))) return true;
     polls += 1;
-    if (polls % pollsPerBlockerCheck === 0) await terminateReplayBlockers(server);
+    if (polls % pollsPerBlockerCheck !== 0) return undefined;
+    await terminateReplayBlockers(server);
+    // This reports the replay position as progress.
+    await readStandbyStatus(server);
     return undefined;
   };
   await until(poll, 2, signal);

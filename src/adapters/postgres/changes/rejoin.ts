@@ -192,6 +192,7 @@ async function startForInspection(
   signal: AbortSignal,
 ): Promise<StartOutcome> {
   const { server, file } = deps;
+  await server.finishStart(signal);
   if (server.hasProcesses()) {
     try {
       return { kind: "running", end: await walEndOfStandby(server, file, signal) };

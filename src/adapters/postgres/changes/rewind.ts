@@ -1,14 +1,17 @@
 /** Returns a diverged member to the point where the histories diverge, with pg_rewind. */
+
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Address } from "../../../core/model/topology.ts";
 import { anySignal } from "../../../host/any-signal.ts";
 import { syncTree } from "../../../host/files/durable.ts";
+import { watchProgress } from "../../../host/stall.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { DatabaseError } from "../database-error.ts";
 import type { ReplicationConnection } from "../replication/replication.ts";
 import { openThrottledRelay } from "../replication/throttled-relay.ts";
 import { runTool } from "../server/process/postmaster.ts";
+import { ProcessProgress } from "../server/process/progress.ts";
 import type { Server } from "../server/server.ts";
 import { clientTls, type MemberTls } from "../server/settings/member-tls.ts";
 import { conninfoText, keepaliveParameters } from "../server/settings/settings.ts";
@@ -39,10 +42,8 @@ export function rewindSource(
   });
 }
 
-/** The timeout for the source's checkpoint, which may have many dirty buffers to write. */
-const checkpointWithinMs = 600_000;
-/** The timeout for pg_rewind. Beyond it, a new base backup is faster. */
-const rewindWithinMs = 3_600_000;
+/** pg_rewind is idle while its source lists all files, which takes minutes for millions of them. */
+const rewindStallMs = 600_000;
 
 /** For a tablespace that the member lacks, pg_rewind would link and fill the source's path, which is not this member's. */
 async function requireTablespaces(dataDir: string, source: ReplicationConnection): Promise<void> {
@@ -75,7 +76,7 @@ export async function rewindMember(
     throw new DatabaseError("HOLDFAST_PG_TOOL", `there is no pg_rewind in ${binaries.binDir}`);
   // Until its first checkpoint after the promotion, the source's control file names the previous timeline, and pg_rewind would
   // find nothing to do.
-  await request.connection.sql("CHECKPOINT", checkpointWithinMs);
+  await request.connection.sql("CHECKPOINT", await request.connection.checkpointMaxMs());
   const { dataDir } = server;
   await requireTablespaces(dataDir, request.connection);
   const staging = await prepareStaging(file, dataDir, account);
@@ -86,7 +87,9 @@ export async function rewindMember(
   const relay = maxBytesPerSecond > 0 ? await openThrottledRelay(upstream.address, maxBytesPerSecond) : null;
   const { database } = request.connection;
   const source = rewindSource(relay?.address ?? upstream.address, database, conf.tls);
-  const timeout = AbortSignal.timeout(rewindWithinMs);
+  const progress = new ProcessProgress(["rchar", "wchar"]);
+  let pid: number | undefined;
+  using stall = watchProgress(rewindStallMs, () => String(progress.sample(pid)));
   let output: string;
   try {
     output = await runTool({
@@ -99,14 +102,17 @@ export async function rewindMember(
       environment: { PGPASSFILE: server.files.passFile },
       // Hide pg_rewind's "Done!", because the rejoin is not finished yet.
       onLine: (line) => void (line.endsWith("Done!") || request.onProgress(line)),
-      signal: anySignal([signal, timeout]),
+      onSpawned: (spawned) => {
+        pid = spawned;
+      },
+      signal: anySignal([signal, stall.signal]),
     });
   } catch (error) {
     signal.throwIfAborted();
-    if (timeout.aborted)
+    if (stall.signal.aborted)
       throw new DatabaseError(
         "HOLDFAST_PG_TOOL",
-        `pg_rewind took more than ${rewindWithinMs / 60_000} minutes`,
+        `pg_rewind was stopped: ${(stall.signal.reason as Error).message}`,
       );
     throw error;
   } finally {

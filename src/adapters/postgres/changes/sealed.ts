@@ -9,9 +9,16 @@ import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { syncPath } from "../../../host/files/durable.ts";
 import { endOfRecords } from "../replication/complete-records.ts";
 import { historyFilesWithoutWal } from "../replication/local-timeline.ts";
-import { isPausedForLowSettings, pauseState, terminateReplayBlockers } from "../replication/replay.ts";
+import {
+  isPausedForLowSettings,
+  pauseState,
+  terminateReplayBlockers,
+  unblockReplay,
+} from "../replication/replay.ts";
 import { saveUnarchivedWal } from "../replication/unarchived-wal.ts";
 import {
+  isWaitingForWal,
+  knowsEndOfWal,
   positionOf,
   readStandbyStatus,
   requireStandbyStatus,
@@ -30,7 +37,7 @@ export async function walEndOfStandby(server: Server, file: MemberFile, signal: 
   const row = await requireStandbyStatus(server, "compare the history of");
   const end = endOfRecords(server.dataDir, row);
   // The timelines for which a standby has no WAL are known for certain only once it has stopped receiving.
-  return historyFilesWithoutWal(server.dataDir, end).length === 0
+  return knowsEndOfWal(row) && historyFilesWithoutWal(server.dataDir, end).length === 0
     ? end
     : await sealStandby(server, file, 0, signal);
 }
@@ -63,10 +70,10 @@ export async function sealStandby(
   // From here on the startup process starts no new WAL receiver, and stops the current one. Holdfast terminates a receiver
   // that the startup process has lost track of.
   let pollsLeft = 100;
-  const position = await until(
+  const detached = await until(
     async () => {
       const row = await requireStandbyStatus(server, "seal");
-      if (row.receiver === null && row.receiver_status === null) return positionOf(row);
+      if (row.receiver === null && row.receiver_status === null) return row;
       pollsLeft -= 1;
       if (pollsLeft % 50 === 0 && row.receiver !== null)
         await server.query("select pg_terminate_backend($1)", [row.receiver]);
@@ -75,6 +82,8 @@ export async function sealStandby(
     1,
     signal,
   );
+  // A seal in the middle of the replay would hide acknowledged writes from the proof.
+  const position = knowsEndOfWal(detached) ? positionOf(detached) : await awaitEndOfWal(server, signal);
   const end = await dropUnwrittenTimelines(server, position, signal);
   await file.seal(storeRevision, end);
   return end;
@@ -173,14 +182,18 @@ async function startWithoutUpstream(server: Server, signal: AbortSignal): Promis
   await saveUnarchivedWal(server);
   await server.files.prepare({ role: "standby", conninfo: "", syncNames: blockAllCommitsNames });
   await startStandby(server, signal, "withoutUpstream");
+  return await awaitEndOfWal(server, signal);
+}
+
+async function awaitEndOfWal(server: Server, signal: AbortSignal): Promise<Lsn> {
+  let polls = 0;
   return await until(
     async () => {
-      const row = await requireStandbyStatus(server, "start sealed");
-      // The startup process waits like this only when it has found no further record in any source.
-      const isAtEnd = ["RecoveryRetrieveRetryInterval", "RecoveryWalStream", "RecoveryWalAll"].includes(
-        row.startup_waits ?? "",
-      );
-      return isAtEnd ? positionOf(row) : undefined;
+      const row = await requireStandbyStatus(server, "seal");
+      if (isWaitingForWal(row)) return positionOf(row);
+      polls += 1;
+      if (polls % pollsPerBlockerCheck === 0) await unblockReplay(server, signal);
+      return undefined;
     },
     3,
     signal,

@@ -15,8 +15,8 @@ import { findTablespaceEdits, walPageBytes } from "../backup/wal-tablespaces.ts"
 import { takeBaseBackup } from "../replication/base-backup.ts";
 import { progressReporter } from "../replication/progress.ts";
 import { segmentSize } from "../replication/wal-files.ts";
+import { statusOf } from "../server/process/activity.ts";
 import { findPostmaster } from "../server/process/postmaster.ts";
-import { statusOf } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
 import type { Session } from "../server/session.ts";
 import type { Settings } from "../server/settings/settings.ts";

@@ -34,7 +34,7 @@ export interface BackupRequest {
   readonly onProgress: (doneBytes: number, totalBytes: number) => void;
 }
 
-/** The longest silence before the backup fails. The upstream makes a checkpoint first, which takes less time than this. */
+/** The longest silence before the backup fails. The checkpoint that the upstream makes first may take longer. */
 const stallTimeoutMs = 300_000;
 
 /** Receives a base backup, chunk by chunk. */
@@ -106,9 +106,11 @@ export async function streamBaseBackup(
   const combined = anySignal([signal, stall.signal]);
   const connection = await ReplicationConnection.open(from, "physical", combined);
   let isWriting = false;
+  let checkpointUntil = 0;
   const stallTimer = setTimeout(() => {
     // A sink that waits for its bucket has its own deadline.
     if (isWriting) return;
+    if (!hasStarted && performance.now() < checkpointUntil) return void stallTimer.refresh();
     const because = `the base backup has stalled: no data arrived for ${stallTimeoutMs / 1000} s`;
     stall.abort(new DatabaseError("HOLDFAST_PG_SEED", because, { retryable: true }));
   }, stallTimeoutMs);
@@ -117,6 +119,7 @@ export async function streamBaseBackup(
   let endTimeline = 0;
   let hasStarted = false;
   try {
+    checkpointUntil = performance.now() + (await connection.checkpointMaxMs());
     const options = [
       "LABEL 'holdfast'",
       "CHECKPOINT 'fast'",

@@ -1,9 +1,11 @@
 /** Finds the end of the last complete WAL record that a standby has received. */
+
 import { join } from "node:path";
 import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import { positionOf, type StandbyRow } from "../server/checks/standby-status.ts";
 import { openWalSource, readLocalHistory } from "./local-timeline.ts";
-import { findFirstRecord, readRecords } from "./wal-reader.ts";
+import { readSegment, segmentSize } from "./wal-files.ts";
+import { findFirstRecord, isCutOff, readRecords } from "./wal-reader.ts";
 
 const pageBytes = 8192;
 
@@ -24,5 +26,18 @@ export function endOfRecords(dataDir: string, row: StandbyRow): Lsn {
       end = record.end;
     }
     return end;
+  }
+}
+
+/** Whether the WAL between `replayed` and `end` is only the start of a record, which cannot be replayed. False if it is unreadable. */
+export function isPartialRecord(dataDir: string, replayed: Lsn, end: Lsn): boolean {
+  const walDir = join(dataDir, "pg_wal");
+  try {
+    const segmentBytes = segmentSize(walDir);
+    const { timeline = 1 } = readLocalHistory(dataDir, end).findLast(({ begin }) => begin <= replayed) ?? {};
+    const read = (lsn: Lsn, length: number) => readSegment(walDir, timeline, lsn, length, segmentBytes);
+    return isCutOff({ segmentBytes, read }, replayed, end);
+  } catch {
+    return false;
   }
 }

@@ -1,10 +1,12 @@
 /** A client for PostgreSQL's replication protocol: a member's identity, its history, its WAL, a base backup. */
+
 import { randomBytes } from "node:crypto";
 import type { ConnectionOptions } from "node:tls";
 import type { Client } from "pg";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
+import { workMaxMs } from "../../../host/stall.ts";
 import type { Credentials } from "../../../host/trust/credentials.ts";
 import { DatabaseError } from "../database-error.ts";
 import { privilegedClient } from "../server/client.ts";
@@ -131,6 +133,17 @@ export class ReplicationConnection {
   async serverVersion(): Promise<string> {
     const text = String((await this.sql("SHOW server_version"))[0]?.server_version);
     return text.split(" ")[0] as string;
+  }
+
+  /**
+   * How long a checkpoint of the member may take. PostgreSQL shows its progress to no client, so the limit grows with the buffers:
+   * a running checkpoint and the requested one each write all of them at 5 MB/s. Keepalives detect a lost member earlier.
+   */
+  async checkpointMaxMs(): Promise<SpanMs> {
+    const text = String((await this.sql("SHOW shared_buffers"))[0]?.shared_buffers);
+    const power = ["kB", "MB", "GB", "TB"].indexOf(text.slice(-2)) + 1;
+    const bytes = (Number.parseInt(text, 10) || 0) * 1024 ** power;
+    return Math.min(workMaxMs, 600_000 + (2 * bytes) / 5000);
   }
 
   /** The content of the history file; empty for timeline 1, which has none. */

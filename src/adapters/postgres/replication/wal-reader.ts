@@ -100,6 +100,16 @@ export function isEndOfWal(source: WalSource, at: Lsn, end: Lsn): boolean {
   );
 }
 
+/** Like `isEndOfWal`, but exact: never true for a record that ends at `end`. */
+export function isCutOff(source: WalSource, at: Lsn, end: Lsn): boolean {
+  const clipped = {
+    segmentBytes: source.segmentBytes,
+    read: (lsn: Lsn, length: number) =>
+      lsn < end ? source.read(lsn, Math.min(length, end - lsn)) : Buffer.alloc(0),
+  };
+  return isEndOfWal(source, at, end) && readRecord(clipped, at) === null;
+}
+
 function readRecord(source: WalSource, start: Lsn): WalRecord | null {
   let at = start;
   const parts: Buffer[] = [];

@@ -2,9 +2,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { messageOf } from "../../../core/model/error-code.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
+import { StallDetector } from "../../../host/stall.ts";
 import type { Checkpoints } from "../../../ports/database.ts";
 import { AuxiliaryProcess } from "./process/activity.ts";
-import { StallDetector } from "./process/starting.ts";
 import type { Server } from "./server.ts";
 
 /** How long one `flush` call waits. Meanwhile the agent runs no other operation, such as a change of the commit quorum. */
@@ -52,14 +52,6 @@ export class MemberCheckpoints implements Checkpoints {
     );
   }
 
-  progress(): string {
-    // A long fsync writes no bytes, but wakes up whenever the disk completes a request. Other wake-ups are no progress.
-    const wakeUps = /^State:\s+D.*^voluntary_ctxt_switches:\s+(\d+)/ms.exec(
-      this.#checkpointer.read("status"),
-    )?.[1];
-    return `${this.#writtenBytes()} ${wakeUps ?? ""}`;
-  }
-
   close(): void {
     this.#run?.controller.abort();
     this.#run = null;
@@ -74,7 +66,7 @@ export class MemberCheckpoints implements Checkpoints {
     return {
       result,
       controller,
-      stall: new StallDetector(stalledAfterMs, () => this.progress()),
+      stall: new StallDetector(stalledAfterMs, this.#server.progress.read),
       polledAt: 0,
     };
   }

@@ -1,16 +1,19 @@
 /** One member's PostgreSQL server: its start and stop, and the agent's sessions with it. */
+
 import type { ChildProcess } from "node:child_process";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { QueryResultRow } from "pg";
 import type { SpanMs } from "../../../core/model/time.ts";
+import { workMaxMs } from "../../../host/stall.ts";
 import { DatabaseError } from "../database-error.ts";
 import { until } from "../until.ts";
 import { agentOptions } from "./client.ts";
 import { findPostmaster, treePathsOf } from "./process/postmaster.ts";
 import { findTree, killOrphans, killTree } from "./process/process-tree.ts";
-import { RecoveryStuck, type StartMode, startUntilReady } from "./process/starting.ts";
+import { ServerProgress } from "./process/progress.ts";
+import { awaitStart, RecoveryStuck, type StartMode, startUntilReady } from "./process/starting.ts";
 import { shutDownServer } from "./process/stopping.ts";
 import { type PreparedQuery, Session } from "./session.ts";
 import { startsWithRaisedSettings } from "./settings/configuration.ts";
@@ -31,8 +34,6 @@ const terminateUntrustedTries = 12;
 const terminateUntrustedEveryMs: SpanMs = 5000;
 /** The timeout of one administrative statement. A healthy server responds in a millisecond. */
 const statementTimeoutMs = 2000;
-/** Enough for 64 GB of dirty buffers at 20 MB/s. Callers give up earlier if there is no progress. */
-const checkpointTimeoutMs: SpanMs = 3_600_000;
 /** Enough for the kernel to free hundreds of gigabytes of shared memory. */
 const exitTimeoutMs: SpanMs = 60_000;
 /** An inspection query that has no response after this time is considered lost. */
@@ -47,6 +48,7 @@ export class Server {
   readonly files: ServerFiles;
   readonly dataDir: string;
   readonly logFile: string;
+  readonly progress: ServerProgress;
   /** The session for operations. */
   readonly #session: Session;
   /** The session for `inspect`, which must not wait for an operation. */
@@ -68,6 +70,7 @@ export class Server {
   constructor(context: ServerContext) {
     this.files = new ServerFiles(context);
     this.dataDir = context.conf.member.dataDir;
+    this.progress = new ServerProgress(this.dataDir);
     this.logFile = join(context.stateDir, "postgresql.log");
     this.#session = this.openSession("holdfast-agent");
     this.#inspectionSession = this.openSession(
@@ -262,6 +265,12 @@ export class Server {
     return false;
   }
 
+  /** Lets a standby that is already starting finish, because a new start would repeat its replay. Kills it if it is stuck. */
+  async finishStart(signal: AbortSignal): Promise<void> {
+    if (!this.hasProcesses() || this.files.roleOnDisk() !== "standby") return;
+    if (!(await awaitStart(this.dataDir, this.progress, signal))) await this.kill(signal);
+  }
+
   /** A failed start may log elsewhere, or in another language. Then a second attempt with plain logging captures the reason. */
   async #start(signal: AbortSignal, mode: StartMode, settings?: Settings): Promise<void> {
     const { conf } = this.context;
@@ -282,7 +291,7 @@ export class Server {
 
   async #launch(signal: AbortSignal, mode: StartMode, settings?: Settings): Promise<void> {
     const { binaries, account, conf } = this.context;
-    const { dataDir, logFile, access } = this;
+    const { dataDir, logFile, access, progress } = this;
     // The sandbox admits only paths that exist at the start. A full disk must not prevent that start.
     if (existsSync(activeSandboxFile()))
       await makePrivateDirectory(tablespacesRoot(this.context.stateDir), account).catch(() => undefined);
@@ -295,7 +304,8 @@ export class Server {
       child.once("exit", () => this.#onPostmasterExit(child));
     };
     const launch = { binaries, account, dataDir, logFile, socketDir, port: member.address.port, settings };
-    if (await startUntilReady({ ...launch, access, member: member.name, mode, onLaunched }, signal)) return;
+    if (await startUntilReady({ ...launch, access, progress, member: member.name, mode, onLaunched }, signal))
+      return;
     await this.kill(signal);
     throw new RecoveryStuck(member.name);
   }
@@ -313,7 +323,7 @@ export class Server {
   /** Runs in its own session: it may take minutes, and must not delay an operation that blocks commits. */
   async checkpoint(signal: AbortSignal): Promise<void> {
     await this.withSession("holdfast-checkpoint", undefined, signal, (session) =>
-      session.query("checkpoint", [], checkpointTimeoutMs),
+      session.query("checkpoint", [], workMaxMs),
     );
   }
 

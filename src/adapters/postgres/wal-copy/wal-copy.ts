@@ -22,6 +22,7 @@ import type { Address, Member, WalCopy } from "../../../core/model/topology.ts";
 import { replaceFileAsync } from "../../../host/files/atomic-file.ts";
 import { makeDirectorySync, move } from "../../../host/files/durable.ts";
 import { readRebuildable } from "../../../host/files/rebuildable.ts";
+import { StallDetector } from "../../../host/stall.ts";
 import type { LiveTrust } from "../../../host/trust/live-trust.ts";
 import type { Database, Divergence, Outcome, Upstream } from "../../../ports/database.ts";
 import type { WalChunk } from "../../../ports/wal-tail.ts";
@@ -32,7 +33,6 @@ import { historyWithFork, parseHistory, type TimelineRange } from "../replicatio
 import { type Follower, openUpstream } from "../replication/open-upstream.ts";
 import type { ReplicationConnection, ReplicationTarget } from "../replication/replication.ts";
 import { WarmConnections } from "../replication/warm-connections.ts";
-import { StallDetector } from "../server/process/starting.ts";
 import { standbyName } from "../server/settings/settings.ts";
 import { DiskSpace } from "../server/storage/disk-health.ts";
 import { until } from "../until.ts";

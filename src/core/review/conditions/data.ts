@@ -131,6 +131,16 @@ export function storeConditions(store: DataStoreView, view: StatusView): readonl
       ),
     );
   }
+  if (worst?.missedRtoMs !== undefined)
+    found.push(
+      diagnostic(
+        "slow-takeover",
+        name,
+        "warning",
+        `a failover of ${name} would miss its RTO of ${describeSpan(worst.missedRtoMs)}: ${worst.member ?? worst.region} must replay WAL for about ${describeSpan(worst.replayMs ?? 0)}`,
+        "no write is at risk; slow down bulk writes, or give the standby faster storage or more memory",
+      ),
+    );
   for (const loss of losses)
     found.push(diagnostic("writes-lost", loss.id, "warning", loss.text, lostWritesAdvice(loss)));
   if (early) found.push(diagnostic("early-commits", name, "warning", `${name}: ${early}`));

@@ -37,8 +37,19 @@ const standbyQuery: PreparedQuery = {
 };
 
 export async function readStandbyStatus(server: Server): Promise<StandbyRow> {
-  const rows = await server.query<StandbyRow>(standbyQuery);
-  return rows[0] as StandbyRow;
+  const [row] = (await server.query<StandbyRow>(standbyQuery)) as [StandbyRow];
+  server.progress.report(`${row.received} ${row.replayed}`);
+  return row;
+}
+
+/** The startup process waits like this only when it has found no further record in any source. */
+export function isWaitingForWal({ startup_waits: event }: StandbyRow): boolean {
+  return ["RecoveryRetrieveRetryInterval", "RecoveryWalStream", "RecoveryWalAll"].includes(event ?? "");
+}
+
+/** Whether `positionOf` is the end of the standby's WAL. After a start, PostgreSQL requests WAL only once it has replayed its own. */
+export function knowsEndOfWal(row: StandbyRow): boolean {
+  return parseLsn(row.received) !== 0 || isWaitingForWal(row);
 }
 
 /** Rejects on a primary. `action`: the operation, for the error. `knownStatus`: a row that was just read. */

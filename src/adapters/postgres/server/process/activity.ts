@@ -1,4 +1,5 @@
 /** What the processes of a server are doing, read from /proc: a server that starts or shuts down accepts no query. */
+import { join } from "node:path";
 import { textIn } from "../../../../host/files/best-effort.ts";
 import { treePathsOf } from "./postmaster.ts";
 import { findTree, isAlive, type TreeProcess } from "./process-tree.ts";
@@ -15,11 +16,21 @@ export class AuxiliaryProcess {
   }
 
   /** Empty if the process does not run, or the system has no such file. */
-  read(file: "cmdline" | "io" | "status"): string {
+  read(file: "cmdline" | "io"): string {
+    const { pid } = this;
+    return pid === undefined ? "" : textIn(`/proc/${pid}/${file}`);
+  }
+
+  get pid(): number | undefined {
     if (!this.#found || !isAlive(this.#found))
       this.#found = findTree(treePathsOf(this.#dataDir)).find(({ pid }) =>
         this.#title.test(textIn(`/proc/${pid}/cmdline`)),
       );
-    return this.#found ? textIn(`/proc/${this.#found.pid}/${file}`) : "";
+    return this.#found?.pid;
   }
+}
+
+/** The status line of postmaster.pid: `starting`, `ready`, `standby` or `stopping`; empty if it is not written yet. */
+export function statusOf(dataDir: string): string {
+  return textIn(join(dataDir, "postmaster.pid")).split("\n")[7]?.trim() ?? "";
 }

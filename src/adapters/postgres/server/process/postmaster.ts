@@ -186,6 +186,7 @@ export async function runTool(
     readonly args: readonly string[];
     readonly cwd: string;
     readonly environment?: NodeJS.ProcessEnv;
+    readonly onSpawned?: (pid: number | undefined) => void;
     readonly onLine?: (line: string) => void;
     readonly signal: AbortSignal;
   },
@@ -203,6 +204,7 @@ export async function runTool(
     ...command.options,
   });
   resetPriority(child);
+  request.onSpawned?.(child.pid);
   let output = "";
   for (const stream of [child.stdout, child.stderr]) {
     stream.setEncoding("utf8");

@@ -1,14 +1,14 @@
 /** Starts a server and waits until it accepts connections, for as long as its recovery makes progress. */
 
 import type { ChildProcess } from "node:child_process";
-import { join } from "node:path";
 import type { MemberName } from "../../../../core/model/id.ts";
-import type { SpanMs } from "../../../../core/model/time.ts";
-import { textIn } from "../../../../host/files/best-effort.ts";
+import { StallDetector } from "../../../../host/stall.ts";
 import { DatabaseError } from "../../database-error.ts";
 import { until } from "../../until.ts";
-import { type LaunchOptions, launch, readLogTail, treePathsOf } from "./postmaster.ts";
-import { findTree, titleOf } from "./process-tree.ts";
+import { statusOf } from "./activity.ts";
+import { findPostmaster, type LaunchOptions, launch, readLogTail, treePathsOf } from "./postmaster.ts";
+import { findTree, isStopped, titleOf } from "./process-tree.ts";
+import type { ServerProgress } from "./progress.ts";
 
 /**
  * How long a start may make no progress in recovery. Then it lacks WAL that will not arrive. A standby without an upstream gets
@@ -34,6 +34,7 @@ export type StartMode = keyof typeof stallTimeoutMs;
 export interface StartOptions extends LaunchOptions {
   readonly member: MemberName;
   readonly mode: StartMode;
+  readonly progress: ServerProgress;
   /** Called once the postmaster is spawned. */
   readonly onLaunched: (child: ChildProcess) => void;
 }
@@ -42,7 +43,7 @@ export interface StartOptions extends LaunchOptions {
 export async function startUntilReady(start: StartOptions, signal: AbortSignal): Promise<boolean> {
   const { dataDir, logFile, member, port } = start;
   const { child, logFrom } = launch(start);
-  const recovery = new StallDetector(stallTimeoutMs[start.mode], () => recoveryPosition(dataDir));
+  const recovery = watchRecovery(dataDir, start.progress, start.mode);
   start.onLaunched(child);
   const isReady = () => statusOf(dataDir) === "ready";
   await until(
@@ -68,48 +69,29 @@ export async function startUntilReady(start: StartOptions, signal: AbortSignal):
   return isReady();
 }
 
-/**
- * The recovery position in the titles of the server's processes. Returns an empty string if no process is recovering, or
- * one is waiting for the disk.
- */
-function recoveryPosition(dataDir: string): string {
-  return findTree(treePathsOf(dataDir))
-    .map(({ pid }) => titleOf(pid))
-    .filter((title) => /startup (recovering|waiting for)|walreceiver streaming/.test(title))
-    .join();
+/** Waits for a server that an earlier operation or agent has launched. Resolves with false if it exits or cannot finish recovery. */
+export async function awaitStart(
+  dataDir: string,
+  progress: ServerProgress,
+  signal: AbortSignal,
+): Promise<boolean> {
+  const isStarting = () => ["", "starting"].includes(statusOf(dataDir));
+  const recovery = watchRecovery(dataDir, progress, "withoutUpstream");
+  await until(
+    () => !isStarting() || !findPostmaster(dataDir) || recovery.isStalled() || undefined,
+    20,
+    signal,
+  );
+  return !isStarting();
 }
 
-/** The status line of postmaster.pid: `starting`, `ready`, `standby` or `stopping`; empty if it is not written yet. */
-export function statusOf(dataDir: string): string {
-  return textIn(join(dataDir, "postmaster.pid")).split("\n")[7]?.trim() ?? "";
-}
-
-/** Limits how often the position is read, because reading it is costly. */
-const readEveryMs: SpanMs = 500;
-
-/** Detects that a position has not moved within a timeout. */
-export class StallDetector {
-  readonly #timeoutMs: SpanMs;
-  readonly #readPosition: () => string;
-  #position = "";
-  #since = performance.now();
-  #nextReadAt = 0;
-
-  /** `readPosition` returns the current position, or an empty string if it is unknown, which counts as progress. */
-  constructor(timeoutMs: SpanMs, readPosition: () => string) {
-    this.#timeoutMs = timeoutMs;
-    this.#readPosition = readPosition;
-  }
-
-  isStalled(): boolean {
-    const now = performance.now();
-    if (now < this.#nextReadAt) return false;
-    this.#nextReadAt = now + readEveryMs;
-    const position = this.#readPosition();
-    if (position === "" || position !== this.#position) {
-      this.#position = position;
-      this.#since = now;
-    }
-    return this.#timeoutMs < now - this.#since;
-  }
+/** Recovery is stuck only if it waits for WAL. A process that waits for the disk, or is suspended, may still have enough. */
+function watchRecovery(dataDir: string, progress: ServerProgress, mode: StartMode): StallDetector {
+  let blockedSamples = 0;
+  return new StallDetector(stallTimeoutMs[mode], () => {
+    const titles = findTree(treePathsOf(dataDir)).map(({ pid }) => (isStopped(pid) ? "" : titleOf(pid)));
+    if (!titles.some((title) => /startup (recovering|waiting for)/.test(title))) blockedSamples += 1;
+    const received = titles.find((title) => title.includes("walreceiver streaming"));
+    return `${blockedSamples} ${received} ${progress.read()}`;
+  });
 }

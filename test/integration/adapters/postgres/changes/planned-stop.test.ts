@@ -32,17 +32,17 @@ test("a delayed checkpoint is awaited, and a consumer that confirms nothing does
   await until(async () => (await activeSlots()) === 1 || undefined, 10, within(20_000));
   await admin.query("create table notes as select generate_series(1, 1000) as n");
 
-  const { checkpoints } = a;
-  assert.ok(checkpoints);
+  const { checkpoints, progress } = a;
+  assert.ok(checkpoints && progress);
   const [{ pid }] = (
     await admin.query("select pid from pg_stat_activity where backend_type = 'checkpointer'")
   ).rows;
   process.kill(pid, "SIGSTOP");
   assert.equal(ok(await checkpoints.flush()).isDone, false);
-  const paused = checkpoints.progress();
+  const paused = progress();
   process.kill(pid, "SIGCONT");
   await until(async () => ok(await checkpoints.flush()).isDone || undefined, 0, within(30_000));
-  assert.notEqual(checkpoints.progress(), paused);
+  await until(() => progress() !== paused || undefined, 50, within(10_000));
 
   assert.equal(await activeSlots(), 1);
   ok(await a.stopGracefully(within(20_000)));

@@ -1,6 +1,6 @@
 /** The content of a member's disk: PostgreSQL's data directory, and Holdfast's own file beside it. */
-import type { PageCorruption } from "../core/model/record.ts";
-import type { Timeline } from "./timeline.ts";
+import type { PageCorruption } from "../../core/model/record.ts";
+import type { Timeline } from "../timeline.ts";
 
 export interface Disk {
   incarnation: string | null;
