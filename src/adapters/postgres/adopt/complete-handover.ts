@@ -42,6 +42,7 @@ import { createOwnRoles } from "./own-roles.ts";
 
 /** The lag allowed when the old primary is stopped. It is sent within tens of milliseconds. */
 const lagMaxBytes = 1024 * 1024;
+/** Counts from when the lag last reached a new low (TIMELIMIT-1). */
 const catchUpTimeoutMs = 30_000;
 /** How long the operator's command may take to stop the old primary. */
 const stopTimeoutMs = 60_000;
@@ -259,19 +260,24 @@ async function awaitCatchUp(server: Server, { from }: Handover, signal: AbortSig
       "select pg_current_wal_flush_lsn()::text as end",
     );
     const checkpointed = parseLsn(now[0]?.end ?? "0/0");
-    const giveUpAt = performance.now() + catchUpTimeoutMs;
+    let giveUpAt = performance.now() + catchUpTimeoutMs;
+    let lowestBytes = Number.POSITIVE_INFINITY;
     await until(
       async () => {
         const row = await lookAtStandby(server);
         const position = positionOf(row);
         const { rows } = await client.query<{ bytes: string }>(
           "select pg_wal_lsn_diff(pg_current_wal_lsn(), $1)::text as bytes",
-          [formatLsn(position)],
+          // Clients would wait for the replay too. The promotion lifts a configured delay.
+          [row.startup_waits === "RecoveryApplyDelay" ? formatLsn(position) : row.replayed],
         );
+        const lagBytes = Number(rows[0]?.bytes);
+        if (lagBytes < lowestBytes)
+          [lowestBytes, giveUpAt] = [lagBytes, performance.now() + catchUpTimeoutMs];
         // Otherwise the WAL could end with an earlier shutdown record, which would be mistaken for the coming
         // one.
         const isFollowing = row.receiver_status === "streaming" && checkpointed <= position;
-        if (isFollowing && Number(rows[0]?.bytes) < lagMaxBytes) return true;
+        if (isFollowing && lagBytes < lagMaxBytes) return true;
         if (giveUpAt < performance.now())
           throw new DatabaseError(
             "HOLDFAST_PG_UPSTREAM",

@@ -12,10 +12,12 @@ import { basename, dirname, join } from "node:path";
 import { promisify } from "node:util";
 import type { Client } from "pg";
 import { loadFileIfAny } from "../../../host/files/atomic-file.ts";
+import { watchProgress } from "../../../host/stall.ts";
 import { DatabaseError } from "../database-error.ts";
 import { agentOptions, privilegedClient } from "../server/client.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { findPostmaster, readLogTail } from "../server/process/postmaster.ts";
+import { ServerProgress } from "../server/process/progress.ts";
 import { destroy } from "../server/session.ts";
 import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 import type { FormerCluster } from "../server/storage/adoption.ts";
@@ -227,7 +229,8 @@ export async function startFormer(former: FormerCluster, account: OsUser): Promi
     // The server would inherit our output, and keep it open for as long as it lives.
     await runStart(log, join(program, "..", "pg_ctl"), how, { ...asAccount, cwd: dataDir });
   }
-  const signal = AbortSignal.timeout(startWithinMs);
+  using stall = watchProgress(startWithinMs, new ServerProgress(dataDir).read);
+  const { signal } = stall;
   await until(
     async () => {
       const client = await connectToFormer(former, account, "postgres").catch(() => undefined);

@@ -6,14 +6,17 @@
  * - The marker is set to `releasing` before the original service starts. From then on the agent leaves the
  *   directory alone.
  */
+
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Member } from "../../../core/model/topology.ts";
+import { watchProgress } from "../../../host/stall.ts";
 import { DatabaseError } from "../database-error.ts";
 import { findOsUser } from "../server/os-user.ts";
 import { majorOf } from "../server/process/binaries.ts";
 import { treePathsOf } from "../server/process/postmaster.ts";
 import { findTree, killTree } from "../server/process/process-tree.ts";
+import { ServerProgress } from "../server/process/progress.ts";
 import { type FormerCluster, readAdoption, writeAdoption } from "../server/storage/adoption.ts";
 import { moveTablespacesOut } from "../server/storage/tablespaces.ts";
 import { until } from "../until.ts";
@@ -104,7 +107,8 @@ async function stopManagedServer(dataDir: string): Promise<void> {
   if (postmaster) {
     process.kill(postmaster.pid, "SIGINT");
     const isGone = () => (findTree(paths).length === 0 ? true : undefined);
-    await until(isGone, 50, AbortSignal.timeout(stopTimeoutMs)).catch(() => undefined);
+    using stall = watchProgress(stopTimeoutMs, new ServerProgress(dataDir).read);
+    await until(isGone, 50, stall.signal).catch(() => undefined);
   }
   await killTree(paths, AbortSignal.timeout(stopTimeoutMs));
 }

@@ -12,7 +12,7 @@ export class AuxiliaryProcess {
 
   constructor(dataDir: string, type: "checkpointer" | "startup") {
     this.#dataDir = dataDir;
-    this.#title = new RegExp(`^postgres: \\S+: ${type}\\b`);
+    this.#title = new RegExp(`^postgres: (\\S+: )?${type}\\b`);
   }
 
   /** Empty if the process does not run, or the system has no such file. */
