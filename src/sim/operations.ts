@@ -469,7 +469,8 @@ export class Operations {
         this.#schedule(50, 300, () => {
           if (killCount !== this.#member.effect || this.#member.process.alive) return;
           this.#member.start(as);
-          this.#afterWork(succeed, () => {});
+          // For a primary, a failure would mean that it was never stopped.
+          this.#afterWork(succeed, as === "standby" ? fail : () => {});
         });
       };
       if (as === "primary") this.#shutDown(poll);
