@@ -15,6 +15,7 @@
  * - throughput, which runs alone: each of `--systems` (Holdfast or Patroni, see `peers --list`) has three members with pgbench's tables, on
  *   disks of `--disk-reads` a second. Under `--rate` transactions a second, a region is lost and returns, the primary is switched over, and
  *   then killed. It reports the time until the first write, and from then until 90 % of the throughput is back.
+ *   `--fillfactor 10` loads the same number of pages with a tenth of the rows and of the WAL.
  *
  * Exits 1 if a request fails, a row is lost, or a phase does not take the expected path.
  */
@@ -54,6 +55,7 @@ const values = benchFlags(import.meta.url, {
   only: { type: "string", default: "absent,clone,backup,switchover" },
   systems: { type: "string", default: "holdfast-default-sync,patroni-default-sync" },
   "disk-reads": { type: "string", default: "3000" },
+  fillfactor: { type: "string", default: "100" },
   rate: { type: "string", default: "1000" },
   json: { type: "string" },
 });
@@ -88,6 +90,7 @@ async function compareThroughput(): Promise<never> {
   for (const name of ["SIGINT", "SIGTERM"] as const) process.on(name, () => stop.abort());
   const setting = {
     megabytes: dataMb,
+    fillfactor: numberFlag("fillfactor", values.fillfactor, 10),
     readsPerSecond: numberFlag("disk-reads", values["disk-reads"], 100),
     transactionsPerSecond: numberFlag("rate", values.rate, 100),
   };

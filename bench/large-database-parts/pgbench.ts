@@ -7,7 +7,7 @@ import { promisify } from "node:util";
 import { postgresPrograms } from "../peers-parts/requirements.ts";
 
 const pgbench = join(postgresPrograms, "pgbench");
-const megabytesPerScale = 14.9;
+const megabytesPerScale = { fullPages: 12.8, index: 2.1 };
 const accountsPerScale = 100_000;
 
 /** The transactions of the second that ended `at`. */
@@ -17,9 +17,20 @@ export interface Sample {
 }
 
 /** Resolves with the number of accounts. */
-export async function loadAccounts(url: string, megabytes: number, signal: AbortSignal): Promise<number> {
-  const scale = Math.ceil(megabytes / megabytesPerScale);
-  await promisify(execFile)(pgbench, ["--initialize", "--quiet", `--scale=${scale}`, url], { signal });
+export async function loadAccounts(
+  url: string,
+  megabytes: number,
+  fillfactor: number,
+  signal: AbortSignal,
+): Promise<number> {
+  const scale = Math.ceil(
+    megabytes / ((megabytesPerScale.fullPages * 100) / fillfactor + megabytesPerScale.index),
+  );
+  await promisify(execFile)(
+    pgbench,
+    ["--initialize", "--quiet", `--scale=${scale}`, `--fillfactor=${fillfactor}`, url],
+    { signal },
+  );
   return scale * accountsPerScale;
 }
 

@@ -14,6 +14,7 @@ import { loadAccounts, type Sample, startClients } from "./pgbench.ts";
 
 export interface ThroughputOptions {
   readonly megabytes: number;
+  readonly fillfactor: number;
   readonly readsPerSecond: number;
   readonly transactionsPerSecond: number;
   readonly signal: AbortSignal;
@@ -70,22 +71,23 @@ const entryOf = ({ regions }: RunningSystem) => regions.at(-1)?.writerUrl ?? "";
 /** Leaves the working set in the primary's cache, and nothing in the caches of the standbys' hosts. Resolves with its accounts. */
 async function prepareData(
   running: RunningSystem,
-  { megabytes, signal }: ThroughputOptions,
+  { megabytes, fillfactor, signal }: ThroughputOptions,
 ): Promise<number> {
   // For its first three checks, a new HAProxy also routes to standbys.
   await sleep(10_000, undefined, { signal });
   const { region: primary } = await commit(running);
   const url = primary.writerUrl;
-  const accounts = Math.round(hotShare * (await loadAccounts(url, megabytes, signal)));
+  const accounts = Math.round(hotShare * (await loadAccounts(url, megabytes, fillfactor, signal)));
   report(
     `loaded ${(await untilRow(url, "select pg_size_pretty(pg_database_size(current_database())) as size", signal)).size}`,
   );
   await untilReplayed(running, signal);
   for (const region of running.regions) if (region !== primary) dropCache(region);
-  for (let from = 0; from < accounts; from += 500_000)
+  const step = Math.ceil(accounts / 20);
+  for (let from = 0; from < accounts; from += step)
     await untilAnswered(
       url,
-      `select sum(abalance) from pgbench_accounts where aid between ${from} and ${from + 500_000}`,
+      `select sum(abalance) from pgbench_accounts where aid between ${from} and ${from + step}`,
       signal,
     );
   report("the standbys have replayed it, and their caches are empty");
