@@ -29,11 +29,15 @@ export function openPageCache(server: Server, { memoryBytes = 2 ** 30, clock }: 
       );
       if (file === null) return { bytes: 0, diskBytes: 0 };
       if (scratch.length < length) scratch = Buffer.allocUnsafe(length);
-      const before = diskBytesRead();
-      const { bytesRead: bytes } = await file.read(scratch, 0, length, offset).finally(() => file.close());
-      const diskBytes = diskBytesRead() - before;
-      // The kernel reads ahead, but the counter also jumps when a child process exits.
-      return { bytes, diskBytes: Number.isNaN(diskBytes) ? bytes : Math.min(diskBytes, 16 * bytes) };
+      try {
+        const before = diskBytesRead();
+        const { bytesRead: bytes } = await file.read(scratch, 0, length, offset);
+        const diskBytes = diskBytesRead() - before;
+        // The kernel reads ahead, but the counter also jumps when a child process exits.
+        return { bytes, diskBytes: Number.isNaN(diskBytes) ? bytes : Math.min(diskBytes, 16 * bytes) };
+      } finally {
+        await file.close();
+      }
     },
   };
 }
