@@ -225,7 +225,7 @@ export interface Database {
   /** Not set if the member has no buffers to write. */
   readonly checkpoints?: Checkpoints;
   /** Runs a checkpoint, so that the following orderly stop is quick. */
-  prepareStop(signal: AbortSignal): Promise<Outcome<object>>;
+  prepareStop(signal: AbortSignal, skipsCheckpoint?: boolean): Promise<Outcome<object>>;
   /** Writes a WAL record on a primary, and waits until the standby has flushed it. Fails if that flushes nothing for `stallMs`. */
   confirmFlush?(standby: MemberName, stallMs: SpanMs, signal: AbortSignal): Promise<Outcome<object>>;
   /**

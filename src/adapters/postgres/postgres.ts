@@ -441,10 +441,10 @@ export class PostgresMember implements Database {
   }
 
   /** The checkpoint runs beside the queue (DATABASE-1): it changes nothing, and may take seconds. */
-  async prepareStop(signal: AbortSignal): Promise<Outcome<object>> {
+  async prepareStop(signal: AbortSignal, skipsCheckpoint = false): Promise<Outcome<object>> {
     try {
       this.#requireRunning("prepare its stop");
-      await this.#server.checkpoint(signal);
+      if (!skipsCheckpoint) await this.#server.checkpoint(signal);
     } catch (error) {
       return {
         kind: "failed",

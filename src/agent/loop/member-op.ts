@@ -154,7 +154,7 @@ export async function runOp(
     case "prepare-stop": {
       // Sessions that are not ready in time log in after the change.
       if (op.next) await unit.gate?.prepareMoves?.(name, op.next, signal).catch(() => undefined);
-      const prepared = await database.prepareStop(signal);
+      const prepared = await database.prepareStop(signal, op.skipsCheckpoint);
       if (prepared.kind !== "succeeded" || !op.next) return plain(prepared);
       return plain((await database.confirmFlush?.(op.next.member, flushStallMs, signal)) ?? prepared);
     }

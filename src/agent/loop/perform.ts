@@ -87,7 +87,7 @@ export function createPerformer(options: PerformerOptions): Performer {
       );
       if (sessions !== "") return { kind: "succeeded", op: op.kind, sessions };
     }
-    if (op.kind === "prepare-stop" && unit.database.checkpoints) {
+    if (op.kind === "prepare-stop" && !op.skipsCheckpoint && unit.database.checkpoints) {
       const flushed = await unit.database.checkpoints.flush();
       if (flushed.kind !== "succeeded") return { ...flushed, op: op.kind };
       if (!flushed.isDone) return { kind: "succeeded", op: op.kind, isPartial: true };

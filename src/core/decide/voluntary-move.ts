@@ -115,6 +115,11 @@ const rules = {
   slow: { switchover: "always" },
 } as const satisfies Readonly<Record<string, Rule>>;
 
+/** Whether no client can write until the primary has moved. */
+export function stopsWrites({ cause }: Move): boolean {
+  return "isOutage" in rules[cause];
+}
+
 const causes = Object.keys(rules);
 const kinds: readonly MoveDecision["kind"][] = ["fail-over", "switch-over", "hold"];
 

@@ -187,6 +187,8 @@ export type MemberOp =
       readonly next?: NextPrimary;
       /** If sessions have `work`, or `any` would break, the operation only names them. */
       readonly unlessSessions?: "work" | "any";
+      /** Clients are waiting already, and a primary without writes usually stops without a checkpoint. */
+      readonly skipsCheckpoint?: true;
     }
   /** Shuts the primary down cleanly, and reports its final WAL position. */
   | { readonly kind: "stop-in-order" }

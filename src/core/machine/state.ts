@@ -390,6 +390,8 @@ export interface PlannedChange {
   };
   /** Set if the primary is to move because it is unhealthy, so that it waits for no session. */
   readonly isUrgent?: true;
+  /** No client can write until this change is done. */
+  readonly isOutage?: true;
 }
 
 /** The local member: its last inspection and the operations running on it. */

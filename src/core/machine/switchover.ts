@@ -8,6 +8,7 @@
 
 import { nextSagaStep, type SagaEntry, type SagaStep } from "../act/saga.ts";
 import type { SwitchoverDecision } from "../decide/switchover.ts";
+import { stopsWrites } from "../decide/voluntary-move.ts";
 import { describeBacklog, isDelayed } from "../model/database/time-to-serve.ts";
 import { hostOfMember } from "../model/hosts.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
@@ -160,7 +161,14 @@ function handOver(
   const isUrgent = revision === 0 && request.kind === "switchover";
   writeRequest(context, request, revision, "running", because);
   note(context, "info", draft.dataStore.name, `handing over to ${to}: ${because}`);
-  beginChange(context, draft, { request: request.id, to, ...(isUrgent && { isUrgent }) });
+  const move = draft.holderState?.move;
+  const isOutage = isUrgent && move !== undefined && stopsWrites(move);
+  beginChange(context, draft, {
+    request: request.id,
+    to,
+    ...(isUrgent && { isUrgent }),
+    ...(isOutage && { isOutage }),
+  });
 }
 
 function withdrawHandover(context: TransitionContext, draft: DataStoreDraft, record: LeaseRecord): void {
@@ -213,7 +221,7 @@ export function completeRequest(
 function beginChange(
   context: TransitionContext,
   draft: DataStoreDraft,
-  change: Pick<PlannedChange, "request" | "to" | "inPlace" | "isUrgent">,
+  change: Pick<PlannedChange, "request" | "to" | "inPlace" | "isUrgent" | "isOutage">,
 ): void {
   patchHolderState(draft, { change: { ...change, log: [] } });
   scheduleWakeUp(draft, context.at);
@@ -241,6 +249,7 @@ function runStep(context: TransitionContext, draft: DataStoreDraft, record: Leas
         draft,
         {
           kind: "prepare-stop",
+          ...(change.isOutage && { skipsCheckpoint: true }),
           ...(record.handover === null && {
             ...nextPrimaryOf(draft, change),
             ...sessionCheck(context, draft, change),

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { recordKeys } from "../../../src/core/model/record.ts";
-import { storeName } from "../../../src/sim/shapes.ts";
+import { plainShape, storeName } from "../../../src/sim/shapes.ts";
 import { startAgent } from "../parts/agent.ts";
 import { committedLease } from "../parts/lease.ts";
 import { agentRecord, leadingInspection, reportOn } from "../parts/member.ts";
@@ -35,6 +35,39 @@ test("a switchover continues when its announcement conflicts with its own timed-
   agent.tell({ kind: "record-changed", key, revision: 11, record: first.record });
   agent.tell({ kind: "write-replied", id: second.id, outcome: { kind: "conflict", revision: 11 } });
   assert.equal(store().write?.record.handover?.to, "pg-central");
+});
+
+test("a switchover skips its checkpoint if the gate is unreachable, but not while clients are served over lossy links", () => {
+  const preparation = (isGateDown: boolean) => {
+    const agent = startAgent("west", { ...plainShape, replication: "asynchronous", rpoMs: 2000 });
+    const store = () => agent.state.dataStores[storeName]!;
+    const lease = { ...committedLease, durable: { ...committedLease.durable, acknowledgements: 0 } };
+    agent.tell({ kind: "record-changed", key, revision: 9, record: lease });
+    const gate = { "pg-west": isGateDown ? "down" : "up", "pg-central": "up", "pg-east": "up" } as const;
+    const reachability = { [storeName]: { epoch: lease.epoch, gate, replication: {} } };
+    for (const region of ["central", "east"]) {
+      const report = reportOn(`${region[0]}#1`, { storage: { condition: "ok", syncMs: 2 } });
+      const record = agentRecord(region, { members: { [`pg-${region}`]: report }, reachability });
+      agent.tell({ kind: "record-changed", key: recordKeys.agent(region), revision: 8, record });
+    }
+    agent.tell({ kind: "store-loaded" });
+    agent.look("pg-west", leadingInspection({ waitsFor: { acknowledgements: 0, standbys: [] } }));
+    agent.tell({
+      kind: "write-replied",
+      id: store().write!.id,
+      outcome: { kind: "succeeded", revision: 10 },
+    });
+    if (!isGateDown)
+      agent.tell({
+        kind: "links-judged",
+        lossy: { lostPercent: 30, clean: [{ from: "central", to: "east" }] },
+      });
+    for (let turn = 0; turn < 2; turn++) agent.tell({ kind: "woken" });
+    const op = store().local.op?.op;
+    assert.equal(op?.kind, "prepare-stop");
+    return op.skipsCheckpoint;
+  };
+  assert.deepEqual([preparation(true), preparation(false)], [true, undefined]);
 });
 
 test("only a standby that has reported its position can show a WAL backlog", () => {

@@ -52,6 +52,7 @@ for (const { name, binDir } of await installations()) {
     );
     ok(await b.thaw(within(5000)));
     await frozen;
+    ok(await b.prepareStop(within(5000), true));
 
     resume();
     await awaitBackends(admin, 0, `application_name = '${bridgeName}'`);
