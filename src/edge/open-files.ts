@@ -6,9 +6,14 @@ const filesPerClient = 2;
 
 /** Returns a warning, or null if the limit is sufficient or unknown. `limits`: the content of /proc/self/limits. */
 export function openFilesWarning(connectionsMax: number, limits = readProcessLimits()): string | null {
-  const files = Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
+  const files = openFilesLimit(limits);
   if (filesPerClient * connectionsMax <= files) return null;
   return `the edge may have ${files} files open, which is enough for about ${Math.floor(files / filesPerClient)} clients, and not for ${connectionsMax} (connectionsMax): beyond that the system refuses connections without logging it; raise the limit (LimitNOFILE in a unit, "ulimit -Hn" in a shell)`;
+}
+
+/** Infinity if the limit is unknown. */
+export function openFilesLimit(limits = readProcessLimits()): number {
+  return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? Number.POSITIVE_INFINITY);
 }
 
 function readProcessLimits(): string {

@@ -11,6 +11,7 @@ import type {
   ThirdPartyRouter,
   Topology,
 } from "../model/topology.ts";
+import { holdDefaults } from "../model/traffic/rules.ts";
 import { absolutePath, timerSpan } from "./decoding/units.ts";
 import { classesOf, levelsOf } from "./degradation.ts";
 import type { Draft, Drafts } from "./draft.ts";
@@ -223,7 +224,8 @@ function service(
 ): Service {
   const spec = whole(draft);
   const { availability, latency, rto, rpo } = spec.objectives;
-  const { holdMax, tryTimeout, answerTimeout, staleMax, ttl, ...counts } = spec.rules;
+  const { holdMax, holdMaxCount, retryBudget, tryTimeout, answerTimeout, staleMax, ttl } = spec.rules;
+  const adaptive = (["holdMax", "holdMaxCount"] as const).filter((limit) => spec.rules[limit] === null);
   const allow = regions.filter((candidate) =>
     mayServe(candidate, spec.sovereignty.regions, spec.sovereignty.jurisdictions),
   );
@@ -276,8 +278,10 @@ function service(
       })),
     }),
     rules: {
-      ...counts,
-      holdMaxMs: timerSpan(holdMax),
+      holdMaxCount: holdMaxCount ?? holdDefaults.holdMaxCount,
+      retryBudget,
+      holdMaxMs: timerSpan(holdMax ?? holdDefaults.holdMax),
+      ...(0 < adaptive.length && { adaptive }),
       tryTimeoutMs: timerSpan(tryTimeout),
       ...(answerTimeout !== null && { answerTimeoutMs: timerSpan(answerTimeout) }),
       staleMaxMs: staleMax,
@@ -361,12 +365,21 @@ function withFormerDefault(spec: object): object {
     : spec;
 }
 
+/** Agents before 0.8.0 fill in the hold limits that a file lacks. */
+function withFormerHoldLimits(draft: Draft<"Service">): Draft<"Service"> {
+  const { rules } = draft.spec as SpecOf<"Service">;
+  const holdMax = rules.holdMax ?? holdDefaults.holdMax;
+  const holdMaxCount = rules.holdMaxCount ?? holdDefaults.holdMaxCount;
+  return { ...draft, spec: { ...draft.spec, rules: { ...rules, holdMax, holdMaxCount } } };
+}
+
 /**
  * The input of the digest: all values including defaults, without comments, layout and the order of keys.
  * Paths stay as written, so that agents on hosts with different directories have the same digest.
  */
 function canonical(drafts: Drafts): string {
-  const documents = (Object.values(drafts) as readonly (readonly Draft<KindName>[])[])
+  const filled = { ...drafts, Service: drafts.Service.map(withFormerHoldLimits) };
+  const documents = (Object.values(filled) as readonly (readonly Draft<KindName>[])[])
     .flat()
     .map(({ kind, name, spec }) => ({ kind, name, spec: withFormerDefault(withoutNewWords(spec)) }));
   return JSON.stringify(documents, (_key, value: unknown) =>

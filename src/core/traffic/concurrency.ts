@@ -14,6 +14,8 @@
  * - LIMIT-4. Queueing time must not exceed the clients' timeout. Timeouts shrink the limit until it suits a
  *   service with two workers. Otherwise each request would time out in the queue, be executed anyway, and be
  *   retried indefinitely.
+ * - LIMIT-5. While a backlog is released, the limit grows with each response until a short queue stands in the
+ *   service, so that no worker is idle. The rest waits at the edge, where a departed client costs nothing.
  */
 
 import type { InstantMs, SpanMs } from "../model/time.ts";
@@ -103,6 +105,8 @@ const warmUpWindowMs: SpanMs = 200;
  * concurrency of 64, which is harmless.
  */
 const latencySlackMs: SpanMs = 5;
+/** LIMIT-5. A health check that waits in a queue of this length still passes within its second. */
+const releaseSlackMs: SpanMs = 200;
 /** The weight of one window in the baseline's moving average. Netflix averages 600 responses, about 40 windows. */
 const baselineSmoothing = 0.025;
 /**
@@ -128,6 +132,8 @@ export interface ResponseSample {
   readonly inFlight: number;
   /** Whether it timed out, which shows a lack of capacity. */
   readonly dropped: boolean;
+  /** LIMIT-5 */
+  readonly isInRelease?: boolean;
 }
 
 export function afterResponse(
@@ -150,7 +156,7 @@ export function afterResponse(
   const durationMinMs = state.baselineWindows < warmUpWindows ? warmUpWindowMs : windowMinMs;
   const durationMs = Math.max(durationMinMs, Math.min(windowMaxMs, window.longestMs));
   if (window.sampleCount < windowSamplesMin || now - windowStartedAt < durationMs) return window;
-  return { ...afterWindow(window, now, rules), sampleCount: 0, sumMs: 0, longestMs: 0, inFlightPeak: 0 };
+  return { ...afterWindow(window, sample, rules), sampleCount: 0, sumMs: 0, longestMs: 0, inFlightPeak: 0 };
 }
 
 /** Enough to fill a typical pool of ten SQL sessions. */
@@ -164,7 +170,11 @@ export function afterFailover(state: ConcurrencyLimit, { most }: ConcurrencyRule
   return { ...state, limit: Math.max(state.limit, Math.min(most, limitMinAfterFailover)) };
 }
 
-function afterWindow(window: ConcurrencyLimit, now: InstantMs, rules: ConcurrencyRules): ConcurrencyLimit {
+function afterWindow(
+  window: ConcurrencyLimit,
+  { now, isInRelease }: ResponseSample,
+  rules: ConcurrencyRules,
+): ConcurrencyLimit {
   const { limit, baselineMs } = window;
   const meanMs = window.sumMs / window.sampleCount;
   const isBusy = limit / 2 <= window.inFlightPeak;
@@ -175,7 +185,14 @@ function afterWindow(window: ConcurrencyLimit, now: InstantMs, rules: Concurrenc
       : window;
   // A light load does not test the limit, so the limit must not grow.
   if (!isBusy) return { ...next, baselineConfirmedAt: now };
-  const toleratedMs = rules.tolerance * next.baselineMs + latencySlackMs;
+  const toleratedMs = rules.tolerance * next.baselineMs + (isInRelease ? releaseSlackMs : latencySlackMs);
+  // LIMIT-5
+  if (isInRelease && meanMs < next.baselineMs + releaseSlackMs / 4)
+    return {
+      ...next,
+      baselineConfirmedAt: now,
+      limit: Math.min(rules.most, limit + Math.min(limit, window.sampleCount) / 2),
+    };
   const gradient = Math.max(0.5, Math.min(1, toleratedMs / meanMs));
   // LIMIT-3.
   if (gradient < 1 && window.baselineConfirmedAt + trialEveryMs <= now) {

@@ -1,41 +1,64 @@
-/** Decides how long an edge holds a request, and how often it checks whether the request can continue. */
+/**
+ * Decides how many requests an edge holds, and for how long.
+ *
+ * - HOLD-1. Without `holdMaxCount`, the bound follows from the edge's memory and file descriptors.
+ * - HOLD-2. Without `holdMax`, no request expires while the backlog of its service is moving, up to the service's response timeout.
+ * - HOLD-3. A service whose instances are all down is awaited for the first seconds of a restart, and then refused at once.
+ */
 
 import type { InstantMs, SpanMs } from "../model/time.ts";
-import type { ServiceRules } from "../model/traffic/rules.ts";
+import { isAdaptive, responseTimeoutOf, type ServiceRules } from "../model/traffic/rules.ts";
 
-export type HoldDecision =
-  | { readonly kind: "wait"; readonly pauseMs: SpanMs }
-  | { readonly kind: "give-up"; readonly because: string };
-
-export interface HoldFacts {
-  readonly now: InstantMs;
-  /** When the request came in. */
-  readonly arrivedAt: InstantMs;
-  /** Number of its pauses so far. */
-  readonly pauses: number;
-  /** Other requests that this edge holds now. */
-  readonly held: number;
-  /** Whether an event wakes the request. Polling is then only a fallback. */
-  readonly isWokenByEvent: boolean;
+export interface EdgeResources {
+  /** The memory of the host or container. */
+  readonly memoryBytes: number;
+  readonly descriptors: number;
+  readonly connectionsMax: number;
 }
 
-interface Pauses {
-  readonly firstMs: SpanMs;
-  readonly longestMs: SpanMs;
+export interface HoldCapacity {
+  readonly requests: number;
+  readonly bytes: number;
 }
 
-/** Ten checks per second: a change of primary without a new table is noticed after 50 ms on average. */
-const pollingPauses: Pauses = { firstMs: 5, longestMs: 100 };
-/** Hundreds of requests with ten useless checks per second each would take CPU time from requests that can continue. */
-const fallbackPauses: Pauses = { firstMs: 50, longestMs: 1000 };
+/** The memory of a held request with its connection, without its body (`npm run bench -- hold`). */
+const requestBytes = 16 * 1024;
+/** The host usually runs PostgreSQL too. */
+const memoryShare = 1 / 8;
+/** The rest is left for services that are not held, for connections to instances, and for SQL sessions. */
+const connectionShare = 0.85;
 
-/** Pauses of 5, 10, 20, 40, 80, 100, 100, ... milliseconds, or ten times as long if an event wakes the request. A new table ends a pause. */
-export function decideHold(rules: ServiceRules, facts: HoldFacts): HoldDecision {
-  if (rules.holdMaxCount <= facts.held)
-    return { kind: "give-up", because: `${facts.held} requests are held already` };
-  const leftMs = facts.arrivedAt + rules.holdMaxMs - facts.now;
-  if (leftMs <= 0) return { kind: "give-up", because: `held for ${rules.holdMaxMs} ms` };
-  const { firstMs, longestMs } = facts.isWokenByEvent ? fallbackPauses : pollingPauses;
-  const backoffMs = Math.min(longestMs, firstMs * 2 ** Math.min(facts.pauses, 10));
-  return { kind: "wait", pauseMs: Math.min(backoffMs, leftMs) };
+/** HOLD-1 */
+export function holdCapacityOf({ memoryBytes, descriptors, connectionsMax }: EdgeResources): HoldCapacity {
+  const bytes = memoryShare * memoryBytes;
+  const connections = connectionShare * Math.min(descriptors, connectionsMax);
+  return { requests: Math.max(1, Math.floor(Math.min(connections, bytes / requestBytes))), bytes };
+}
+
+/** How many of the capacity's places a request takes. A large body takes several. */
+export function placesOf({ requests, bytes }: HoldCapacity, bodyBytes: number): number {
+  return Math.max(1, Math.round(((requestBytes + bodyBytes) * requests) / bytes));
+}
+
+/** A backlog counts as moving for this long after a response. It covers the logins of a pool at a new primary. */
+export const backlogStallMs: SpanMs = 5000;
+
+/** HOLD-2. `movedAt`: when the backlog of the service last moved. */
+export function holdEndsAt(rules: ServiceRules, arrivedAt: InstantMs, movedAt: InstantMs): InstantMs {
+  const endsAt = arrivedAt + rules.holdMaxMs;
+  if (!isAdaptive(rules, "holdMax")) return endsAt;
+  return Math.max(endsAt, Math.min(movedAt + backlogStallMs, arrivedAt + responseTimeoutOf(rules)));
+}
+
+/** A longer wait covers slower restarts, but the callers of a dead service keep their workers occupied for as long. */
+const defaultRestartMs: SpanMs = 5000;
+
+/** HOLD-3. Counted from the failure of the service, not from the arrival of a request. */
+export function restartWaitMs(rules: ServiceRules): SpanMs {
+  return isAdaptive(rules, "holdMax") ? defaultRestartMs : rules.holdMaxMs;
+}
+
+/** The pause before a resend that no event announces: 5, 10, 20, ... milliseconds, up to half a second. */
+export function resendPauseMs(pauses: number): SpanMs {
+  return Math.min(500, 5 * 2 ** pauses);
 }

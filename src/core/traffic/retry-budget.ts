@@ -1,14 +1,15 @@
 /**
  * Limits the number of retries, so that they do not overload a failing region (SAFE-16).
  *
- * - BUDGET-1. At any moment at most `ratio` of the requests in flight are retries. The first retry after a
- *   failover is exempt.
+ * - BUDGET-1. At any moment at most `ratio` of the requests in flight are retries.
  * - BUDGET-2. Over time at most `ratio` of the requests are retried, so servers get at most 1.2 times the
  *   load from clients. BUDGET-1 alone does not ensure this: if a region refuses within a millisecond, few
  *   retries are in flight at once, but there may be very many.
  * - BUDGET-3. At least `atLeast` retries per second are allowed. Otherwise a single client could never retry.
+ * - BUDGET-4. A retry is exempt if the edge has itself seen the primary change or fail since the last try began, three times
+ *   per request. A service's `x-holdfast-retry` alone exempts nothing.
  */
-import type { InstantMs } from "../model/time.ts";
+import type { InstantMs, SpanMs } from "../model/time.ts";
 
 export interface RetryBudget {
   /** Share of the requests, 0 to 1. */
@@ -19,6 +20,9 @@ export interface RetryBudget {
    */
   readonly atLeast: number;
 }
+
+/** BUDGET-4. One retry covers the outage, and the others cover dead connections in the service's pool. */
+export const exemptRetriesMax = 3;
 
 /** BUDGET-1. A retry beyond the budget waits, since P5 promises clients a delay at worst. */
 export function isWithinRetryBudget(
@@ -44,6 +48,8 @@ export class RetryCounter {
   #requests = 0;
   #retries = 0;
   #decayedAt: InstantMs = 0;
+  #deniedSince: InstantMs = 0;
+  #deniedAt = Number.NEGATIVE_INFINITY;
 
   request(now: InstantMs): void {
     this.#decay(now);
@@ -63,6 +69,13 @@ export class RetryCounter {
   resent(now: InstantMs): void {
     this.#decay(now);
     this.#retries++;
+  }
+
+  /** Records that the budget did not cover a resend. Returns for how long that has kept happening. */
+  denied(now: InstantMs): SpanMs {
+    if (this.#deniedAt + windowMs < now) this.#deniedSince = now;
+    this.#deniedAt = now;
+    return now - this.#deniedSince;
   }
 
   #decay(now: InstantMs): void {

@@ -35,7 +35,7 @@ export type RetryDecision =
   | { readonly kind: "answer" }
   /** Retry within the retry budget, at another upstream if there is one. */
   | { readonly kind: "repeat"; readonly because: string }
-  /** Retry after a pause, or as soon as a new table arrives. This does not count against the budget. */
+  /** Retry after a pause, once there is a primary. Only a real change of primary spares the budget (BUDGET-4). */
   | { readonly kind: "hold"; readonly because: string }
   | { readonly kind: "fail"; readonly end: LostResponse };
 

@@ -40,6 +40,11 @@ export class ServiceBaseline {
     return !this.#quickIn.get(kind)?.includes(region);
   }
 
+  /** Whether any region has served this kind of request quickly since it was last slow. */
+  isQuick(kind: string): boolean {
+    return 0 < (this.#quickIn.get(kind)?.length ?? 0);
+  }
+
   /** How long a slow kind may occupy a worker; otherwise 0. A new kind does not count where each page has its own path. */
   slowForMs(kind: string, region: RegionName): SpanMs {
     if (this.#quickIn.has(kind)) return this.mayBeSlow(kind, region) ? 2 * this.#slowest.ms : 0;

@@ -28,6 +28,7 @@ export interface WaitFacts {
   readonly silentMs: SpanMs;
   /** Whether slow requests may be occupying all workers of a target that only `accepts` (`ServiceBaseline`). */
   readonly mayBeBusy?: boolean;
+  readonly isWrite?: boolean;
   /** Whether the request may be sent again. */
   readonly mayRetry: boolean;
   /** Whether another healthy target has capacity for the request. */
@@ -35,10 +36,10 @@ export interface WaitFacts {
   /** The primary that the service needs does not respond. */
   readonly isPrimaryLost: boolean;
   /**
-   * Present while the service's SQL sessions wait for the next primary. `isInPrimaryRegion`: the target is in the lost primary's region,
-   * where a frozen host still accepts connections.
+   * Present while the try waits for the next primary, or behind the requests that did. `mayBeFrozen`: the target may have been lost
+   * with the primary, and a frozen host still accepts connections.
    */
-  readonly failover?: { readonly isInPrimaryRegion: boolean } | undefined;
+  readonly failover?: { readonly mayBeFrozen: boolean } | undefined;
   /** Whether the target has been ejected. */
   readonly isEjected: boolean;
 }
@@ -76,11 +77,11 @@ export function decideWait(rules: ServiceRules, facts: WaitFacts): WaitDecision 
   const responseTimeoutMs = responseTimeoutOf(rules);
   if (responseTimeoutMs <= quietMs) return { kind: "too-slow", afterMs: responseTimeoutMs };
   const forMs = Math.min(everyMs, responseTimeoutMs - quietMs);
-  // An abandoned try would complete too: it occupies a worker, and may consume a one-time message.
-  if (failover && (target === "answers" || (target === "accepts" && !failover.isInPrimaryRegion)))
-    return { kind: "wait", forMs };
-  if (mayRetry && facts.isPrimaryLost) return { kind: "leave", isTargetFault: target !== "answers" };
-  if (target === "answers" || (target === "accepts" && facts.mayBeBusy)) return { kind: "wait", forMs };
+  const isAlive = target === "answers" || (target === "accepts" && failover?.mayBeFrozen === false);
+  // An abandoned read would complete too: it occupies a worker, and may consume a one-time message.
+  if (failover && isAlive && !facts.isWrite) return { kind: "wait", forMs };
+  if (mayRetry && facts.isPrimaryLost) return { kind: "leave", isTargetFault: !isAlive };
+  if (isAlive || (target === "accepts" && facts.mayBeBusy)) return { kind: "wait", forMs };
   if (mayRetry && (facts.hasOtherTarget || target === "silent"))
     return { kind: "leave", isTargetFault: true };
   // A target that accepts no connections is awaited for as long as a request may be held, in case only the

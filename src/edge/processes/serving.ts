@@ -1,5 +1,6 @@
 /** The serving part of one process: HTTP and TCP listeners, and everything that a request passes through. */
 
+import { totalmem } from "node:os";
 import { join } from "node:path";
 import type { LogSettings } from "../../core/model/primitives/log-settings.ts";
 import type { RoutingTable, ServiceRoute } from "../../core/model/routing.ts";
@@ -10,6 +11,7 @@ import type { BusyInstances } from "../../core/traffic/busy-instances.ts";
 import { concurrencyRules } from "../../core/traffic/concurrency.ts";
 import type { PathsView } from "../../core/traffic/distance/link-health.ts";
 import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
+import { holdCapacityOf } from "../../core/traffic/hold.ts";
 import { fullShare, shareOfLimit, type WorkerShare } from "../../core/traffic/worker-share.ts";
 import { instancesFile } from "../../host/instances/discovery.ts";
 import { RelayClient } from "../../host/instances/relay-client.ts";
@@ -25,9 +27,10 @@ import { Certificates } from "../clients/certificates.ts";
 import type { EdgeConfig } from "../config.ts";
 import { EdgeLevels } from "../levels.ts";
 import { Paths } from "../links/paths.ts";
+import { openFilesLimit } from "../open-files.ts";
 import { AccessLog } from "../requests/access-log.ts";
 import { ServingCheck } from "../requests/can-serve.ts";
-import { HoldQueue } from "../requests/hold-queue.ts";
+import { HoldQueues } from "../requests/hold-queues.ts";
 import { HttpProxy } from "../requests/http-proxy.ts";
 import { PositionCookies } from "../requests/position-cookie.ts";
 import { WebSockets } from "../requests/websockets.ts";
@@ -77,7 +80,7 @@ export class Serving implements Frontend {
   readonly #config: ServingOptions["config"];
   readonly #metrics: Metrics;
   readonly #backends: ServiceBackends;
-  readonly #holdQueue: HoldQueue;
+  readonly #holdQueues: HoldQueues;
   readonly #primaries: PrimaryWatch;
   readonly #positions: MemberPositions;
   readonly #positionCookies = new PositionCookies();
@@ -128,14 +131,18 @@ export class Serving implements Frontend {
         paths: new UpstreamPaths(paths, () => backends.upstreams),
       },
     );
-    const holdQueue = new HoldQueue(metrics, workerShare);
-    const wakeAll = () => holdQueue.wakeAll();
+    const connectionsMax = shareOfLimit(config.connectionsMax, workerShare);
+    const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || totalmem()) / workerShare.of;
+    const capacity = holdCapacityOf({ memoryBytes, descriptors: openFilesLimit(), connectionsMax });
+    const holdQueues = new HoldQueues(metrics, capacity, workerShare);
+    const wakeAll = () => holdQueues.wakeAll();
     backends.onInstancesChanged = wakeAll;
     const primaries = new PrimaryWatch(
       () => this.tableInUse,
       (store, wasClosed) => {
         this.readOnly.review();
-        if (wasClosed) for (const backend of backendsUsing([store], backends)) backend.writes.primaryFailed();
+        if (wasClosed)
+          for (const backend of backendsUsing([store], backends)) backend.primaryRecovered(monotonicNow());
         if (wasClosed) outages.ended(store);
         wakeAll();
       },
@@ -159,7 +166,7 @@ export class Serving implements Frontend {
     const context = {
       edge: config.name,
       hasConcurrencySetting: limits.least !== concurrencyRules.least || limits.most !== concurrencyRules.most,
-      holdQueue,
+      holdQueues,
       primaries,
       positions: this.#positions,
       positionCookies: this.#positionCookies,
@@ -172,7 +179,6 @@ export class Serving implements Frontend {
       paths,
     };
     this.#check = new ServingCheck(backends, outages, config.region);
-    const connectionsMax = shareOfLimit(config.connectionsMax, workerShare);
     const proxy = new HttpProxy(backends, context, this.#check, {
       ...config,
       connectionsMax,
@@ -205,7 +211,7 @@ export class Serving implements Frontend {
     };
     this.#sql = new SqlListeners(config, common, metrics, (store) => outages.lostSession(store));
     this.#backends = backends;
-    this.#holdQueue = holdQueue;
+    this.#holdQueues = holdQueues;
     this.#primaries = primaries;
     this.#outages = outages;
     this.levels = levels;
@@ -237,7 +243,7 @@ export class Serving implements Frontend {
     this.#primaries.tableChanged();
     this.readOnly.review();
     this.#outages.applyTable(table);
-    this.#holdQueue.wakeAll();
+    this.#holdQueues.wakeAll();
   }
 
   expectPrimary(store: string, expected: ExpectedPrimary | null): void {
@@ -295,7 +301,7 @@ export class Serving implements Frontend {
   updatePaths(view: PathsView, linkKey: string): void {
     this.#paths.update(view, linkKey);
     this.#positionCookies.setLinkKey(linkKey);
-    this.#holdQueue.wakeAll();
+    this.#holdQueues.wakeAll();
   }
 
   checkServices(): Promise<readonly ServiceCheck[]> {
@@ -333,7 +339,7 @@ export class Serving implements Frontend {
 
   state(): ServingState {
     return {
-      held: this.#holdQueue.held,
+      held: this.#holdQueues.held,
       writersFailing: this.#primaries.failing,
       services: [...this.#backends.all].map((backend) => ({
         name: backend.name,

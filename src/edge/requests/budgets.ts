@@ -1,6 +1,7 @@
 /** Computes a request's remaining time until its deadlines, and whether its service's retry budget allows another attempt. */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { remainingMs } from "../../core/traffic/deadline.ts";
+import { holdEndsAt } from "../../core/traffic/hold.ts";
 import { isWithinRetryBudget, type RetryBudget } from "../../core/traffic/retry-budget.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { ServiceBackend } from "../upstreams/service-backend.ts";
@@ -21,11 +22,8 @@ export interface Arrival {
 
 /** Time for which the request may still be held. */
 export function holdLeftMs(backend: ServiceBackend, { arrivedAt, stalledMs }: Arrival): SpanMs {
-  const { holdMaxMs } = backend.rulesSince(arrivedAt);
-  return Math.min(
-    remainingMs(holdMaxMs, arrivedAt + stalledMs, monotonicNow()),
-    timeLeftMs(backend, arrivedAt),
-  );
+  const endsAt = holdEndsAt(backend.rulesSince(arrivedAt), arrivedAt + stalledMs, backend.release.movedAt);
+  return Math.min(endsAt - monotonicNow(), timeLeftMs(backend, arrivedAt));
 }
 
 /** `isResend`: an earlier try may have sent a part of the request. */

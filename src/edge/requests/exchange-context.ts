@@ -16,7 +16,7 @@ import type { ServiceBackend } from "../upstreams/service-backend.ts";
 import type { UpstreamRequest } from "../upstreams/upstream-connection.ts";
 import type { AccessRecord } from "./access-log.ts";
 import type { GrpcCall } from "./grpc-call.ts";
-import type { HoldQueue } from "./hold-queue.ts";
+import type { HoldQueues } from "./hold-queues.ts";
 import type { PositionCookies } from "./position-cookie.ts";
 import type { WebSockets } from "./websockets.ts";
 
@@ -41,7 +41,7 @@ export interface ExchangeContext {
   readonly edge: string;
   /** Whether the operator has set `concurrency` for this edge. */
   readonly hasConcurrencySetting: boolean;
-  readonly holdQueue: HoldQueue;
+  readonly holdQueues: HoldQueues;
   readonly primaries: PrimaryWatch;
   readonly positions: MemberPositions;
   readonly positionCookies: PositionCookies;

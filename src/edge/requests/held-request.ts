@@ -1,33 +1,37 @@
-/** Tracks why, how often and how long a request is held. It is created at the first pause, because most requests have none. */
-import type { SpanMs } from "../../core/model/time.ts";
-import { decideHold } from "../../core/traffic/hold.ts";
+/** A request's place in the hold queue of its service, and its deadline there. Most requests never need one. */
+import type { InstantMs } from "../../core/model/time.ts";
+import type { Priority } from "../../core/model/traffic/degradation.ts";
+import { isAdaptive } from "../../core/model/traffic/rules.ts";
+import { placesOf, resendPauseMs } from "../../core/traffic/hold.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import { timeLeftMs } from "./budgets.ts";
+import { bufferedBodyMaxBytes } from "../clients/client-limits.ts";
+import { holdLeftMs, timeLeftMs } from "./budgets.ts";
 import type { ExchangeScope } from "./exchange-context.ts";
-import type { HoldHandle } from "./hold-queue.ts";
+import type { Waiter } from "./hold-queue.ts";
+import type { Hold } from "./hold-reasons.ts";
 import type { Problem } from "./problem.ts";
 import { unavailable } from "./refusals.ts";
 import type { RequestAccounting } from "./request-accounting.ts";
 
-export interface HoldOptions {
-  /** Whether an event wakes the request when the reason is gone. */
-  readonly isWokenByEvent?: boolean;
-  /** The longest wait, counted from the arrival of the request. */
-  readonly atMostMs?: SpanMs;
-  /** The request would wait as long in its service, so the pause does not count towards `holdMaxMs`. */
-  readonly isFree?: boolean;
-}
+/** Node runs a longer timer at once. */
+const timerMaxMs = 2 ** 31 - 1;
 
-export class HeldRequest {
+export class HeldRequest implements Waiter {
+  readonly priority: Priority;
+  readonly arrivedAt: InstantMs;
+  readonly places: number;
+  lane: string | null = null;
+  isPaced = false;
   readonly #scope: ExchangeScope;
   readonly #accounting: RequestAccounting;
   readonly #onResume: (refusal: Problem | null) => void;
-  /** The reason of the last pause, and the number of pauses in a row for that reason. */
-  #lastReason = "";
-  #pausesForReason = 0;
-  #handle: HoldHandle | null = null;
+  /** Null while the request is not in the queue. */
+  #timer: NodeJS.Timeout | null = null;
+  #since: InstantMs = 0;
+  #isFree = false;
+  #pauses = 0;
 
-  /** `onResume` is called after each pause. It gets a refusal if another request has displaced this one from the queue. */
+  /** `onResume` is called after each wait. It gets a refusal if another request has displaced this one from the queue. */
   constructor(
     scope: ExchangeScope,
     accounting: RequestAccounting,
@@ -36,56 +40,63 @@ export class HeldRequest {
     this.#scope = scope;
     this.#accounting = accounting;
     this.#onResume = onResume;
+    this.priority = scope.class.priority;
+    this.arrivedAt = accounting.arrivedAt;
+    const { body } = scope.request.upstream;
+    const bodyBytes = Buffer.isBuffer(body) ? body.length : body === null ? 0 : bufferedBodyMaxBytes;
+    const isShared = isAdaptive(scope.backend.route.rules, "holdMaxCount");
+    this.places = isShared ? placesOf(scope.context.holdQueues.capacity, bodyBytes) : 0;
   }
 
-  /** Begins a pause, or returns the refusal if the request has waited for long enough or the queue is full. */
-  wait(
-    because: string,
-    { isWokenByEvent = false, atMostMs = Number.POSITIVE_INFINITY, isFree = false }: HoldOptions = {},
-  ): Problem | null {
-    const now = monotonicNow();
+  /** Begins to wait in `lane`, or returns the refusal if the request has waited for long enough or the queue is full. */
+  wait({ because, kind, until = Number.POSITIVE_INFINITY }: Hold, lane: string): Problem | null {
     const { context, backend } = this.#scope;
-    const { holdQueue, counters } = context;
-    const { priority } = this.#scope.class;
-    const { arrivedAt } = this.#accounting;
-    const rules = backend.rulesSince(arrivedAt);
-    const holdMaxCount = holdQueue.slotsOf(rules.holdMaxCount);
-    if (holdMaxCount <= holdQueue.held) holdQueue.evictBelow(priority);
-    if (because !== this.#lastReason) this.#pausesForReason = 0;
-    this.#lastReason = because;
-    const pauses = this.#pausesForReason++;
-    const decision = decideHold(
-      { ...rules, holdMaxCount, holdMaxMs: Math.min(rules.holdMaxMs, atMostMs) },
-      {
-        now,
-        arrivedAt: isFree ? now : arrivedAt + this.#accounting.stalledMs,
-        pauses,
-        held: holdQueue.held,
-        isWokenByEvent,
-      },
-    );
-    if (decision.kind === "give-up") {
-      counters.holdRefused();
-      return unavailable("HOLDFAST_HOLD_ENDED", `${because}; ${decision.because}`);
-    }
-    if (!this.#accounting.wasHeld) counters.held(because);
+    const now = monotonicNow();
+    this.#isFree = kind === "free";
+    const allowedMs = this.#isFree
+      ? timeLeftMs(backend, this.arrivedAt)
+      : holdLeftMs(backend, this.#accounting);
+    const leftMs = Math.min(allowedMs, until - now);
+    if (leftMs <= 0) return this.#refusal(`${because}; held for ${Math.round(this.#accounting.heldMs)} ms`);
+    this.lane = kind === "pause" ? null : lane;
+    this.isPaced = kind === "paced";
+    if (!context.holdQueues.add(backend, this))
+      return this.#refusal(`${because}; ${context.holdQueues.heldOf(backend)} requests are held already`);
+    if (!this.#accounting.wasHeld) context.counters.held(because);
     this.#accounting.wasHeld = true;
-    const pauseMs = Math.max(1, Math.min(decision.pauseMs, timeLeftMs(backend, arrivedAt)));
-    const resume = () => {
-      this.#handle = null;
-      this.#accounting.heldMs += monotonicNow() - now;
-      if (isFree) this.#accounting.stalledMs += monotonicNow() - now;
-      this.#onResume(null);
-    };
-    this.#handle = holdQueue.wait(priority, pauseMs, resume, () => {
-      this.#handle = null;
-      this.#onResume(unavailable("HOLDFAST_SHED", "a more important request took its place in the queue"));
-    });
+    this.#since = now;
+    const pauseMs = kind === "pause" ? resendPauseMs(this.#pauses++) : timerMaxMs;
+    this.#timer = setTimeout(resume, Math.ceil(Math.min(leftMs, pauseMs)), this);
     return null;
   }
 
-  /** Removes the request from the queue; `onResume` is not called. */
-  cancel(): void {
-    this.#handle?.cancel();
+  resume(): void {
+    this.leave();
+    this.#onResume(null);
   }
+
+  evict(because: string): void {
+    this.leave();
+    this.#onResume(unavailable("HOLDFAST_SHED", because));
+  }
+
+  /** Removes the request from the queue, if it is there; `onResume` is not called. */
+  leave(): void {
+    if (this.#timer === null) return;
+    clearTimeout(this.#timer);
+    this.#timer = null;
+    this.#scope.context.holdQueues.remove(this.#scope.backend, this);
+    const waitedMs = monotonicNow() - this.#since;
+    this.#accounting.heldMs += waitedMs;
+    if (this.#isFree) this.#accounting.stalledMs += waitedMs;
+  }
+
+  #refusal(detail: string): Problem {
+    this.#scope.context.counters.holdRefused();
+    return unavailable("HOLDFAST_HOLD_ENDED", detail);
+  }
+}
+
+function resume(request: HeldRequest): void {
+  request.resume();
 }

@@ -1,99 +1,99 @@
 /**
- * The queue of held requests. Each service's rules limit its length, and a new table or a recovered primary wakes all
- * waiters.
- * Waiters with a higher priority wake first, and displace those with a lower priority if the queue is full.
+ * The held requests of one service. Requests that wait for the same thing form a lane, in which only the first is ever examined: the
+ * cost of an event does not depend on the length of the queue.
+ *
+ * - QUEUE-1. Requests leave by priority, and then by arrival. A request that is held again keeps its position.
  */
+import type { InstantMs } from "../../core/model/time.ts";
 import type { Priority } from "../../core/model/traffic/degradation.ts";
-import { fullShare, shareOfLimit, type WorkerShare } from "../../core/traffic/worker-share.ts";
-import type { Metrics } from "../telemetry/metrics.ts";
 
-export interface HoldHandle {
-  /** Removes the waiter from the queue; no callback is called. */
-  cancel(): void;
+export interface Waiter {
+  readonly priority: Priority;
+  readonly arrivedAt: InstantMs;
+  /** Its part of the edge's capacity. */
+  readonly places: number;
+  /** Requests with the same lane are refused or admitted alike. Null if the request only waits for its own timer. */
+  readonly lane: string | null;
+  /** Whether examining the request takes I/O, so that only one of its lane leaves at a time. */
+  readonly isPaced: boolean;
+  /** Removes the request from the queue and examines it, which may add it again. */
+  resume(): void;
+  /** Removes the request from the queue and refuses it. */
+  evict(because: string): void;
 }
 
-interface Waiter {
-  readonly timer: NodeJS.Timeout;
-  readonly onResume: () => void;
-  readonly onEvicted: () => void;
+const ranks: Readonly<Record<Priority, number>> = { critical: 0, standard: 1, sheddable: 2 };
+
+export function outranks(a: Waiter, b: Waiter): boolean {
+  return ranks[a.priority] < ranks[b.priority];
 }
 
-type Queue = Map<object, Waiter>;
+function isAhead(a: Waiter, b: Waiter): boolean {
+  return a.priority === b.priority ? a.arrivedAt < b.arrivedAt : outranks(a, b);
+}
 
 export class HoldQueue {
-  /** Each queue is ordered by arrival, the longest wait first. */
-  readonly #queues: Readonly<Record<Priority, Queue>> = {
-    critical: new Map(),
-    standard: new Map(),
-    sheddable: new Map(),
-  };
+  /** Each lane is sorted, and none is empty. */
+  readonly #lanes = new Map<string | null, Waiter[]>();
+  size = 0;
+  places = 0;
 
-  readonly #share: WorkerShare;
-
-  constructor(metrics: Metrics, share: WorkerShare = fullShare) {
-    this.#share = share;
-    metrics.gauge("holdfast_edge_held", {}, () => this.held);
+  add(waiter: Waiter): void {
+    const lane = this.#lanes.get(waiter.lane);
+    if (lane === undefined) this.#lanes.set(waiter.lane, [waiter]);
+    else lane.splice(positionIn(lane, waiter), 0, waiter);
+    this.size++;
+    this.places += waiter.places;
   }
 
-  /** This worker's share of the edge's queue slots for a service. */
-  slotsOf(holdMaxCount: number): number {
-    return shareOfLimit(holdMaxCount, this.#share);
+  /** The waiter must be in the queue, with the lane that it had when it was added. */
+  remove(waiter: Waiter): void {
+    const lane = this.#lanes.get(waiter.lane) as Waiter[];
+    lane.splice(lane.indexOf(waiter, positionIn(lane, waiter)), 1);
+    if (lane.length === 0) this.#lanes.delete(waiter.lane);
+    this.size--;
+    this.places -= waiter.places;
   }
 
-  get held(): number {
-    const { critical, standard, sheddable } = this.#queues;
-    return critical.size + standard.size + sheddable.size;
+  /** The request that would leave last. */
+  get last(): Waiter | undefined {
+    let last: Waiter | undefined;
+    for (const lane of this.#lanes.values()) {
+      const candidate = lane.at(-1) as Waiter;
+      if (last === undefined || isAhead(last, candidate)) last = candidate;
+    }
+    return last;
   }
 
-  /** Calls `onResume` once, after `pauseMs` or when woken. Calls `onEvicted` instead if a higher priority takes the slot. */
-  wait(priority: Priority, pauseMs: number, onResume: () => void, onEvicted: () => void): HoldHandle {
-    const queue = this.#queues[priority];
-    const key = {};
-    const timer = setTimeout(() => {
-      queue.delete(key);
-      onResume();
-    }, pauseMs);
-    queue.set(key, { timer, onResume, onEvicted });
-    return {
-      cancel: () => {
-        clearTimeout(timer);
-        queue.delete(key);
-      },
-    };
+  /** Resumes requests until the first of every lane has to wait. Returns false if it stopped after `countMax` of them. */
+  release(countMax: number): boolean {
+    const blocked = new Set<string | null>([null]);
+    for (let count = 0; count < countMax + blocked.size; count++) {
+      const first = this.#firstOutside(blocked);
+      if (first === undefined) return true;
+      const { lane, isPaced } = first;
+      first.resume();
+      if (isPaced || this.#lanes.get(lane)?.[0] === first) blocked.add(lane);
+    }
+    return false;
   }
 
-  /** Frees a slot for `priority` by evicting the oldest waiter of the lowest priority below it. Returns false if there is none. */
-  evictBelow(priority: Priority): boolean {
-    const { standard, sheddable } = this.#queues;
-    const lower = { critical: [sheddable, standard], standard: [sheddable], sheddable: [] }[priority];
-    const queue = lower.find(({ size }) => size > 0);
-    if (!queue) return false;
-    for (const waiter of dequeue(queue, 1)) waiter.onEvicted();
-    return true;
-  }
-
-  /** Wakes `count` waiters: the highest priority first, then the longest wait. */
-  wakeSome(count: number): void {
-    const { critical, standard, sheddable } = this.#queues;
-    const woken: Waiter[] = [];
-    for (const queue of [critical, standard, sheddable]) woken.push(...dequeue(queue, count - woken.length));
-    for (const waiter of woken) waiter.onResume();
-  }
-
-  /** Called when a new routing table arrives, and when a primary accepts writes again. */
-  wakeAll(): void {
-    this.wakeSome(this.held);
+  #firstOutside(blocked: ReadonlySet<string | null>): Waiter | undefined {
+    let first: Waiter | undefined;
+    for (const [name, [candidate]] of this.#lanes)
+      if (candidate && !blocked.has(name) && (first === undefined || isAhead(candidate, first)))
+        first = candidate;
+    return first;
   }
 }
 
-/** Removes up to `count` waiters from the queue and cancels their timers. */
-function dequeue(queue: Queue, count: number): readonly Waiter[] {
-  const removed: Waiter[] = [];
-  for (const [key, waiter] of queue) {
-    if (removed.length === count) break;
-    clearTimeout(waiter.timer);
-    queue.delete(key);
-    removed.push(waiter);
+/** The number of waiters that are ahead of this one. */
+function positionIn(lane: readonly Waiter[], waiter: Waiter): number {
+  let [low, high] = [0, lane.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (isAhead(lane[middle] as Waiter, waiter)) low = middle + 1;
+    else high = middle;
   }
-  return removed;
+  return low;
 }

@@ -16,7 +16,7 @@ export function refresh(
   cacheRequest: CacheRequest,
   { entry, conditions }: Revalidation,
 ): void {
-  const { cache, holdQueue } = context;
+  const { cache } = context;
   const upstream = picker.choose([], null);
   if (!upstream?.hasCapacity("sheddable") || !cache.beginRefresh(entry)) return;
   const { staleMaxMs, tryTimeoutMs } = backend.route.rules;
@@ -51,6 +51,6 @@ export function refresh(
   const headers = [...sent.headers, ...conditions];
   const request = { method: "GET", path: cacheRequest.path, headers, body: null, bodyLength: null };
   const kind = { isRetry: false, isWrite: false };
-  const current = new Try(backend, upstream, request, tryTimeoutMs, listener, holdQueue, kind);
+  const current = new Try(backend, upstream, request, tryTimeoutMs, listener, context, kind);
   current.start();
 }

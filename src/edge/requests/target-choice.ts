@@ -11,8 +11,10 @@ import { stickyUpstream } from "./route-cookie.ts";
 import { isUnstable } from "./unresponsive-region.ts";
 import type { UserRegion } from "./user-region.ts";
 
-/** Longer than one pause of a held request. */
-const lastPauseMs = 1500;
+/** A request that has waited for less is served sooner beside the primary than by a distant region, which must first log in. */
+const spillAfterMs = 2000;
+/** A request is sent with this much hold time left, so that it cannot expire between two readings of the clock. */
+const lastChanceMs = 100;
 
 export interface ChoiceFacts {
   readonly scope: ExchangeScope;
@@ -68,30 +70,36 @@ export function targetWithCapacity(preferred: Upstream, facts: ChoiceFacts): Ups
   return other;
 }
 
-/** A failover's backlog passes soonest beside the new primary. Elsewhere it would queue behind distant queries of abandoned tries. */
-function awaitsTurnBesidePrimary(
-  full: Upstream,
-  other: Upstream,
-  { scope: { context, backend } }: ChoiceFacts,
-): boolean {
-  const { prefer, dataStores } = backend.route;
-  if (!prefer?.regions.includes(full.region) || prefer.regions.includes(other.region)) return false;
-  const hasJustRecovered =
-    !context.outages.hasOutage(dataStores) && context.outages.hadOutageSince(dataStores, monotonicNow());
-  return hasJustRecovered && !full.isBlocked && !full.isEjected;
+/** During a failover, a distant region would only wait too. Afterwards it helps with a long backlog, once the first requests have passed. */
+function awaitsTurnBesidePrimary(full: Upstream, other: Upstream, { scope, arrival }: ChoiceFacts): boolean {
+  const { context, backend } = scope;
+  const { prefer, dataStores, rules } = backend.route;
+  if (!prefer || full.isBlocked || full.isEjected || other.region === full.region) return false;
+  if (context.outages.hasOutage(dataStores))
+    return (
+      other.region !== backend.sampler.ownRegion && context.outages.outageMs(dataStores) < rules.holdMaxMs
+    );
+  if (!prefer.regions.includes(full.region) || prefer.regions.includes(other.region)) return false;
+  const now = monotonicNow();
+  if (context.outages.hadOutageSince(dataStores, now)) return true;
+  return backend.hasFailoverBacklog && !shedsLoad(scope) && now < arrival.arrivedAt + spillAfterMs;
+}
+
+function shedsLoad({ context, backend: { route } }: ExchangeScope): boolean {
+  return route.classes?.some(asksForShedding) || route.levels !== undefined || context.hasConcurrencySetting;
 }
 
 /**
  * The adaptive limit is an estimate, so it refuses requests only where the operator has asked for load shedding. Around a failover it also
  * delays them, until their hold time is nearly over.
  */
-function isLimitBinding({ scope: { context, backend }, arrival }: ChoiceFacts): boolean {
-  const { classes, levels, dataStores } = backend.route;
-  const shedsLoad = classes?.some(asksForShedding) || levels !== undefined || context.hasConcurrencySetting;
-  if (shedsLoad) return true;
+function isLimitBinding({ scope, arrival }: ChoiceFacts): boolean {
+  if (shedsLoad(scope)) return true;
+  const { context, backend } = scope;
+  const { dataStores } = backend.route;
   return (
     (backend.hasFailoverBacklog || context.outages.hadOutageSince(dataStores, arrival.arrivedAt)) &&
-    lastPauseMs < holdLeftMs(backend, arrival)
+    lastChanceMs < holdLeftMs(backend, arrival)
   );
 }
 

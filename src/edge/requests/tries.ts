@@ -6,6 +6,7 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { formatRemaining, tryTimeoutWithin } from "../../core/traffic/deadline.ts";
 import { updatePercentile } from "../../core/traffic/percentile.ts";
 import { decideRetry, type RetrySafety, type TryOutcome } from "../../core/traffic/retry.ts";
+import { exemptRetriesMax } from "../../core/traffic/retry-budget.ts";
 import { isOverdue, type WaitFacts } from "../../core/traffic/try-timeout.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Attempt, AttemptListener } from "../upstreams/attempt.ts";
@@ -13,12 +14,12 @@ import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import { holdLeftMs, mayResendNow, mayRetryNow, timeLeftMs } from "./budgets.ts";
 import { type ExchangeScope, hasStreamedBody, isPlainRead } from "./exchange-context.ts";
+import { waitsForPrimary } from "./hold-reasons.ts";
 import type { OutgoingRequest } from "./outgoing-request.ts";
-import { sessionsAwaitFailover } from "./primary-retry.ts";
 import type { RequestAccounting } from "./request-accounting.ts";
 import { livenessTimeoutMs } from "./streams.ts";
 import { Try } from "./try.ts";
-import { isCutOffFromPrimary, isRegionSilent } from "./unresponsive-region.ts";
+import { isCutOffFromPrimary, isRegionAlive, isRegionSilent } from "./unresponsive-region.ts";
 
 /** EXCHANGE-8. The first two tries may each have reached an instance that was just shutting down. */
 const droppedMax = 3;
@@ -46,8 +47,11 @@ export class Tries {
   #firstDroppedAt: InstantMs = 0;
   /** A try that was abandoned because of the primary, although its target is alive. */
   #abandonedForPrimary: Try | null = null;
-  /** The epoch of the routing table when the last try began. */
-  #epoch = 0;
+  /** When the last try began. */
+  #beganAt: InstantMs = 0;
+  #exemptRetries = 0;
+  /** Whether the request has reached one of the `tried` targets. */
+  hasReachedTarget = false;
   #onTable: (() => void) | null = null;
   #isFinished = false;
 
@@ -77,6 +81,7 @@ export class Tries {
 
   clearTried(): void {
     this.#tried = [];
+    this.hasReachedTarget = false;
   }
 
   /** Marks a target as tried without sending anything to it. */
@@ -91,12 +96,26 @@ export class Tries {
 
   /** Whether the retry budget covers the next try. */
   get mayBegin(): boolean {
-    const { backend } = this.#scope;
-    if (!this.#nextIsRetry) return true;
-    // After a failover, BUDGET-1 would put the oldest requests behind all new ones.
-    if (backend.route.dataStores.length > 0 && this.#epoch < backend.table.epoch)
-      return !this.#nextIsResend || mayResendNow(backend);
-    return mayRetryNow(backend, this.#nextIsResend);
+    return !this.#nextIsRetry || this.#isExempt || mayRetryNow(this.#scope.backend, this.#nextIsResend);
+  }
+
+  /** Whether the retry budget would cover a resend of the current try. */
+  get mayResend(): boolean {
+    return this.#isExempt || mayResendNow(this.#scope.backend);
+  }
+
+  /** Requests with the same value get the same result from `mayBegin`. */
+  get budgetLane(): string {
+    return `${this.#nextIsResend} ${this.#exemptRetries < exemptRetriesMax}`;
+  }
+
+  /** BUDGET-4 */
+  get #isExempt(): boolean {
+    const { context, backend } = this.#scope;
+    return (
+      this.#exemptRetries < exemptRetriesMax &&
+      context.outages.sawOutageSince(backend.route.dataStores, this.#beganAt)
+    );
   }
 
   /** `mayUseAnyTarget` is false if only `upstream` was checked for this request, so that it must not be hedged. */
@@ -104,11 +123,13 @@ export class Tries {
     const { backend } = this.#scope;
     const afterMs = backend.rules.hedgePercentile === null ? 0 : backend.hedgeAfterMs;
     const isRetry = this.#nextIsRetry;
+    const isCharged = isRetry && !this.#isExempt;
     const isResend = this.#nextIsResend;
+    if (isResend && !isCharged) this.#exemptRetries++;
     this.#nextIsRetry = this.#nextIsResend = false;
     this.#picker = picker;
-    this.#epoch = backend.table.epoch;
-    this.#main = this.#createTry(upstream, isRetry, isResend);
+    this.#main = this.#createTry(upstream, isCharged, isCharged && isResend);
+    this.#beganAt = this.#main.since;
     this.#watchFailover();
     this.#start(this.#main);
     if (afterMs <= 0 || isRetry || !mayUseAnyTarget || !this.#mayHedge || this.#main === null) return;
@@ -125,7 +146,7 @@ export class Tries {
     if (!isPlainRead(request) || !this.#mayRetry || backend.rules.affinity?.kind === "cookie") return;
     this.#onTable = () => {
       const current = this.#main;
-      if (!current?.isLeftBehind || !current.wasSent || this.isHedged || !mayResendNow(backend)) return;
+      if (!current?.isLeftBehind || !current.wasSent || this.isHedged || !this.mayResend) return;
       if (this.#picker?.ordered[0]?.region === current.target.region) return;
       this.#abandonedForPrimary = current;
       current.destroy();
@@ -174,7 +195,7 @@ export class Tries {
       sent = { ...sent, headers: [...sent.headers, "x-holdfast-deadline-ms", formatRemaining(leftMs)] };
     }
     if (request.call !== null) sent = request.call.withTimeLeft(sent);
-    return new Try(backend, upstream, sent, timeoutMs, this.#listener, context.holdQueue, {
+    return new Try(backend, upstream, sent, timeoutMs, this.#listener, context, {
       isRetry,
       isWrite,
     });
@@ -187,6 +208,7 @@ export class Tries {
   /** Releases a try's slots. The other try of a hedged pair becomes the main one. */
   release(current: Try): void {
     current.release();
+    this.hasReachedTarget ||= current.wasSent;
     if (current === this.#hedged) this.#hedged = null;
     else if (current === this.#main) {
       this.#main = this.#hedged;
@@ -272,15 +294,23 @@ export class Tries {
     );
   }
 
-  /** The failover that a read waits for, within the hold time. */
+  /** The failover that a try waits for, within the hold time. */
   #failoverOf(current: Try): WaitFacts["failover"] {
-    if (current.isWrite || (current.isLongPoll && !current.hasAwaitedFailover)) return undefined;
-    if (holdLeftMs(this.#scope.backend, this.#accounting) <= 0) return undefined;
-    if (!sessionsAwaitFailover(this.#scope)) return undefined;
-    current.hasAwaitedFailover ||= this.#scope.context.primaries.isFailing(
-      this.#scope.backend.route.dataStores,
-    );
-    return { isInPrimaryRegion: current.beganInPrimaryRegion };
+    const { context, backend } = this.#scope;
+    const { dataStores, rules } = backend.route;
+    if (current.isLongPoll && !current.hasAwaitedFailover) return undefined;
+    if (holdLeftMs(backend, this.#accounting) <= 0) return undefined;
+    context.primaries.suspect(dataStores);
+    const isFailing = context.primaries.isFailing(dataStores);
+    const isWaiting = isFailing
+      ? waitsForPrimary(this.#scope)
+      : context.outages.sawOutageSince(dataStores, monotonicNow() - rules.tryTimeoutMs) ||
+        (backend.hasFailoverBacklog && current.isInMovingQueue);
+    if (!isWaiting) return undefined;
+    current.hasAwaitedFailover ||= isFailing;
+    const wasBesideLostPrimary =
+      current.beganInPrimaryRegion && context.outages.sawOutageSince(dataStores, current.since, 0);
+    return { mayBeFrozen: wasBesideLostPrimary && !isRegionAlive(this.#scope, current.target) };
   }
 
   /** An instance may close an idle connection just as a request leaves. That is no failure, so the same instance may get it again. */

@@ -1,6 +1,7 @@
 /** One try of a request: its target, its start, the load on the target, and the budgets that it counts against while it runs. */
 import type { Readable } from "node:stream";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import { healthTimeoutMs } from "../../core/model/traffic/health.ts";
 import { type ResponseTracker, requestKindOf } from "../../core/traffic/response-tracker.ts";
 import {
   busyMaxMs,
@@ -16,7 +17,7 @@ import type { ServiceBackend } from "../upstreams/service-backend.ts";
 import type { WatchedStream } from "../upstreams/stream-watch.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import type { UpstreamChannel, UpstreamRequest } from "../upstreams/upstream-connection.ts";
-import type { HoldQueue } from "./hold-queue.ts";
+import type { ExchangeContext } from "./exchange-context.ts";
 
 export interface TryKind {
   /** The try counts against the retry budget. */
@@ -38,7 +39,7 @@ export class Try extends Attempt {
   /** The routing table when the try began. */
   readonly #table: ServiceBackend["table"];
   readonly #backend: ServiceBackend;
-  readonly #holdQueue: HoldQueue;
+  readonly #context: ExchangeContext;
   readonly #isRetry: boolean;
   readonly since: InstantMs = monotonicNow();
   /** When the request was completely sent, and the number of tries waiting for the target at that time, including this one. */
@@ -67,13 +68,13 @@ export class Try extends Attempt {
     request: UpstreamRequest,
     timeoutMs: SpanMs,
     listener: AttemptListener,
-    holdQueue: HoldQueue,
+    context: ExchangeContext,
     { isRetry, isWrite }: TryKind,
   ) {
     super(upstream, request, Math.min(timeoutMs, progressCheckEveryMs(backend.route.rules)), listener);
     this.#backend = backend;
     this.#table = backend.table;
-    this.#holdQueue = holdQueue;
+    this.#context = context;
     this.target = upstream;
     this.version = backend.versionAt(upstream);
     this.#isRetry = isRetry;
@@ -141,10 +142,9 @@ export class Try extends Attempt {
   /** Stops counting the try against the upstream's concurrency limit. */
   #markPassive(): void {
     if (!this.#holdsSlots || this.#isPassive) return;
-    const hasWaiters = this.#hasWaiters;
     this.#isPassive = true;
     this.target.pool.markPassive();
-    if (hasWaiters) this.#holdQueue.wakeSome(1);
+    this.#context.holdQueues.slotFreed(this.#backend, this.target);
   }
 
   #markActive(): void {
@@ -163,11 +163,17 @@ export class Try extends Attempt {
         tracker.record({ since: this.#requestSentAt, now, isSlow, isPassive });
       this.#untrack();
     }
+    const { route, release } = this.#backend;
+    const isInRelease = release.isRunning(now);
+    // Health checks wait in the same queue.
+    if (isInRelease && !dropped && !isPassive && healthTimeoutMs / 2 < tookMs) this.target.reportBusy();
+    // The time without a primary says nothing about the capacity that the backlog will need.
+    if (this.#context.outages.sawOutageSince(route.dataStores, this.since, 0)) return;
     // A slow try that was alone at its target cannot have been queued.
     const isSlowWithoutLoad = isSlow && this.#concurrency === 1;
     // Neither a response before the end of the request body nor a long poll indicates the target's capacity.
     if (dropped || !(isPassive || isSlowWithoutLoad))
-      this.target.recordLatency(tookMs, this.#concurrency, dropped);
+      this.target.recordLatency(tookMs, this.#concurrency, dropped, isInRelease);
   }
 
   #untrack(): void {
@@ -196,9 +202,11 @@ export class Try extends Attempt {
     const noProgressMs = now - this.#progressAt;
     const { isLongPoll } = this.#kindTracker;
     const isAlive = target.liveness.isResponsiveSince(this.#requestSentAt);
-    if (!this.#isPassive && this.#kindTracker.detectLongPoll(this.#requestSentAt, target.tracker, isAlive))
+    // Requests that wait for the primary look like long polls, which no limit would keep from flooding the target.
+    const mayBeLongPoll = !this.#isPassive && !(facts.failover && this.#backend.habits.isQuick(this.kind));
+    if (mayBeLongPoll && this.#kindTracker.detectLongPoll(this.#requestSentAt, target.tracker, isAlive))
       this.#markPassive();
-    if (isLongPoll !== this.#kindTracker.isLongPoll) this.#holdQueue.wakeAll();
+    if (isLongPoll !== this.#kindTracker.isLongPoll) this.#context.holdQueues.wake(this.#backend);
     const hangs = !this.#isPassive && target.tracker.isStuck(this.#requestSentAt, target.activeTries);
     const observed = target.liveness.since(this.#checkedAt);
     // A target that responds to probes while its requests hang counts as one that only accepts connections.
@@ -208,9 +216,12 @@ export class Try extends Attempt {
     const unreachableMs = liveness === "silent" ? Math.min(noProgressMs, this.#unreachableMs + watchedMs) : 0;
     this.#unreachableMs = unreachableMs;
     this.#checkedAt = now;
-    if (facts.mayBeBusy !== false && 0 < noProgressMs && this.#mayOccupyWorker(now)) target.reportBusy();
+    const isBacklogged = facts.failover?.mayBeFrozen === false && observed !== "silent";
+    if (isBacklogged || (facts.mayBeBusy !== false && 0 < noProgressMs && this.#mayOccupyWorker(now)))
+      target.reportBusy();
     const decision = decideWait(rules, {
       ...facts,
+      isWrite: this.isWrite,
       mayBeBusy: facts.mayBeBusy !== false && this.#mayBeBusy(now),
       quietMs: noProgressMs,
       silentMs: unreachableMs,
@@ -219,7 +230,7 @@ export class Try extends Attempt {
     });
     if (isWaitingForClient || decision.kind === "leave" || decision.kind === "too-slow") return decision;
     target.liveness.probe(decision.forMs);
-    if (isOverdue(rules, noProgressMs)) target.isBlocked = observed === "accepts";
+    if (isOverdue(rules, noProgressMs)) target.isBlocked = observed === "accepts" && !isBacklogged;
     if (isOverdue(rules, noProgressMs) && !this.#isOverdue) this.#becomeOverdue(decision.kind === "doubt");
     return decision;
   }
@@ -259,6 +270,12 @@ export class Try extends Attempt {
     if (isFailing) this.target.failed();
   }
 
+  /** Whether the target is responding to earlier requests, and to no later one. */
+  get isInMovingQueue(): boolean {
+    const { tracker } = this.target;
+    return monotonicNow() < tracker.respondedAt + this.timeoutMs && !tracker.isOvertaken(this.#requestSentAt);
+  }
+
   get beganInPrimaryRegion(): boolean {
     return this.#backend.route.dataStores.some(
       (name) => this.#table.stores[name]?.writer?.region === this.target.region,
@@ -294,7 +311,6 @@ export class Try extends Attempt {
   /** Releases the try's slots and budgets. Further calls do nothing. */
   release(): void {
     if (!this.#holdsSlots) return;
-    const hasWaiters = this.#hasWaiters;
     this.#holdsSlots = false;
     this.#untrack();
     if (--this.target.inFlight === 0) this.target.isBlocked = false;
@@ -304,12 +320,6 @@ export class Try extends Attempt {
       if (this.#isRetry) this.#backend.activeRetries--;
       if (this.isWrite) this.#backend.writes.ended(this);
     }
-    if (hasWaiters) this.#holdQueue.wakeSome(1);
-  }
-
-  /** Whether a held request may be waiting for this try's slot. */
-  get #hasWaiters(): boolean {
-    if (this.#holdQueue.held === 0) return false;
-    return !this.target.hasCapacity("standard") || (this.isWrite && this.#backend.writes.areLimited);
+    this.#context.holdQueues.slotFreed(this.#backend, this.target);
   }
 }

@@ -33,6 +33,12 @@ export function isRegionSilent({ context: { paths } }: ExchangeScope, { region }
   return since !== undefined && since + avoidAfterMs <= monotonicNow() && !paths.hasRelayTo(region);
 }
 
+/** Whether link probes cover the region, and get responses. */
+export function isRegionAlive({ context, backend }: ExchangeScope, { region }: Upstream): boolean {
+  const isProbed = backend.table.sites?.some((site) => site.region === region && 0 < site.edges.length);
+  return isProbed === true && context.paths.unresponsiveSince(region) === undefined;
+}
+
 /** An instance behind a hung edge passes its health check, but its queries never leave the region. */
 export function isCutOffFromPrimary(scope: ExchangeScope, upstream: Upstream): boolean {
   const { route, table } = scope.backend;

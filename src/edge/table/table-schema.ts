@@ -86,6 +86,7 @@ const serviceRoute = z.object({
   rules: z.object({
     holdMaxMs: spanMs,
     holdMaxCount: nonNegativeInt,
+    adaptive: z.array(z.string()).optional(),
     tryTimeoutMs: z.number().positive(),
     answerTimeoutMs: z.number().positive().optional(),
     retryBudget: z.number().min(0).max(1),

@@ -28,8 +28,8 @@ export class Liveness {
   /** When the upstream last responded, and when it last accepted a connection. */
   #respondedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #connectedAt: InstantMs = Number.NEGATIVE_INFINITY;
-  /** When it last completed an HTTP/2 handshake, which needs no free worker. */
-  #handshakeAt: InstantMs = Number.NEGATIVE_INFINITY;
+  /** When a probe was last sent. With HTTP/2 that follows a handshake, which needs a running process but no free worker. */
+  #sentAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** The times of two recent responses, at least `graceMs` apart. */
   #sampleAt: InstantMs = Number.NEGATIVE_INFINITY;
   #previousSampleAt: InstantMs = Number.NEGATIVE_INFINITY;
@@ -63,7 +63,12 @@ export class Liveness {
 
   /** Whether its process has run since `instant`. A frozen one still accepts connections. */
   hasRunSince(instant: InstantMs): boolean {
-    return instant <= Math.max(this.#respondedAt, this.#handshakeAt);
+    return this.#address.protocol ? this.wasReachedSince(instant) : instant <= this.#respondedAt;
+  }
+
+  /** Whether a request or a probe has reached it since `instant`. */
+  wasReachedSince(instant: InstantMs): boolean {
+    return instant <= Math.max(this.#respondedAt, this.#sentAt);
   }
 
   /** The strongest sign of life since `instant`: a response (`answers`), an accepted connection (`accepts`), or none (`silent`). */
@@ -100,7 +105,7 @@ export class Liveness {
       portClosed: onConnected,
       sent: () => {
         onConnected();
-        if (address.protocol) this.#handshakeAt = this.#connectedAt;
+        this.#sentAt = this.#connectedAt;
       },
       head: () => {
         this.recordResponse();

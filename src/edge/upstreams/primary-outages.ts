@@ -68,6 +68,16 @@ export class PrimaryOutages {
     );
   }
 
+  /** Like `hadOutageSince`, but only a routing table or a failed probe counts: no service's word, and no read-only service. */
+  sawOutageSince(stores: readonly string[], since: InstantMs, graceMs = recoveryGraceMs): boolean {
+    return stores.some(
+      (name) =>
+        since <= (this.#endedAt.get(name) ?? Number.NEGATIVE_INFINITY) + graceMs ||
+        ((this.#tableOf()?.stores[name]?.changing === true || this.#primaries.isUnreachable(name)) &&
+          !this.#primaries.isReadOnly(name)),
+    );
+  }
+
   /** Probes the primaries' gates, and resolves when all have responded or one has failed. Returns null if all responded recently. */
   probe(stores: readonly string[]): Promise<void> | null {
     const withPrimary = stores.filter(

@@ -14,6 +14,7 @@ import { Overflow } from "../../core/traffic/distance/overflow.ts";
 import type { InstanceTarget } from "../../core/traffic/endpoints/instances.ts";
 import { Outliers } from "../../core/traffic/failover/outliers.ts";
 import { type SamplingContext, TrafficSampler } from "../../core/traffic/failover/sampler.ts";
+import { Release } from "../../core/traffic/release.ts";
 import { RetryCounter } from "../../core/traffic/retry-budget.ts";
 import { compileServiceFinder, type ServiceFinder } from "../../core/traffic/service.ts";
 import { ServiceBaseline } from "../../core/traffic/service-habits.ts";
@@ -24,14 +25,12 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { WriteLimiter } from "../sql/write-limiter.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
 import { type BackendRules, backendRules } from "./backend-rules.ts";
+import type { DownTargets } from "./down-targets.ts";
 import { EjectionGauges } from "./ejection-gauges.ts";
 import { type InstanceOptions, InstanceRoutes } from "./instance-routes.ts";
 import { LostRegions } from "./lost-regions.ts";
 import { allTargetsOf, keyOf, type LocalRoute, type PickerContext, TargetPicker } from "./target-picker.ts";
 import { Upstream } from "./upstream.ts";
-
-/** With a third of its capacity to spare, a service needs this long to catch up on a pause of 10 s. */
-const backlogMaxMs = 30_000;
 
 /** The fault of a drill, with its expiry by the host's monotonic clock. */
 export type TimedFault = Omit<EdgeFault, "forMs"> & { readonly until: InstantMs };
@@ -44,7 +43,6 @@ interface FinishedTry {
 }
 
 export class ServiceBackend {
-  #primaryChangedAt = Number.NEGATIVE_INFINITY;
   readonly name: string;
   /** The route, expanded to one target for each instance. */
   route: LocalRoute;
@@ -66,6 +64,9 @@ export class ServiceBackend {
   /** The estimated latency percentile after which a request is hedged; 0 while unknown. */
   hedgeAfterMs = 0;
   readonly writes = new WriteLimiter();
+  readonly release = new Release();
+  /** Null until a request has reached no instance. */
+  downTargets: DownTargets | null = null;
   /** Address -> version, while a region runs two versions; otherwise null. */
   versions: ReadonlyMap<string, string> | null;
   /** The targets of a canary release. */
@@ -119,10 +120,10 @@ export class ServiceBackend {
 
   /** Checks whether regions are lost, if a drain or a `divert` relies on them (DRAIN-5). */
   suspectRegions(): void {
-    if (!this.#reliesOnOtherRegions) return;
+    if (!this.reliesOnOtherRegions) return;
     this.#lostRegions ??= new LostRegions({
       upstreams: () =>
-        this.onRegionsLost && this.#reliesOnOtherRegions ? this.#upstreamsOf(allTargetsOf(this.route)) : [],
+        this.onRegionsLost && this.reliesOnOtherRegions ? this.#upstreamsOf(allTargetsOf(this.route)) : [],
       isDrained: (region) =>
         drainedTargets(this.table, this.declaredRoute).some((target) => target.region === region),
       onChange: () => this.onRegionsLost?.(),
@@ -130,7 +131,7 @@ export class ServiceBackend {
     this.#lostRegions.suspect();
   }
 
-  get #reliesOnOtherRegions(): boolean {
+  get reliesOnOtherRegions(): boolean {
     const route = this.declaredRoute;
     return (
       0 < drainedTargets(this.table, route).length ||
@@ -173,7 +174,7 @@ export class ServiceBackend {
 
   /** Whether the service may still be working off the requests that waited for a new primary. */
   get hasFailoverBacklog(): boolean {
-    return monotonicNow() < this.#primaryChangedAt + backlogMaxMs;
+    return this.release.isRunning(monotonicNow());
   }
 
   /**
@@ -187,10 +188,16 @@ export class ServiceBackend {
   }
 
   primaryChanged(now: InstantMs): void {
-    this.#primaryChangedAt = now;
+    this.release.begin("new-primary", now);
     this.writes.primaryChanged();
     if (0 < this.requests) for (const upstream of this.upstreams) upstream.primaryChanged();
     this.#sampler?.primaryChanged(now);
+  }
+
+  /** The same primary accepts sessions again. */
+  primaryRecovered(now: InstantMs): void {
+    this.release.begin("recovery", now);
+    this.writes.primaryFailed();
   }
 
   /** The regions in which a health check may have waited behind a slow request. */

@@ -215,6 +215,10 @@ export class Upstream implements AttemptTarget {
     this.#notifyIfChanged(wasEjected);
   }
 
+  get isRetired(): boolean {
+    return this.#retired;
+  }
+
   get isInUse(): boolean {
     return 0 < this.inFlight || this.#predecessors.some(({ inFlight }) => 0 < inFlight);
   }
@@ -339,11 +343,11 @@ export class Upstream implements AttemptTarget {
    * Updates the latency and the concurrency limit. `inFlight`: the upstream's active tries when this one began, including
    * itself. `dropped`: the upstream did not respond.
    */
-  recordLatency(tookMs: number, inFlight: number, dropped: boolean): void {
+  recordLatency(tookMs: number, inFlight: number, dropped: boolean, isInRelease = false): void {
     if (this.#rules.tracksLatency) this.#latency = afterLatency(this.#latency, tookMs, monotonicNow());
     // A dead upstream says nothing about its capacity; the circuit breaker handles it.
     if (this.isEjected) return;
-    const sample = { now: monotonicNow(), tookMs, inFlight, dropped };
+    const sample = { now: monotonicNow(), tookMs, inFlight, dropped, isInRelease };
     this.#limit = afterResponse(this.#limit, sample, this.#limits);
   }
 

@@ -22,6 +22,7 @@ test("omitted fields get their defaults", () => {
   assert.deepEqual(topology.services[0]?.rules, {
     holdMaxMs: 10_000,
     holdMaxCount: 1000,
+    adaptive: ["holdMax", "holdMaxCount"],
     tryTimeoutMs: 2000,
     retryBudget: 0.2,
     staleMaxMs: 0,

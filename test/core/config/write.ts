@@ -162,8 +162,8 @@ function service({ name, tier, objectives, rules, ...rest }: Service): string {
       }),
     }),
     rules: {
-      holdMax: formatDuration(rules.holdMaxMs),
-      holdMaxCount: rules.holdMaxCount,
+      ...(!rules.adaptive?.includes("holdMax") && { holdMax: formatDuration(rules.holdMaxMs) }),
+      ...(!rules.adaptive?.includes("holdMaxCount") && { holdMaxCount: rules.holdMaxCount }),
       tryTimeout: formatDuration(rules.tryTimeoutMs),
       ...(rules.answerTimeoutMs !== undefined && { answerTimeout: formatDuration(rules.answerTimeoutMs) }),
       retryBudget: rules.retryBudget,

@@ -15,7 +15,6 @@ import {
 } from "../../../src/core/traffic/breaker.ts";
 import { canonicalJson, inCanonicalOrder } from "../../../src/core/traffic/canonical.ts";
 import { orderTargets } from "../../../src/core/traffic/choose.ts";
-import { decideHold } from "../../../src/core/traffic/hold.ts";
 import { admitByMode, holdForPrimary } from "../../../src/core/traffic/mode.ts";
 import {
   decideRetry,
@@ -96,22 +95,6 @@ test("retries are limited to a fifth of the requests in flight, with a minimum o
   ];
   for (const [active, repeating, expected] of rows)
     assert.equal(isWithinRetryBudget(budget, active, repeating), expected);
-});
-
-test("retry pauses double up to 100 ms, or 1 s when changes are announced, and stop at the hold limit", () => {
-  const rules = { ...orders.rules, holdMaxMs: 1000, holdMaxCount: 10 };
-  const decide = (now: number, pauses: number, { held = 0, isWokenByEvent = false } = {}) =>
-    decideHold(rules, { now, arrivedAt: 0, pauses, held, isWokenByEvent });
-  const pausesOf = (isWokenByEvent: boolean) =>
-    [0, 1, 2, 3, 4, 5, 50].map((n) => {
-      const decision = decide(0, n, { isWokenByEvent });
-      return decision.kind === "wait" && decision.pauseMs;
-    });
-  assert.deepEqual(pausesOf(false), [5, 10, 20, 40, 80, 100, 100]);
-  assert.deepEqual(pausesOf(true), [50, 100, 200, 400, 800, 1000, 1000]);
-  assert.deepEqual(decide(990, 9), { kind: "wait", pauseMs: 10 });
-  assert.equal(decide(1000, 9).kind, "give-up");
-  assert.equal(decide(0, 0, { held: 10 }).kind, "give-up");
 });
 
 test("each service mode admits only the requests that it allows", () => {

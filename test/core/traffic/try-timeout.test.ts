@@ -38,10 +38,10 @@ test("an unresponsive target is abandoned after tryTimeout, and a slow response 
     // The write may be lost with the primary, and has to reach the next one.
     [{ isPrimaryLost: true }, "leave"],
     [{ isPrimaryLost: true, mayRetry: false }, "wait"],
-    [{ isPrimaryLost: true, failover: { isInPrimaryRegion: true } }, "wait"],
-    [{ isPrimaryLost: true, failover: { isInPrimaryRegion: true }, target: "accepts" }, "leave"],
-    [{ isPrimaryLost: true, failover: { isInPrimaryRegion: false }, target: "accepts" }, "wait"],
-    [{ isPrimaryLost: true, failover: { isInPrimaryRegion: false }, target: "silent" }, "leave"],
+    [{ isPrimaryLost: true, failover: { mayBeFrozen: true } }, "wait"],
+    [{ isPrimaryLost: true, failover: { mayBeFrozen: true }, target: "accepts" }, "leave"],
+    [{ isPrimaryLost: true, failover: { mayBeFrozen: false }, target: "accepts" }, "wait"],
+    [{ isPrimaryLost: true, failover: { mayBeFrozen: false }, target: "silent" }, "leave"],
     // A service with one worker responds to no other request meanwhile.
     [{ target: "accepts", hasOtherTarget: false }, "doubt"],
     [{ target: "accepts", mayRetry: false, quietMs: 59_999 }, "doubt"],

@@ -46,7 +46,7 @@ for (const [ms, isBacklog] of [
     const arrival = { arrivedAt: monotonicNow(), stalledMs: 0 };
     const facts = { scope, picker: backend.picker, tried: [], key: null, arrival } as unknown as ChoiceFacts;
     assert.equal(targetWithCapacity(central, facts), isBacklog ? null : central);
-    clock.now += backend.route.rules.holdMaxMs - 1000;
+    clock.now += backend.route.rules.holdMaxMs;
     assert.equal(targetWithCapacity(central, facts), central);
   });
 }

@@ -113,7 +113,7 @@ test("a held request gets 503 with Retry-After after the hold time, or at once i
     assert.equal(answer.headers.get("retry-after"), "1");
     assert.equal(answer.headers.get("content-type"), "application/problem+json");
     const { detail } = (await answer.json()) as { detail: string };
-    assert.match(detail, /held (already|for 200 ms)/);
+    assert.match(detail, /held (already|for \d+ ms)/);
   }
   assert.ok(performance.now() - began < 1500);
 });

@@ -270,15 +270,13 @@ export const serviceKind = object({
   ),
   rules: byDefault(
     object({
-      holdMax: byDefault(
+      holdMax: optional(
         duration("10s", 0),
-        "10s",
-        "How long an edge holds a request before it returns 503 with Retry-After.",
+        "How long an edge holds a request before it returns 503 with Retry-After. Absent: 10 s, longer while the backlog of a failover is moving, and 5 s from the moment at which all instances are down.",
       ),
-      holdMaxCount: byDefault(
+      holdMaxCount: optional(
         integer(0, 1_000_000, 1000),
-        "1000",
-        "Maximum number of requests that one edge holds at once.",
+        "Maximum number of this service's requests that one edge holds at once. Absent: the services share what the edge's memory and file descriptors allow.",
       ),
       tryTimeout: byDefault(
         duration("2s"),

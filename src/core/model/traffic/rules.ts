@@ -4,8 +4,10 @@ import type { SpanMs } from "../time.ts";
 export interface ServiceRules {
   /** The longest time that a request is held. The edge then responds with 503 and Retry-After. */
   readonly holdMaxMs: SpanMs;
-  /** The maximum number of requests that one edge holds at a time. */
+  /** The maximum number of the service's requests that one edge holds at a time. */
   readonly holdMaxCount: number;
+  /** Which of `holdMax` and `holdMaxCount` the topology leaves to the edges (`core/traffic/hold.ts`). */
+  readonly adaptive?: readonly string[];
   /** The edge abandons an attempt after its target has sent nothing, on any request, for this long. */
   readonly tryTimeoutMs: SpanMs;
   /** The time limit for a live target to start its response. Default: 60 s, or `tryTimeoutMs` if that is longer. */
@@ -16,6 +18,13 @@ export interface ServiceRules {
   readonly staleMaxMs: SpanMs;
   /** The TTL in DNS responses. */
   readonly ttlMs: SpanMs;
+}
+
+/** Edges before 0.8.0 ignore `adaptive`, and apply these values as fixed limits. */
+export const holdDefaults = { holdMax: 10_000, holdMaxCount: 1000 } as const;
+
+export function isAdaptive({ adaptive }: ServiceRules, limit: keyof typeof holdDefaults): boolean {
+  return adaptive?.includes(limit) === true;
 }
 
 /** The default of nginx and most load balancers. */

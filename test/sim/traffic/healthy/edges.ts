@@ -10,7 +10,7 @@ import { EdgeLevels } from "../../../../src/edge/levels.ts";
 import { Paths } from "../../../../src/edge/links/paths.ts";
 import { Exchange } from "../../../../src/edge/requests/exchange.ts";
 import type { ExchangeContext } from "../../../../src/edge/requests/exchange-context.ts";
-import { HoldQueue } from "../../../../src/edge/requests/hold-queue.ts";
+import { HoldQueues } from "../../../../src/edge/requests/hold-queues.ts";
 import { PrimaryWatch } from "../../../../src/edge/sql/primary-watch.ts";
 import { ReadOnlyStores } from "../../../../src/edge/sql/read-only-stores.ts";
 import { Metrics } from "../../../../src/edge/telemetry/metrics.ts";
@@ -31,6 +31,7 @@ const names = ["west", "central", "east"];
 const rules = {
   holdMaxMs: 10_000,
   holdMaxCount: 1000,
+  adaptive: ["holdMax", "holdMaxCount"],
   tryTimeoutMs: 2000,
   retryBudget: 0.2,
   staleMaxMs: 0,
@@ -56,7 +57,7 @@ export function startEdges(world: HealthyWorld, instances: readonly Instance[], 
     for (const [region, { backends, context }] of edges.entries()) {
       backends.applyTable(table);
       for (const upstream of backends.upstreams) network.connect(region, upstream);
-      context.holdQueue.wakeAll();
+      context.holdQueues.wakeAll();
     }
   });
   return (region, request, respond) => {
@@ -93,7 +94,7 @@ export function edgeIn(region: string) {
   const context: Omit<ExchangeContext, "webSockets" | "positions" | "positionCookies"> = {
     edge: region,
     hasConcurrencySetting: false,
-    holdQueue: new HoldQueue(metrics),
+    holdQueues: new HoldQueues(metrics, { requests: 17_000, bytes: 2 ** 30 }),
     primaries,
     outages: new PrimaryOutages(primaries, () => null),
     readOnly: new ReadOnlyStores(primaries, metrics, () => undefined),

@@ -34,6 +34,8 @@ export class VirtualTime {
     this.replace(globalThis, "setTimeout", (run: (value: unknown) => void, ms: number, value: unknown) =>
       this.after(Math.max(1, ms), () => run(value)),
     );
+    for (const name of ["queueMicrotask", "setImmediate"] as const)
+      this.replace(globalThis, name, (run: () => void) => this.after(0, run));
     // Intervals only sweep idle sockets and sample degradation levels, and these worlds have neither.
     this.replace(globalThis, "setInterval", () => new Timer(0, () => undefined));
     this.replace(globalThis, "clearTimeout", (timer?: Timer) => {

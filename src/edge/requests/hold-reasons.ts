@@ -1,0 +1,77 @@
+/**
+ * Why a service's requests are held, and for how long waiting can help. When a reason may have ended, its source wakes the
+ * service's queue (`HoldQueues.wake`).
+ */
+import type { InstantMs } from "../../core/model/time.ts";
+import { drainName } from "../../core/model/traffic/drain.ts";
+import { restartWaitMs } from "../../core/traffic/hold.ts";
+import { holdForPrimary } from "../../core/traffic/mode.ts";
+import type { ExchangeScope } from "./exchange-context.ts";
+
+export interface Hold {
+  /** A label of `holdfast_edge_held_total`. */
+  readonly because: string;
+  /**
+   * - `free`: the request would wait as long in its service, so the wait does not count towards `holdMaxMs`.
+   * - `paced`: only I/O shows whether the reason has ended, so one request at a time finds out.
+   * - `pause`: only a resend shows that, so the request backs off.
+   */
+  readonly kind?: "free" | "paced" | "pause";
+  /** The request is refused at this time, even if it has hold time left. */
+  readonly until?: InstantMs;
+}
+
+export const holds = {
+  stalledCommits: { because: "commits wait for a standby", kind: "free" },
+  writeRamp: { because: "the primary is coming back" },
+  lostPrimary: { because: "the primary was lost during the request", kind: "pause" },
+  failedTargets: { because: "every target failed", kind: "pause" },
+  fullTargets: { because: "every target is full" },
+  silentRegion: { because: "the region is silent" },
+  laggingStandby: { because: "the standby may lack the user's last write", kind: "paced" },
+  retryBudget: { because: "the retry budget is spent" },
+} as const satisfies Record<string, Hold>;
+
+/** Why the request may go to no instance now, or null. `needsPrimary`: it is unsafe, or has already failed for lack of a primary. */
+export function serviceHold(scope: ExchangeScope, needsPrimary: boolean): Hold | null {
+  const { table, route, writes } = scope.backend;
+  const { safe, idempotent } = scope.request;
+  const primaryFailing = needsPrimary && waitsForPrimary(scope);
+  const admission = holdForPrimary(table, route, { safe: !needsPrimary, idempotent, primaryFailing });
+  if (admission.kind === "hold") return { because: admission.because };
+  if (safe) return null;
+  if (waitsForCommits(scope)) return holds.stalledCommits;
+  return writes.hasCapacity ? null : holds.writeRamp;
+}
+
+/** HOLD-3. A failover or the end of a drain (DRAIN-5) may bring other targets, and gets the full hold time. */
+export function restartHold({ context, backend }: ExchangeScope, downSince: InstantMs): Hold {
+  const { rules, dataStores } = backend.route;
+  const mayBeRerouted = backend.reliesOnOtherRegions || context.outages.sawOutageSince(dataStores, downSince);
+  const until = downSince + (mayBeRerouted ? rules.holdMaxMs : restartWaitMs(rules));
+  return { because: holds.failedTargets.because, until };
+}
+
+/**
+ * Whether requests that need the primary wait for it. They do not if the service has been evacuated from this region and the outage has
+ * outlasted an ordinary failover, since the other regions may reach a primary that this edge does not.
+ */
+export function waitsForPrimary({ context, backend }: ExchangeScope): boolean {
+  const { dataStores, rules } = backend.route;
+  if (!context.primaries.isFailing(dataStores)) return false;
+  const outageMs = context.outages.outageMs(dataStores);
+  const isEvacuated =
+    backend.table.drains?.[drainName({ region: backend.sampler.ownRegion, service: backend.name })] !==
+    undefined;
+  return !isEvacuated || outageMs <= rules.holdMaxMs / 2;
+}
+
+/**
+ * Whether an unsafe request waits at the edge for stalled commits, so that the service keeps its workers for reads. Half of the queue
+ * stays free for other reasons, and further requests are sent.
+ */
+function waitsForCommits({ context: { outages, holdQueues }, backend }: ExchangeScope): boolean {
+  const { dataStores, rules } = backend.route;
+  if (!outages.areCommitsStalled(dataStores)) return false;
+  return 0 < rules.holdMaxMs && holdQueues.heldOf(backend) < holdQueues.limitOf(backend) / 2;
+}
