@@ -14,7 +14,7 @@ import { GateOrders, orderTimeoutMs } from "./gate-orders.ts";
 /** A drain is requested in short parts, so that the last count is known when the caller gives up. */
 const drainPieceMs: SpanMs = 100;
 /** Longer than the gate's own timeout (`session-group.ts`). */
-const prepareTimeoutMs: SpanMs = 10_000;
+const prepareTimeoutMs: SpanMs = 20_000;
 /** Longer than the gate keeps a request for positions open (`position-feed.ts`). */
 const positionRequestTimeoutMs: SpanMs = 7000;
 

@@ -105,6 +105,11 @@ export function decideMove(items: readonly StateItem[], user: string): MoveDecis
   return { kind: "moves", remake: mayLoseCommits ? { ...remake, mayLoseCommits } : remake };
 }
 
+/** Whether an idle session can do without a backend. It cannot if it would miss notifications, or must not outlive a failover. */
+export function canPark({ statements, mayLoseCommits }: RestorableState): boolean {
+  return !mayLoseCommits && !statements.some(({ name, text }) => name === "" && text.startsWith("listen "));
+}
+
 /** Functions of other users could have given a wrong answer to the query itself. */
 function hidesCatalog(searchPath: string): boolean {
   return searchPath.split(",").findIndex((schema) => schema.trim().replaceAll('"', "") === "pg_catalog") > 0;

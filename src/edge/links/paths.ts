@@ -4,7 +4,7 @@
  */
 import type { Socket } from "node:net";
 import type { RoutingTable } from "../../core/model/routing.ts";
-import type { InstantMs } from "../../core/model/time.ts";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { isSameJson } from "../../core/traffic/canonical.ts";
 import type { PathsView, PeerEdge } from "../../core/traffic/distance/link-health.ts";
 import { authorityOfAddress, type Destination, destinationsOf } from "../../core/traffic/distance/sites.ts";
@@ -13,6 +13,9 @@ import { monotonicNow } from "../../host/monotonic.ts";
 
 /** The edge that relays a connection, or null for a direct connection. */
 export type Path = PeerEdge | null;
+
+/** A shorter time without responses may be a lost packet, which must not move a session to another region. */
+export const silentAfterMs: SpanMs = 1000;
 
 export class Paths {
   readonly #client: RelayClient;
@@ -61,6 +64,12 @@ export class Paths {
 
   unresponsiveSince(region: string): InstantMs | undefined {
     return this.#unresponsiveSince.get(region);
+  }
+
+  /** Whether the region has been unresponsive for `silentAfterMs`, and no relay reaches it. */
+  isSilent(region: string): boolean {
+    const since = this.unresponsiveSince(region);
+    return since !== undefined && since + silentAfterMs <= monotonicNow() && !this.hasRelayTo(region);
   }
 
   /** The path for a new connection to `host:port`. */

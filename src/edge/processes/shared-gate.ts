@@ -36,7 +36,8 @@ type Result<M extends GateMethod> = Awaited<ReturnType<MemberGate[M]>>;
 /** Less than the 500 ms that an agent waits for its gate. */
 const responseTimeoutMs: SpanMs = 400;
 /** Longer than a gate needs to prepare session moves, and shorter than the agent's timeout. */
-const prepareTimeoutMs: SpanMs = 8000;
+const prepareTimeoutMs: SpanMs = 19_000;
+const listenTimeoutMs: SpanMs = 8000;
 
 export class SharedGate implements GateControl {
   readonly config: GateConfig;
@@ -86,7 +87,7 @@ export class SharedGate implements GateControl {
     const args: Args<"follow"> = [0, false, this.#readers];
     if (this.#readers)
       worker.send({ kind: "gate-call", id: null, member: config.member, method: "follow", args });
-    await worker.callGate({ member: config.member, method: "listen", args: [] }, prepareTimeoutMs);
+    await worker.callGate({ member: config.member, method: "listen", args: [] }, listenTimeoutMs);
   }
 
   async order(command: GateCommand, lostRegions: readonly RegionName[]): Promise<string> {

@@ -4,12 +4,11 @@
  */
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import { silentAfterMs } from "../links/paths.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
 import { type Arrival, holdLeftMs } from "./budgets.ts";
 import type { ExchangeScope } from "./exchange-context.ts";
 
-/** A shorter time without responses may be a lost packet, which must not move a session to another region. */
-const avoidAfterMs: SpanMs = 1000;
 /** While the edges stay unresponsive, a response shows for this long that the upstream is alive. */
 const aliveForMs: SpanMs = 500;
 
@@ -29,8 +28,7 @@ export function probeIfUnresponsive(
 }
 
 export function isRegionSilent({ context: { paths } }: ExchangeScope, { region }: Upstream): boolean {
-  const since = paths.unresponsiveSince(region);
-  return since !== undefined && since + avoidAfterMs <= monotonicNow() && !paths.hasRelayTo(region);
+  return paths.isSilent(region);
 }
 
 /** Whether link probes cover the region, and get responses. */
@@ -61,6 +59,6 @@ export function checkResponsiveness(
   const since = probeIfUnresponsive(scope, upstream);
   if (since === null) return "send";
   context.primaries.suspect(backend.route.dataStores);
-  if (since + avoidAfterMs <= monotonicNow()) return "avoid";
-  return request.safe || holdLeftMs(backend, arrival) <= avoidAfterMs ? "send" : "hold";
+  if (since + silentAfterMs <= monotonicNow()) return "avoid";
+  return request.safe || holdLeftMs(backend, arrival) <= silentAfterMs ? "send" : "hold";
 }

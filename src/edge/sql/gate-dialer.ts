@@ -92,6 +92,10 @@ export class GateDialer {
     return region !== this.#region || !(loopback.test(gate.host) || this.isInProcess(gate));
   }
 
+  isSilent(region: RegionName): boolean {
+    return this.#paths?.isSilent(region) ?? false;
+  }
+
   isEncryptedTo(gate: Address, region: RegionName): boolean {
     return this.#trust.credentials !== null && this.#trust.isRequired && this.isRemote(gate, region);
   }

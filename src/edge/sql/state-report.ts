@@ -25,6 +25,8 @@ export interface StateReport {
   readonly state: RestorableState;
   /** The target of a coming switchover, for a pre-promotion login (PRELOGIN-1). It is absent if there is none. */
   readonly nextPrimary?: NextPrimary;
+  /** IDLEREPORT-3. The edge may give up the backend now. An edge before 0.8 keeps it. */
+  readonly mayPark?: true;
 }
 
 /** STATEREPORT-3. */
@@ -38,6 +40,7 @@ interface StateReportJson {
   readonly passedBytes: number;
   readonly remake: RestorableState;
   readonly next?: NextPrimary;
+  readonly mayPark?: true;
   readonly pinnedBecause?: string;
 }
 
@@ -47,6 +50,7 @@ export function encodeStateReport(report: StateReport): Buffer {
     passedBytes: report.forwardedBytes,
     remake: report.state,
     ...(report.nextPrimary && { next: report.nextPrimary }),
+    ...(report.mayPark && { mayPark: true }),
   };
   return message(stateReportType, Buffer.from(JSON.stringify(json)));
 }
@@ -76,5 +80,6 @@ export function parseStateReport(body: Buffer): StateReport | PinnedReport {
     forwardedBytes: json.passedBytes,
     state: json.remake,
     ...(json.next && { nextPrimary: json.next }),
+    ...(json.mayPark && { mayPark: true }),
   };
 }

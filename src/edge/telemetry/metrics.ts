@@ -181,6 +181,8 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_hedges_total: "Hedged requests, sent because the first attempt took longer than usual.",
   holdfast_edge_held: "Requests held now.",
   holdfast_edge_held_total: "Requests that were held, by reason.",
+  holdfast_edge_tcp_sessions_closed_total:
+    "SQL sessions that were closed without their client asking, by reason.",
   holdfast_edge_hold_capacity: "Requests that the edge can hold for services without holdMaxCount.",
   holdfast_edge_hold_refused_total:
     "Requests refused because they could not be held, or had been held for too long.",

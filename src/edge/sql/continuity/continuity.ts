@@ -80,6 +80,11 @@ export class Continuity {
     return this.#interruption !== null && this.#interruption.commit.kind !== "none";
   }
 
+  /** During a recovery, whether the client has a request or transaction in progress. */
+  get hasWaitingWork(): boolean {
+    return this.#interruption?.hasWork === true || this.#queued !== "";
+  }
+
   /** Whether the recovery depends on `Failover.effects`. */
   get needsCatalog(): boolean {
     return this.#interruption !== null && needsCheck(this.#interruption);

@@ -90,7 +90,9 @@ export class GateSession implements ReportedSession, RespondingSession {
   /** This connection carries a cancel request, which waits until its session is found. */
   #isRoutingCancel = false;
   /** When the current or last transaction began. */
-  #startedAt: InstantMs = monotonicNow();
+  startedAt: InstantMs = monotonicNow();
+  /** When the transaction before that one began. */
+  previousStartedAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** SESSION-10. The identifiers that reached unlogged relations when the session moved here, once they are known. */
   #emptied: ReadonlySet<string> | undefined;
 
@@ -168,7 +170,7 @@ export class GateSession implements ReportedSession, RespondingSession {
         : null;
     return riskOf({
       isBusy: this.#protocol.isBusy,
-      sinceStartMs: monotonicNow() - this.#startedAt,
+      sinceStartMs: monotonicNow() - this.startedAt,
       hasLongCommand: this.history.isRunning(longCommands),
       isDraining: this.#owner.isDraining,
       pinned: this.#reporter?.pinned ?? noLogin,
@@ -229,7 +231,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   get writeHold(): "none" | "held" | "frozen" {
     const hold = this.#owner.writeHold();
     if (hold === null) return "none";
-    return hold.frozenAt < this.#startedAt ? "frozen" : "held";
+    return hold.frozenAt < this.startedAt ? "frozen" : "held";
   }
 
   get isActive(): boolean {
@@ -424,7 +426,10 @@ export class GateSession implements ReportedSession, RespondingSession {
         !this.proof.mayForward(false)
       )
         return void this.#client.socket.pause();
-      if (isIdle) this.#startedAt = monotonicNow();
+      if (isIdle) {
+        this.previousStartedAt = this.startedAt;
+        this.startedAt = monotonicNow();
+      }
       const chunk = this.#requests.take(this.#mustWait);
       const refusal = this.#refusal();
       if (refusal !== null) return this.close(hasAllResponses ? refusal : null);

@@ -42,10 +42,8 @@ import { PrePromotionLogins } from "./pre-promotion-logins.ts";
 import { ProbeResponder } from "./probe-responder.ts";
 import { SessionGroup } from "./session-group.ts";
 
-/** A session's state is reported after this idle time. A shorter time lets more sessions survive a failover, but adds load. */
-const reportEveryMs = 2000;
-/** Each report costs PostgreSQL some milliseconds. */
-const reportsAtOnceMax = 20;
+/** How often the gate looks for sessions to report. Distant readers are reported every other time. */
+const reportEveryMs = 1000;
 
 /** How long read-only sessions have to move off a member that is being promoted. Writes wait meanwhile. */
 const readerDrainTimeoutMs: SpanMs = 400;
@@ -164,9 +162,10 @@ export class MemberGate implements GateControl {
   }
 
   async listen(): Promise<Address> {
+    let rounds = 0;
     this.#reportTimer = setInterval(() => {
-      for (const group of [this.writers, this.#readers]) group.reportIdle(reportsAtOnceMax);
-      this.#reportDistantReaders();
+      for (const group of [this.writers, this.#readers]) void group.idleReports.reportDue();
+      if (++rounds % 2 === 0) this.#reportDistantReaders();
     }, reportEveryMs).unref();
     this.#boundAddress = await listen(this.#server, this.config.listen, `the gate of ${this.config.member}`);
     return this.#boundAddress;

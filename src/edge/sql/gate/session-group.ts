@@ -30,24 +30,15 @@ import type { SqlTls } from "../protocol/sql-tls.ts";
 import { AbandonedBackends } from "./abandoned-backends.ts";
 import { forwarding, type GateSiblings, type ReadersCommand } from "./gate-control.ts";
 import { GateSession } from "./gate-session.ts";
+import { IdleReports } from "./idle-reports.ts";
 import { LoginQueue } from "./login-queue.ts";
 import type { SessionOwner } from "./session-owner.ts";
 
 /** This limit exceeds PostgreSQL's usual `max_connections`. Further connections are reset. */
 const defaultSessionsMax = 5000;
 const loggedMoveRefusalsMax = 20;
-/**
- * The pause between pre-promotion logins: twice the time of a state report, a login and its first query, so that clients get CPU time
- * too.
- */
-const prePromotionLoginEveryMs: SpanMs = 50;
 /** The pause between sessions that reconnect to this gate. A login takes 15 ms of a core. */
 const reconnectEveryMs: SpanMs = 20;
-/**
- * The time budget for all pre-promotion logins. With a larger one, a switchover with thousands of sessions begins later but pauses
- * for less time.
- */
-const prepareWithinMs: SpanMs = 5000;
 
 export interface SessionGroupOptions {
   readonly member: string;
@@ -80,6 +71,11 @@ export class SessionGroup implements SessionOwner<GateSession> {
   readonly #loginQueue = new LoginQueue();
   readonly #abandoned = new AbandonedBackends();
   readonly #waiters = new Waiters();
+  readonly idleReports = new IdleReports({
+    sessions: this.#sessions,
+    isOpen: () => this.forwardingMode() === forwarding.everything,
+    until: (isDone, withinMs) => this.#waiters.until(isDone, withinMs),
+  });
   /** Why sessions cannot move in this drain. Each reason is logged once. */
   readonly #loggedMoveRefusals = new Set<string>();
   #state: GateState = closedGate;
@@ -168,20 +164,10 @@ export class SessionGroup implements SessionOwner<GateSession> {
     for (const session of this.#sessions) if (!session.reporter?.isWarm) session.reporter?.report();
   }
 
-  /**
-   * Announces the next primary (PRELOGIN-1) to one session after another, because each login takes CPU time that both members may need.
-   * Resolves with the number of sessions.
-   */
-  async prepareMoves(next: NextPrimary): Promise<number> {
-    const sessions = [...this.#sessions].filter((session) => session.reporter !== null);
+  /** Resolves with the number of sessions that can move. */
+  prepareMoves(next: NextPrimary): Promise<number> {
     for (const catalog of this.#catalogs.values()) catalog.expire();
-    const pauseMs = Math.min(prePromotionLoginEveryMs, prepareWithinMs / sessions.length);
-    for (const session of sessions) {
-      if (this.forwardingMode() !== forwarding.everything) break;
-      session.reporter?.announceNextPrimary(next);
-      await pause(pauseMs);
-    }
-    return sessions.length;
+    return this.idleReports.prepareSwitchover(next);
   }
 
   /** GATETLS-4. Makes the edges move these sessions to new connections, one after another. */
@@ -205,20 +191,19 @@ export class SessionGroup implements SessionOwner<GateSession> {
     }, withinMs).unref();
   }
 
-  /** Reports the state of at most `count` idle sessions, so that their edges can restore them after a failover. */
-  reportIdle(count: number): void {
-    if (this.forwardingMode() !== forwarding.everything) return;
-    let left = count;
-    for (const session of this.#sessions) if (session.reporter?.reportIfIdle() && --left === 0) return;
-  }
-
   /** Resolves with the number of busy sessions: 0, or those that are left after `waitMs`. */
   drain(waitMs: SpanMs): Promise<number> {
     if (!this.#state.draining) this.#loggedMoveRefusals.clear();
     this.#state = startDrain(this.#state);
     this.#applyState();
     for (const session of this.#sessions) session.reporter?.report();
-    return this.#waiters.until(() => this.busy === 0, waitMs).then(() => this.busy);
+    // Every session's activity is an occasion to check, so the check must not visit all of them.
+    let busy: GateSession | undefined;
+    const isDrained = () => {
+      if (!busy?.isBusy) busy = [...this.#sessions].findLast(({ isBusy }) => isBusy);
+      return busy === undefined;
+    };
+    return this.#waiters.until(isDrained, waitMs).then(() => this.busy);
   }
 
   /** Resolves when no session is left, or after `waitMs`. */

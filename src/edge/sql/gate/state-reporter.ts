@@ -1,19 +1,6 @@
-/**
- * Queries the state of an idle session, and sends its edge a report (`state-report.ts`) with the state to restore in a new session
- * (SESSION-8).
- *
- * - STATEQUERY-1. While a query of the gate is in flight, no client message is forwarded: the responses would be mixed up.
- * - STATEQUERY-2. A client on a standby may set the WAL position of a write (`SET holdfast.after`), and a session that moves sets the
- *   position that it has seen. Its next request waits until the standby has replayed that. If this takes too long, the session moves to
- *   another member. The gate can wait only between transactions, so it refuses a read that follows the position more closely.
- * - STATEQUERY-3. An edge that accepts a move request sends all later client messages to the next session. So the gate forwards none of them
- *   while the edge may be moving the session, even if the switchover is cancelled: they would run twice.
- * - STATEQUERY-4. An edge that recovers a session looks up its statements in the next primary's catalog. If a migration removes an effect
- *   from a name that the session has used, that lookup would miss it, so the session is queried again (STATEREPORT-3).
- */
-import type { NextPrimary } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import {
+  canPark,
   decideMove,
   type MoveDecision,
   pinnedBy,
@@ -33,7 +20,7 @@ import {
   temporaryObjectsQuery,
   temporarySchema,
 } from "../state-query.ts";
-import { encodePinnedReport, encodeStateReport } from "../state-report.ts";
+import { encodePinnedReport, encodeStateReport, type StateReport } from "../state-report.ts";
 import { tokenize } from "../text/tokens.ts";
 import type { SessionFacts } from "./session-risk.ts";
 import type { StatementHistory } from "./statement-history.ts";
@@ -76,6 +63,8 @@ export interface ReporterOwner {
   recordDecision(decision: MoveDecision): void;
 }
 
+type Preparation = Pick<StateReport, "nextPrimary" | "mayPark">;
+
 const queryFailed: MoveDecision = { kind: "stays", because: "its state query failed" };
 
 export class StateReporter {
@@ -87,7 +76,8 @@ export class StateReporter {
   #lastResult: { readonly atBytes: number; readonly decision: MoveDecision } | null = null;
   #isQuerying = false;
   #isReadingCatalog = false;
-  #checkedAtBytes = -1;
+  /** What the last state query depended on in the catalog. */
+  #queriedWith = "";
   /** Another session is reading the catalog of this database. */
   #waitsForCatalog = false;
   /** STATEQUERY-2. This timer runs between two polls of the replay position, and during a forced move. */
@@ -95,8 +85,8 @@ export class StateReporter {
   #mustMove = false;
   /** STATEQUERY-3. This timer runs while the edge may still accept a move request. */
   #moveRequestTimer: NodeJS.Timeout | null = null;
-  /** PRELOGIN-1. The next primary to announce with the next state report, or null if no switchover is being prepared. */
-  #nextPrimary: NextPrimary | null = null;
+  /** What the next state report tells the edge, or null if no switchover is being prepared. */
+  #preparation: Preparation | null = null;
   #isWarm = false;
   /** STATEREPORT-3. The last report said that the session cannot move. */
   #hasReportedPin = false;
@@ -164,7 +154,7 @@ export class StateReporter {
   #isReportDue(): boolean {
     return (
       this.#owner.isDraining ||
-      this.#nextPrimary !== null ||
+      this.#preparation !== null ||
       this.#mustMove ||
       this.#session.history.wantsReport
     );
@@ -190,15 +180,6 @@ export class StateReporter {
     return this.#owner.isForReaders && this.#session.history.hasUncheckedLsn;
   }
 
-  /** Called periodically. Reports a session that has been idle since the last call, and returns whether it did. */
-  reportIfIdle(): boolean {
-    const { forwardedBytes } = this.#session;
-    const isIdle = this.#checkedAtBytes === forwardedBytes && !this.isReportCurrent;
-    this.#checkedAtBytes = forwardedBytes;
-    if (isIdle) this.report();
-    return isIdle;
-  }
-
   /** The session follows the orders of another group from now on. */
   transferTo(owner: ReporterOwner): void {
     this.#owner = owner;
@@ -216,12 +197,9 @@ export class StateReporter {
     });
   }
 
-  /** PRELOGIN-1. Announces the next primary to the edge as soon as the session is idle. */
-  announceNextPrimary(nextPrimary: NextPrimary): void {
-    this.#nextPrimary = nextPrimary;
-    // The session's database or role may have got new defaults since it was last queried.
-    this.#isWarm = this.isWarm;
-    this.#lastResult = null;
+  /** Sends a report ahead of a switchover, as soon as the session is idle. */
+  prepare(preparation: Preparation): void {
+    this.#preparation = preparation;
     this.report();
   }
 
@@ -262,7 +240,9 @@ export class StateReporter {
     if (this.#session.isClosed || this.#isBusy()) return;
     this.#waitsForCatalog = false;
     if (!this.#session.isIdle) return;
-    if (this.#lastResult !== null && this.isReportCurrent) return this.#sendReport(this.#lastResult.decision);
+    // Before a switchover the catalog is checked again: the session's database or role may have got new defaults.
+    if (this.#lastResult !== null && this.isReportCurrent && this.#preparation === null)
+      return this.#sendReport(this.#lastResult.decision);
     const { catalog } = this.#session;
     const stay = this.#stayWithoutQuery(null);
     if (stay !== null) return this.#decide(stay);
@@ -298,6 +278,11 @@ export class StateReporter {
     const stay = this.#stayWithoutQuery(catalog);
     if (stay !== null) return this.#decide(stay);
     const { settingNames, defaults, identifiersByEffect } = catalog;
+    const queriedWith = `${catalog.version} ${defaults.join()}`;
+    const last = this.#lastResult?.decision;
+    if (last?.kind === "moves" && this.isReportCurrent && this.#queriedWith === queriedWith)
+      return this.#sendReport(last);
+    this.#queriedWith = queriedWith;
     const { history } = this.#session;
     const unlisted = [...history.unnamed];
     const asynchronous = history.firstEverUsed(identifiersByEffect.commitsAsynchronously);
@@ -377,8 +362,8 @@ export class StateReporter {
   #sendReport(decision: MoveDecision): void {
     this.#session.history.wantsReport = false;
     if (this.mayBeMoving) return;
-    const nextPrimary = this.#nextPrimary;
-    this.#nextPrimary = null;
+    const preparation = this.#preparation;
+    this.#preparation = null;
     if (decision.kind !== "moves") {
       if (this.#mustMove) this.#session.close();
       else if (!this.#hasReportedPin)
@@ -392,11 +377,12 @@ export class StateReporter {
       isMoveRequested,
       forwardedBytes,
       state: restorable,
-      ...(nextPrimary && { nextPrimary }),
+      ...(preparation?.nextPrimary && { nextPrimary: preparation.nextPrimary }),
+      ...(preparation?.mayPark && canPark(restorable) && { mayPark: true }),
     });
     const isSent = this.#session.sendStateReport(report);
     if (isSent) this.#hasReportedPin = false;
-    else this.#nextPrimary = nextPrimary;
+    else this.#preparation = preparation;
     // If the session stayed, it could read stale data.
     if (this.#mustMove) this.#replayTimer = setTimeout(() => this.#session.close(), forcedMoveTimeoutMs);
     else if (isSent && isMoveRequested)

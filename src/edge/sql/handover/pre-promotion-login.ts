@@ -15,6 +15,9 @@ import { SessionRestorer } from "./session-restorer.ts";
 /** No startup packet or heartbeat begins with this. */
 export const prePromotionGreeting = Buffer.from("HOLDFAST-EARLY\n");
 
+/** Idle sessions log in ahead only while fewer than this have, because every such login is restored during the pause. */
+export const idleLoginsMax = 32;
+
 export class PrePromotionLogin {
   readonly nextPrimary: NextPrimary;
   readonly upstream: Socket;

@@ -1,6 +1,7 @@
 /** One move of a session: tries members until one has logged the client in and restored its state. The client waits meanwhile. */
 import type { Socket } from "node:net";
 import type { InstantMs } from "../../../core/model/time.ts";
+import { canPark } from "../../../core/sql/move.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { message } from "../../../host/postgres-messages.ts";
 import { Login, type RecordedLogin } from "./login.ts";
@@ -9,7 +10,10 @@ import type { ExpectedState } from "./restore-steps.ts";
 import { type RestoreProgress, SessionRestorer } from "./session-restorer.ts";
 
 export class SessionMove {
-  readonly startedAt: InstantMs = monotonicNow();
+  /** Since when the session has needed its backend. */
+  startedAt: InstantMs = monotonicNow();
+  /** False while the session may stay parked (MOVEQUEUE-2). */
+  isUrgent = true;
   readonly login: RecordedLogin;
   /** LOGIN-2. The messages that complete the client's own login, or null if the client is already logged in. */
   readonly authSuccess: Buffer | null;
@@ -30,6 +34,10 @@ export class SessionMove {
     this.login = login;
     this.#clientKey = clientKey;
     this.#state = state;
+  }
+
+  park(): void {
+    this.isUrgent = !canPark(this.#state);
   }
 
   get sentBytes(): number {

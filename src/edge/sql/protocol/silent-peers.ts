@@ -61,7 +61,7 @@ export class SilentPeers {
   }
 
   async #check(): Promise<void> {
-    // Reading the tables is a quarter of an idle edge's work. A socket with an idle timeout, such as a probe's, closes without it.
+    // A socket with an idle timeout, such as a probe's, closes without this check.
     const sockets = [...this.#sockets];
     if (sockets.some(({ timeout }) => !timeout)) {
       const retriesOf = await readRetries(sockets);

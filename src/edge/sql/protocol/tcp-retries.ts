@@ -1,12 +1,16 @@
 /**
- * Reads from Linux how often it has retried on a connection without an acknowledgement. Node has no API for that.
+ * Reads from Linux how often it has retried on a connection without an acknowledgement. It asks each socket (`tcp-info.ts`).
+ * Where it cannot, it reads the kernel's table of all connections, whose cost grows with the host's sockets.
  *
  * Source: proc_net_tcp(5), and `get_tcp4_sock` in Linux for the columns `retrnsmt` and `timeout`.
  */
 import { readFile } from "node:fs/promises";
 import { type Socket, SocketAddress } from "node:net";
 import { endianness } from "node:os";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { SpanMs } from "../../../core/model/time.ts";
+import { monotonicNow } from "../../../host/monotonic.ts";
+import { loadTcpInfo, type RetriesOf } from "./tcp-info.ts";
 
 /** The idle time before keepalive probes. Node then sends one a second, and closes the connection after ten. */
 export const keepAliveMs: SpanMs = 10_000;
@@ -26,10 +30,23 @@ const tables = new Map([
 const retrying =
   /^ *\d+: [0-9A-F]+:([0-9A-F]{4}) ([0-9A-F]+):([0-9A-F]{4}) 01 \S+ 0([124]):\S+ (?!0+ +\d+ +0 )([0-9A-F]+) +\d+ +(\d+)/gm;
 
-export type RetriesOf = (socket: Socket) => number;
+/** The table is read for at most one part in this many of the time, so a host with many sockets finds dead connections later. */
+const tableDutyCycle = 50;
+let nextTableAt = 0;
+let tcpInfo: RetriesOf | null | undefined;
+
+export async function readRetries(sockets: readonly Socket[]): Promise<RetriesOf> {
+  if (tcpInfo === undefined) tcpInfo = loadTcpInfo();
+  if (tcpInfo !== null) return tcpInfo;
+  await sleep(Math.max(0, nextTableAt - monotonicNow()), undefined, { ref: false });
+  const startedAt = monotonicNow();
+  const retriesOf = await readTables(sockets);
+  nextTableAt = startedAt + tableDutyCycle * (monotonicNow() - startedAt);
+  return retriesOf;
+}
 
 /** Takes a snapshot of the tables that list these sockets. Even an empty table takes milliseconds: Linux walks all hash buckets. */
-export async function readRetries(sockets: readonly Socket[]): Promise<RetriesOf> {
+async function readTables(sockets: readonly Socket[]): Promise<RetriesOf> {
   const needed = [...tables].filter(([family]) => sockets.some((socket) => socket.remoteFamily === family));
   const texts = await Promise.all(needed.map(([, file]) => readFile(file, "latin1").catch(() => "")));
   const retries = new Map(texts.flatMap(retriesIn));

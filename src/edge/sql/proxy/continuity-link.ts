@@ -11,6 +11,7 @@ import type { SequenceUse } from "../continuity/sequence-values.ts";
 import type { StateToRestore } from "../continuity/session-state.ts";
 import { InternalQuery } from "../protocol/internal-query.ts";
 import { backendExited, notExecuted, rolledBack } from "../session-end.ts";
+import { moveStallMs } from "./move-queue.ts";
 import type { SessionListener, SharedDatabase } from "./session-listener.ts";
 
 export interface LinkedSession {
@@ -30,6 +31,7 @@ export interface LinkedSession {
   resumeClient(): void;
   /** Closes the sending side of the connection to the gate. */
   endServer(): void;
+  willClose(because: string): void;
   /** `finalMessage`: the error for the client, or null if the outcome is unknown, and the connection is reset. */
   close(finalMessage: Buffer | null): void;
 }
@@ -42,7 +44,8 @@ interface PendingRecovery {
   /** The error that the client receives if the recovery fails. */
   readonly finalMessage: Buffer | null;
   readonly crashRole: () => CrashRole;
-  readonly timer: NodeJS.Timeout;
+  /** A parked session has no deadline. */
+  timer?: NodeJS.Timeout;
 }
 
 /**
@@ -175,9 +178,25 @@ export class ContinuityLink {
       startedAt: monotonicNow(),
       crashRole,
       finalMessage: isKnownUncommitted ? outcomeError : null,
-      timer: setTimeout(() => this.abortRecovery("its recovery took too long"), this.#listener.holdMaxMs),
     };
     return restore;
+  }
+
+  /** Whether the client waits for the recovery in progress. */
+  get isNeeded(): boolean {
+    return this.#continuity.hasWaitingWork;
+  }
+
+  /** Limits the recovery in progress, if it has no deadline yet. */
+  startDeadline(): void {
+    const recovery = this.#recovery;
+    if (recovery === null) return;
+    const expire = () => {
+      // MOVEQUEUE-3
+      if (this.#listener.moves.isAdvancing) recovery.timer = setTimeout(expire, moveStallMs);
+      else this.abortRecovery("its recovery took too long");
+    };
+    recovery.timer ??= setTimeout(expire, this.#listener.holdMaxMs);
   }
 
   #classifyLoss(finalMessage: Buffer | null): SessionLoss {
@@ -188,6 +207,7 @@ export class ContinuityLink {
 
   /** A new session has replaced the old one. `parameters`: its ParameterStatus values. */
   resume(parameters: ReadonlyMap<string, string>): void {
+    this.startDeadline();
     if (this.#recovery !== null && this.#continuity.needsCatalog)
       void this.#awaitCatalog(this.#recovery, parameters);
     else this.#resumeWith(null, parameters);
@@ -294,7 +314,7 @@ export class ContinuityLink {
   #logClosed(because: string): void {
     if (this.#hasLoggedClose) return;
     this.#hasLoggedClose = true;
-    logEvent({ event: "session-not-moved", client: this.#session.address, because });
+    this.#session.willClose(because);
     this.#listener.recordRecovery("closed");
   }
 }

@@ -43,7 +43,6 @@ export class DeadConnections {
   readonly #probes = new Map<string, GateProbe>();
   #checkAllUntil: InstantMs = 0;
   #isScheduled = false;
-  #ticks = 0;
 
   constructor(
     sessions: ReadonlySet<WatchedSession>,
@@ -66,9 +65,7 @@ export class DeadConnections {
 
   async #tick(): Promise<void> {
     const quiet = this.#updateWatches(monotonicNow());
-    const isStalling = quiet.some(({ stall }) => stall !== null);
-    // Reading the kernel's tables takes milliseconds, and a long statement is quiet too.
-    if (isStalling || (quiet.length > 0 && this.#ticks++ % 2 === 0)) await this.#judge(quiet);
+    if (quiet.length > 0) await this.#judge(quiet);
     this.#updateProbes(quiet);
     this.#isScheduled = false;
     if (this.#sessions.size > 0 || this.#probes.size > 0) this.start();

@@ -21,6 +21,7 @@ import type { SessionMove } from "../handover/session-move.ts";
 import { keepAliveMs } from "../protocol/tcp-retries.ts";
 import { closeGracefully, isResponse } from "../session-end.ts";
 import type { Attempt, GateTarget, LinkPhase, RetryLoop } from "./link-phase.ts";
+import { moveStallMs } from "./move-queue.ts";
 import type { Replica } from "./read-routing.ts";
 import { type ExpectedPrimary, isPrimaryOf, type SessionListener } from "./session-listener.ts";
 
@@ -29,6 +30,9 @@ const connectTimeoutMs = 500;
 const backoffMaxMs = 200;
 /** The time from the promotion until a pre-promotion login must respond. A hundred sessions that resume at once share the primary's CPU. */
 const prePromotionLoginTimeoutMs = 3000;
+
+/** A few attempts may time out while many sessions log in. */
+const retriesInLineMax = 3;
 
 /** The session that a link connects. */
 export interface GateLinkOwner {
@@ -89,6 +93,11 @@ export class GateLink {
     return this.#retryLoop !== null && this.#retryLoop.move !== null;
   }
 
+  /** MOVEQUEUE-2 */
+  get isParked(): boolean {
+    return this.#retryLoop?.move?.isUrgent === false;
+  }
+
   get isClosed(): boolean {
     return this.#phase.kind === "closed";
   }
@@ -103,10 +112,20 @@ export class GateLink {
   }
 
   /** Disconnects from the current gate, if any, and starts connection attempts. See `RetryLoop` for the arguments. */
-  connect(move: SessionMove | null, excludedReplica: Replica | null): void {
+  connect(move: SessionMove | null, excludedReplica: Replica | null, close?: (socket: Socket) => void): void {
     // During read-only service there is no other member, so a session returns to a standby that has restarted.
-    const retryLoop = this.#beginRetryLoop(move, excludedReplica?.isFallback ? null : excludedReplica);
+    const retryLoop = this.#beginRetryLoop(move, excludedReplica?.isFallback ? null : excludedReplica, close);
     this.#attempt(retryLoop);
+  }
+
+  /** The client of a parked session has spoken. */
+  unpark(): void {
+    const retryLoop = this.#retryLoop;
+    if (!retryLoop?.move) return;
+    retryLoop.move.isUrgent = true;
+    retryLoop.move.startedAt = monotonicNow();
+    this.#setDeadline(retryLoop, this.#listener.holdMaxMs);
+    if (this.target === null) this.#restart(retryLoop);
   }
 
   connectToCancel(replica: Replica | null | undefined): void {
@@ -142,6 +161,7 @@ export class GateLink {
       nextPrimary: { gate, region },
     } = login;
     this.#prePromotionLogin = null;
+    this.#listener.moves.leave(this);
     const target = { socket, gate, region, replica: null, expected, epoch };
     const timer = expected
       ? undefined
@@ -229,6 +249,7 @@ export class GateLink {
     const last = this.#phase;
     this.#phase = next;
     if (next.kind === "established") this.closePrePromotionLogin();
+    if (next.kind === "backoff" || !("retryLoop" in next)) this.#listener.moves.leave(this);
     if ("timer" in last) clearTimeout(last.timer);
     if ("retryLoop" in last && last.retryLoop !== this.#retryLoop) clearTimeout(last.retryLoop.timer);
     if ("target" in last && last.target !== this.target) close(last.target.socket);
@@ -239,10 +260,19 @@ export class GateLink {
     excludedReplica: Replica | null,
     close?: (socket: Socket) => void,
   ): RetryLoop {
-    const timer = setTimeout(() => this.#owner.connectFailed(retryLoop), this.#listener.holdMaxMs);
-    const retryLoop: RetryLoop = { move, excludedReplica, timer, retries: 0 };
+    const retryLoop: RetryLoop = { move, excludedReplica, retries: 0 };
+    if (move?.isUrgent !== false) this.#setDeadline(retryLoop, this.#listener.holdMaxMs);
     this.#setPhase({ kind: "backoff", retryLoop }, close);
     return retryLoop;
+  }
+
+  #setDeadline(retryLoop: RetryLoop, inMs: number): void {
+    retryLoop.timer = setTimeout(() => {
+      // MOVEQUEUE-3. A session that is refused again and again waits for no other.
+      const isInLine = retryLoop.retries <= retriesInLineMax && this.#listener.moves.isAdvancing;
+      if (isInLine) this.#setDeadline(retryLoop, moveStallMs);
+      else this.#owner.connectFailed(retryLoop);
+    }, inMs);
   }
 
   #restart(retryLoop: RetryLoop): void {
@@ -258,13 +288,17 @@ export class GateLink {
     if (action === "wait") return this.#backOff(retryLoop);
     const replica = this.#chooseReplica(retryLoop);
     const gate = replica?.gate ?? expected?.gate ?? route?.writer?.gate;
-    if (!gate) return this.#backOff(retryLoop);
     const epoch = (expected ?? route)?.epoch ?? 0;
     // PRELOGIN-4
     const login = this.#prePromotionLogin;
     const isAtPrimary = replica === null && login?.nextPrimary.member === (expected ?? route?.writer)?.member;
     if (login?.hasStarted && isAtPrimary && retryLoop.move !== null)
       return this.#useLogin(login, retryLoop, expected, epoch);
+    const { move } = retryLoop;
+    if (move !== null && !this.#listener.moves.admit(this, move.isUrgent))
+      return this.#setPhase({ kind: "queued", retryLoop });
+    if (!gate) return this.#backOff(retryLoop);
+    if (move?.isUrgent === false) move.startedAt = monotonicNow();
     // An expected primary is always in the edge's own region.
     const primaryRegion = expected ? config.region : (route?.writer?.region ?? config.region);
     const region = replica?.region ?? primaryRegion;
@@ -341,6 +375,7 @@ export class GateLink {
       case "ready": {
         const resume = () => {
           this.#setPhase({ kind: "established", target });
+          if (move.isUrgent) this.#listener.moves.urgentMoveCompleted();
           this.#owner.moved(socket, move, step.settings);
           if (step.rest.length > 0) this.receive(socket, step.rest);
         };

@@ -25,8 +25,8 @@ export interface RetryLoop {
   readonly move: SessionMove | null;
   /** The replica that the session has left, and does not return to. */
   readonly excludedReplica: Replica | null;
-  /** The deadline for all attempts. */
-  readonly timer: NodeJS.Timeout;
+  /** The deadline for all attempts. A parked session has none. */
+  timer?: NodeJS.Timeout;
   retries: number;
 }
 
@@ -40,6 +40,8 @@ export type LinkPhase =
   /** The client has not sent its startup packet. */
   | { readonly kind: "new" }
   | { readonly kind: "backoff"; readonly retryLoop: RetryLoop; readonly timer?: NodeJS.Timeout }
+  /** The session waits for its turn in the `MoveQueue`. */
+  | { readonly kind: "queued"; readonly retryLoop: RetryLoop }
   | (Attempt & { readonly kind: "dialing"; readonly timer: NodeJS.Timeout })
   /** The gate has the startup packet. PostgreSQL has not responded, or the session's state is being restored. */
   | (Attempt & { readonly kind: "starting"; readonly timer?: NodeJS.Timeout })

@@ -14,6 +14,8 @@ import type { SequenceUse } from "../continuity/sequence-values.ts";
 import type { JournalBudget } from "../continuity/transaction.ts";
 import type { GateDialer } from "../gate-dialer.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
+import type { CloseCause } from "./close-reasons.ts";
+import type { MoveQueue } from "./move-queue.ts";
 import type { Replica, ReplicaRouter } from "./read-routing.ts";
 import type { SuccessorLogins } from "./successor-logins.ts";
 
@@ -63,6 +65,9 @@ export interface SessionListener<Session> {
   readonly crashes: CrashEvidence;
   readonly logins: SqlLogins;
   readonly successorLogins: SuccessorLogins;
+  readonly moves: MoveQueue;
+  /** Whether the primary's region is silent, or its lease is about to expire. */
+  readonly isPrimaryInDoubt: boolean;
   /** Shared by the sessions of a role and database that have logged in. */
   sequenceUseOf(role: string, database: string): SequenceUse;
   databaseOf(name: string): SharedDatabase;
@@ -80,7 +85,8 @@ export interface SessionListener<Session> {
   readonly expected: ExpectedPrimary | null;
   /** The primary has closed a session unexpectedly. */
   primaryClosedSession(): void;
-  removeSession(session: Session): void;
+  /** `cause` is null if the client has left. */
+  removeSession(session: Session, cause: CloseCause | null): void;
 }
 
 export function isPrimaryOf({ member, epoch }: ExpectedPrimary, route: StoreRoute): boolean {

@@ -7,16 +7,19 @@
  *   known: its gate has reported it and the client has sent nothing since, or `Continuity` has tracked it.
  * - SESSIONMOVE-3. The next member has all data that the session has read from the previous one. No session continues across lost
  *   writes, as after a restore or a forced failover, whatever the replication mode and `sessionContinuity` are.
+ * - SESSIONMOVE-5. While the primary is in doubt, a session whose state is known does not send it a new statement, whose outcome would
+ *   then be unknown. It moves first, to the same primary if that turns out to be alive.
  */
 
+import type { Socket } from "node:net";
 import type { Epoch } from "../../../core/model/id.ts";
 import { intactSinceOf } from "../../../core/model/routing.ts";
 import type { NextPrimary } from "../../../core/model/session.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
-import { logEvent } from "../../telemetry/process-log.ts";
 import { Login } from "../handover/login.ts";
 import { type ClientOrigin, withOrigin } from "../protocol/startup-packet.ts";
 import type { StateReport } from "../state-report.ts";
+import type { CloseCause } from "./close-reasons.ts";
 import type { ContinuityLink } from "./continuity-link.ts";
 import type { GateLink } from "./gate-link.ts";
 import type { GateTarget } from "./link-phase.ts";
@@ -30,8 +33,18 @@ export interface MovableSession {
   readonly origin: ClientOrigin;
   readonly continuity: ContinuityLink | null;
   readonly isRecovering: boolean;
-  readonly isIdle: boolean;
+  readonly isNeeded: boolean;
+  readonly maySurviveFailover: boolean;
   readonly isReplication: boolean;
+  /** Records why the session is about to close. */
+  willClose(cause: CloseCause): void;
+}
+
+interface IdleMoveOptions {
+  /** MOVEQUEUE-2 */
+  readonly parks?: boolean;
+  /** Closes the connection to the previous gate. The default is a reset. */
+  readonly close?: (socket: Socket) => void;
 }
 
 export class SessionMover {
@@ -91,9 +104,12 @@ export class SessionMover {
         target.replica === null &&
         this.#recorder.resendBuffer.bufferedBytes > 0;
       this.#movedFrom = target.epoch;
+      if (!this.#session.isNeeded && target.replica === null && report.isMoveRequested) move.park();
       this.#link.switchOver(target, move, hasRequestInTransit);
       return true;
     }
+    if (report.mayPark || report.nextPrimary) this.#listener.moves.switchoverExpected();
+    if (report.mayPark) return this.moveIdle(target.epoch, null, { parks: true, close: leave });
     if (!report.isMoveRequested && report.nextPrimary) this.#logInBeforePromotion(report.nextPrimary);
     return false;
   }
@@ -117,15 +133,47 @@ export class SessionMover {
       this.#link.connect(null, replica);
       return true;
     }
-    if (replica === null && !this.#listener.isSynchronous) return false;
-    if (this.#listener.replicaRouter === null && this.#recorder.mayLoseCommits) {
-      if (!this.#recorder.isClientClosing) this.logNotMoved("it has committed without waiting for a standby");
-      return false;
-    }
     const { continuity } = this.#session;
-    return continuity !== null && this.#listener.hasContinuity && continuity.isTracking
-      ? this.#recover(continuity, epoch, finalMessage)
-      : this.moveIdle(epoch, replica);
+    const isAsynchronous = this.#mayLoseCommits(replica);
+    const continues =
+      !isAsynchronous &&
+      (continuity !== null && this.#isTracked
+        ? this.#recover(continuity, epoch, finalMessage)
+        : this.moveIdle(epoch, replica, { parks: replica === null }));
+    if (!continues) this.#session.willClose(this.#obstacle(epoch, isAsynchronous));
+    return continues;
+  }
+
+  get #isTracked(): boolean {
+    return this.#listener.hasContinuity && this.#session.continuity?.isTracking === true;
+  }
+
+  #mayLoseCommits(replica: Replica | null): boolean {
+    const { isSynchronous, replicaRouter } = this.#listener;
+    return (replica === null && !isSynchronous) || (replicaRouter === null && this.#recorder.mayLoseCommits);
+  }
+
+  #obstacle(epoch: Epoch, isAsynchronous: boolean): CloseCause {
+    const { mayBeClosing, pinnedBecause, isIdle } = this.#recorder;
+    if (mayBeClosing) return { reason: "server" };
+    if (pinnedBecause !== null) return { reason: "pinned", because: pinnedBecause };
+    if (this.#hasLostWritesOf(epoch)) return { reason: "lost-writes" };
+    if (this.#recorder.loginCredentials(this.#session.startup, this.#storedKeyOf) === null)
+      return { reason: "no-login" };
+    if (!isIdle) return { reason: "busy" };
+    return { reason: isAsynchronous ? "asynchronous" : "state-unknown" };
+  }
+
+  get maySurviveFailover(): boolean {
+    return this.#link.established === null || this.#isTracked || this.#recorder.isReportCurrent;
+  }
+
+  /** SESSIONMOVE-5. Call it before the client's next bytes are recorded. */
+  avoidDoubtfulPrimary(): void {
+    if (!this.#recorder.isReportCurrent || this.#isTracked || !this.#listener.isPrimaryInDoubt) return;
+    const target = this.#link.established;
+    if (target?.replica === null && !this.#mayLoseCommits(null))
+      this.moveIdle(target.epoch, null, { close: leave });
   }
 
   /** Starts a recovery. Returns false, and changes nothing, if `Continuity` cannot recover the session. */
@@ -134,25 +182,28 @@ export class SessionMover {
     if (this.#recorder.mayBeClosing && !this.#session.isRecovering && !continuity.hasCommitTimedOut)
       return false;
     const credentials = this.#recorder.loginCredentials(this.#session.startup, this.#storedKeyOf);
-    if (credentials === null && !this.#recorder.isClientClosing)
-      this.logNotMoved("the edge cannot log in for its client");
     const restore = credentials && continuity.interrupt(epoch, finalMessage);
     if (credentials === null || restore === null) return false;
-    this.#link.connect(this.#recorder.moveForRecovery(restore, credentials), null);
+    const move = this.#recorder.moveForRecovery(restore, credentials);
+    if (!continuity.isNeeded) move.park();
+    if (move.isUrgent) continuity.startDeadline();
+    this.#link.connect(move, null);
     return true;
   }
 
   /** Moves a session that was idle since the report of its gate in `epoch`. Returns false, and changes nothing, if it cannot move. */
-  moveIdle(epoch: Epoch, excludedReplica: Replica | null): boolean {
+  moveIdle(epoch: Epoch, excludedReplica: Replica | null, { parks, close }: IdleMoveOptions = {}): boolean {
     if (this.#session.isRecovering || this.#hasLostWritesOf(epoch)) return false;
     const move = this.#recorder.moveIdle(this.#session.startup, this.#storedKeyOf);
     if (move === null) return false;
     this.#movedFrom = epoch;
-    this.#link.connect(move, excludedReplica);
+    if (parks) move.park();
+    this.#link.connect(move, excludedReplica, close);
     return true;
   }
+}
 
-  logNotMoved(because: string): void {
-    logEvent({ event: "session-not-moved", client: this.#session.origin.address, because });
-  }
+/** Unlike a reset, this is retransmitted, so a gate that is alive frees the backend. */
+function leave(socket: Socket): void {
+  socket.destroy();
 }

@@ -38,6 +38,8 @@ export class SessionRecorder {
   #login: RecordedLogin | null = null;
   /** The gate's last state report, or null if there is none. */
   #stateReport: StateReport | null = null;
+  /** Why the gate has last found that the session cannot move, or null. */
+  pinnedBecause: string | null = null;
   /** The client has sent Terminate, or has closed its connection. */
   #isClientClosing = false;
   #loginRestarts = 0;
@@ -155,21 +157,28 @@ export class SessionRecorder {
 
   /** Returns the report with what only the edge knows. */
   storeStateReport(report: StateReport): StateReport {
+    this.pinnedBecause = null;
     const unnamed = this.#prepared.confirmedUnnamed(report.state.unnamed);
     this.#stateReport = { ...report, state: { ...report.state, unnamed } };
     return this.#stateReport;
   }
 
-  discardStateReport(): void {
+  /** STATEREPORT-3 */
+  pin(because: string): void {
     this.#stateReport = null;
+    this.pinnedBecause = because;
+  }
+
+  /** Whether the client has sent nothing since the last state report. */
+  get isReportCurrent(): boolean {
+    const report = this.#stateReport;
+    return report !== null && this.#protocol.isIdle && this.resendBuffer.isIdleAfter(report.forwardedBytes);
   }
 
   /** SESSIONMOVE-2. Returns null if the client has sent something since the last state report, or the session cannot move. */
   moveIdle(startup: Buffer, storedKeyOf: (role: string) => Buffer | null): SessionMove | null {
     const report = this.#stateReport;
-    if (report === null || !this.#protocol.isIdle || !this.resendBuffer.isIdleAfter(report.forwardedBytes))
-      return null;
-    return this.move(report, startup, storedKeyOf);
+    return report !== null && this.isReportCurrent ? this.move(report, startup, storedKeyOf) : null;
   }
 
   /** Creates the move for a state report. Returns null, and changes nothing, if the session cannot move. */

@@ -5,12 +5,16 @@
 import type { Epoch } from "../../../core/model/id.ts";
 import type { LikelySuccessor, NextPrimary } from "../../../core/model/session.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
+import { idleLoginsMax } from "../handover/pre-promotion-login.ts";
 
 /** A login takes 15 ms of a core on the host that is about to be promoted. */
 const loginEveryMs: SpanMs = 30;
 
 interface Session {
-  readonly isIdle: boolean;
+  /** Whether its client waits for a response, or has a transaction open. */
+  readonly isNeeded: boolean;
+  /** False if a failover would close the session. */
+  readonly maySurviveFailover: boolean;
 }
 
 /** Logs a session in at the next primary. Null closes that login. */
@@ -26,6 +30,10 @@ export class SuccessorLogins {
     this.#sessions = sessions;
   }
 
+  get isExpected(): boolean {
+    return this.#successor !== undefined;
+  }
+
   register(session: Session, prepare: Prepare): void {
     this.#prepare.set(session, prepare);
   }
@@ -39,12 +47,17 @@ export class SuccessorLogins {
     if (before) for (const session of this.#sessions) this.#prepare.get(session)?.(null);
     this.#successor = successor;
     if (!successor) return;
-    // Clients that wait for a response go first.
-    const waiting = [...this.#sessions].sort((a, b) => Number(b.isIdle) - Number(a.isIdle));
+    const left = new Set(this.#sessions);
+    let logins = 0;
     const logInNext = () => {
-      const session = waiting.pop();
-      if (!session) return;
-      if (this.#sessions.has(session)) this.#prepare.get(session)?.(successor);
+      const candidates = [...left].filter((one) => this.#sessions.has(one) && one.maySurviveFailover);
+      const session =
+        candidates.find(({ isNeeded }) => isNeeded) ?? (logins < idleLoginsMax ? candidates[0] : undefined);
+      if (session !== undefined) {
+        logins++;
+        left.delete(session);
+        this.#prepare.get(session)?.(successor);
+      }
       this.#timer = setTimeout(logInNext, loginEveryMs).unref();
     };
     logInNext();

@@ -15,6 +15,7 @@ import type { Address } from "../../../core/model/topology.ts";
 import { reset } from "../../clients/reset.ts";
 import { listen } from "../../listen.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
+import { logEvent } from "../../telemetry/process-log.ts";
 import { SqlLogins } from "../../telemetry/sql-logins.ts";
 import { CatalogCache } from "../catalog/catalog-cache.ts";
 import { CrashEvidence } from "../continuity/crash-evidence.ts";
@@ -26,7 +27,9 @@ import { EdgeHeartbeat } from "../edge-heartbeat.ts";
 import type { GateDialer } from "../gate-dialer.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { tooManyConnections } from "../session-end.ts";
+import { type CloseCause, closeEventOf, closeReasons } from "./close-reasons.ts";
 import { DeadConnections } from "./dead-connections.ts";
+import { MoveQueue } from "./move-queue.ts";
 import { type Replica, ReplicaRouter } from "./read-routing.ts";
 import {
   type CancelSession,
@@ -76,6 +79,9 @@ export class TcpProxy implements SessionListener<TcpSession> {
   readonly #server: Server;
   readonly #sessions = new Set<TcpSession>();
   readonly successorLogins = new SuccessorLogins(this.#sessions);
+  readonly moves = new MoveQueue(
+    () => Boolean(this.#route?.writer) && !this.#route?.changing && !this.isPrimaryInDoubt,
+  );
   readonly #heartbeat: EdgeHeartbeat;
   readonly #deadConnections: DeadConnections;
   readonly #metrics: Metrics;
@@ -138,6 +144,11 @@ export class TcpProxy implements SessionListener<TcpSession> {
     return this.#route;
   }
 
+  get isPrimaryInDoubt(): boolean {
+    const region = this.#route?.writer?.region;
+    return this.successorLogins.isExpected || (region !== undefined && this.config.gates.isSilent(region));
+  }
+
   get hasContinuity(): boolean {
     return this.replicaRouter === null && this.#route?.history !== undefined;
   }
@@ -158,11 +169,13 @@ export class TcpProxy implements SessionListener<TcpSession> {
     for (const epoch of this.#forks.keys()) if (this.#forks.size > forksMax) this.#forks.delete(epoch);
     this.replicaRouter?.applyRoutingTable(table, next);
     if (before && next && isSamePrimary(before, next)) {
-      if (before.changing && !next.changing)
-        for (const session of this.#sessions) session.switchoverCancelled();
+      if (!before.changing || next.changing) return;
+      this.moves.primarySettled();
+      for (const session of this.#sessions) session.switchoverCancelled();
       return;
     }
     this.#expected = null;
+    this.moves.primarySettled();
     this.successorLogins.stop();
     // After a planned change on the same member, the gate has closed the old epoch's sessions and reopened, so current sessions may
     // stay.
@@ -256,7 +269,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
   #reconnectOutdated(): void {
     if (this.#reconnectTimer) clearTimeout(this.#reconnectTimer);
     let [moving, busy] = [0, 0];
-    for (const session of this.#sessions) if (session.isMoving) moving++;
+    for (const session of this.#sessions) if (session.isMoving && !session.isParked) moving++;
     for (const session of this.#sessions) {
       const outcome =
         moving < (this.#hasMoved ? concurrentMovesMax : 1) ? session.reconnectIfOutdated() : "busy";
@@ -293,9 +306,14 @@ export class TcpProxy implements SessionListener<TcpSession> {
     if (this.#route?.writer && !this.#route.changing) this.#onSessionLost();
   }
 
-  removeSession(session: TcpSession): void {
+  removeSession(session: TcpSession, cause: CloseCause | null): void {
     this.#sessions.delete(session);
     this.logins.finished(session, "abandoned");
+    if (cause === null) return;
+    const { reason, because = closeReasons[reason] } = cause;
+    const { store } = this.config;
+    this.#metrics.count("holdfast_edge_tcp_sessions_closed_total", { store, reason });
+    logEvent({ event: closeEventOf(reason), client: session.origin.address, store, reason, because });
   }
 
   close(): Promise<void> {

@@ -9,6 +9,7 @@ import type { StoreRoute } from "../../../core/model/routing.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { type Chunk, copyIfShared, toChunk } from "../../clients/shared-read-buffer.ts";
 import type { SessionMove } from "../handover/session-move.ts";
+import { isTerminate } from "../protocol/postgres-wire.ts";
 import { addressOf, type ClientOrigin, parseStartup, withOrigin } from "../protocol/startup-packet.ts";
 import { send } from "../send.ts";
 import {
@@ -22,6 +23,7 @@ import {
   withHbaAdvice,
 } from "../session-end.ts";
 import { parseStateReport } from "../state-report.ts";
+import type { CloseCause } from "./close-reasons.ts";
 import { ContinuityLink, type LinkedSession } from "./continuity-link.ts";
 import { GateLink, type GateLinkOwner } from "./gate-link.ts";
 import type { GateTarget, RetryLoop } from "./link-phase.ts";
@@ -46,6 +48,9 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   /** The client's startup packet or cancel request. */
   startup: Buffer = Buffer.alloc(0);
   #isCancel = false;
+  /** The first known cause of the coming close. */
+  #closeCause: CloseCause | null = null;
+  #hasClientLeft = false;
   /** The beginning of a state report whose rest has not arrived. */
   #partialStateReport: Buffer | null = null;
   /** Tracks the traffic in both directions for recovery after a failover. If null, bytes are relayed unchanged. */
@@ -67,6 +72,18 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   get isMoving(): boolean {
     return this.isRecovering || this.#link.isMoving;
+  }
+
+  get isParked(): boolean {
+    return this.#link.isParked;
+  }
+
+  get isNeeded(): boolean {
+    return !this.#recorder.isIdle || this.continuity?.isNeeded === true;
+  }
+
+  get maySurviveFailover(): boolean {
+    return this.#mover.maySurviveFailover;
   }
 
   get isReplication(): boolean {
@@ -113,7 +130,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   /** `isInPlace`: the same member is primary again after a planned change, such as a restore. */
   primaryChanged(route: StoreRoute | null, isInPlace = false): void {
     if (this.#mover.hasLostWrites) {
-      this.#mover.logNotMoved("the next primary may lack acknowledged writes");
+      this.willClose({ reason: "lost-writes" });
       const isUnsent = this.#link.isMoving && !this.#link.hasRequestInDoubt;
       return this.#closeWith(!this.isRecovering && (isUnsent || this.#recorder.isIdle) ? notExecuted : null);
     }
@@ -150,14 +167,18 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   /** Closes the session because the edge is shutting down. Only an idle client can be sent the error that nothing was executed. */
   shutDown(): void {
     const isIdle = this.#link.established !== null && !this.isRecovering && this.#recorder.isIdle;
-    this.#closeWith(isIdle ? edgeShuttingDown : null);
+    this.willClose({ reason: "shutdown" });
+    this.#closeWith(isIdle || this.isParked ? edgeShuttingDown : null);
   }
 
   // --- Events of the client ---
 
   opened(packet: Buffer, isCancel: boolean): void {
     if (!isCancel) this.#listener.logins.began(this);
-    if (this.#refusal !== null) return this.#closeWith(this.#refusal);
+    if (this.#refusal !== null) {
+      this.willClose({ reason: "limit" });
+      return this.#closeWith(this.#refusal);
+    }
     this.#isCancel = isCancel;
     this.startup = packet;
     if (isCancel) void this.#forwardCancel();
@@ -172,8 +193,17 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   fromClient(bytes: Buffer): void {
     if (this.#link.isClosed || this.#isCancel) return;
+    const { isParked } = this;
+    if (isParked && isTerminate(bytes)) {
+      this.#hasClientLeft = true;
+      return this.finish();
+    }
+    this.#mover.avoidDoubtfulPrimary();
     if (this.continuity === null) this.#toServer(bytes, toChunk(bytes));
     else this.continuity.fromClient(bytes);
+    if (!isParked) return;
+    this.continuity?.startDeadline();
+    this.#link.unpark();
   }
 
   #toServer(bytes: Buffer, data: Chunk): void {
@@ -201,6 +231,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   closed(): void {
+    this.#hasClientLeft = true;
     this.destroy();
   }
 
@@ -243,6 +274,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     if (this.continuity?.endIfWritesAreLost()) return;
     for (const status of move.messagesForClient(settings)) this.#client.write(status);
     this.#recorder.moved(move, settings);
+    this.#closeCause = null;
     const { target } = this.#link;
     if (target?.replica?.isFallback) this.#mover.joinedFallback(target.epoch);
     if (move.authSuccess !== null) this.#startTracking();
@@ -277,7 +309,10 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     }
     if (lossOffset === 0 && this.#mover.failOver(target, chunk)) return this.#reportLoss(target);
     if (chunk[chunk.length - 1] === 0 && sequenceValueLost.equals(chunk.subarray(-sequenceValueLost.length)))
-      this.#mover.logNotMoved("it asked for lastval or currval, and the value is not known");
+      this.willClose({
+        reason: "pinned",
+        because: "it asked for lastval or currval, and the value is not known",
+      });
     const { isLoginComplete } = this.#recorder;
     if (!isLoginComplete && chunk.equals(sessionNotStarted) && this.#mover.failOver(target)) return;
     const response = this.#recorder.fromServer(chunk);
@@ -300,7 +335,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   connectFailed({ move }: RetryLoop, because?: string): void {
-    if (because !== undefined) this.#mover.logNotMoved(because);
+    this.willClose({ reason: because === undefined ? "no-primary" : "restore-failed", because });
     if (move !== null) this.#listener.recordMove("failed", monotonicNow() - move.startedAt);
     if (this.#link.hasRequestInDoubt) this.destroy();
     else if (this.continuity?.isRecovering)
@@ -329,6 +364,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
       pauseClient: () => this.#client.pause(),
       resumeClient: () => this.#client.resume(),
       endServer: () => void this.#link.established?.socket.end(),
+      willClose: (because) => this.willClose({ reason: "recovery-failed", because }),
       close: (error) => this.#closeWith(error),
     };
     this.continuity = new ContinuityLink(session, this.#listener);
@@ -341,7 +377,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
     if (this.#partialStateReport !== null) return;
     const received = parseStateReport(bytes.subarray(5, length));
     if ("pinnedBecause" in received) {
-      this.#recorder.discardStateReport();
+      this.#recorder.pin(received.pinnedBecause);
       this.continuity?.pin(received.pinnedBecause);
     } else {
       const report = this.#recorder.storeStateReport(received);
@@ -357,6 +393,10 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   // --- Closing ---
+
+  willClose(cause: CloseCause): void {
+    if (!this.#recorder.isClientClosing) this.#closeCause ??= cause;
+  }
 
   finish(): void {
     if (this.#link.isClosed) return;
@@ -379,8 +419,10 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   #release(): void {
+    if (!this.#hasClientLeft)
+      this.willClose({ reason: this.#link.hasRequestInDoubt ? "outcome-unknown" : "server" });
     this.#link.close();
     this.continuity?.end();
-    this.#listener.removeSession(this);
+    this.#listener.removeSession(this, this.#isCancel ? null : this.#closeCause);
   }
 }

@@ -1,0 +1,111 @@
+/**
+ * Decides when the moving sessions of a listener log in. A login takes PostgreSQL about 15 ms of a core, so thousands do not fit
+ * into a pause.
+ *
+ * - MOVEQUEUE-1. Sessions whose clients wait go first, in order, and few at a time: each completed move admits one more.
+ * - MOVEQUEUE-2. An idle session is parked: it has its state at the edge, no backend and no deadline. It moves in the background,
+ *   or when its client speaks.
+ * - MOVEQUEUE-3. No session's deadline passes while the sessions ahead of it are still completing their moves.
+ */
+import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
+import { monotonicNow } from "../../../host/monotonic.ts";
+
+/** With more logins at once, the first write waits for all of them. The maximum covers six round trips to a distant primary. */
+const windowMin = 8;
+const windowMax = 64;
+/** A login that takes longer waits for something other than the CPU, such as a lock, and lets the next one begin. */
+const turnMs: SpanMs = 1000;
+const backgroundEveryMs: SpanMs = 100;
+/** MOVEQUEUE-3 */
+export const moveStallMs: SpanMs = 3000;
+/** Longer than the preparation of a switchover. If none follows, parked sessions then return to their primary. */
+const preparationMs: SpanMs = 60_000;
+/** The first statements at a new primary get its CPU. */
+const afterChangeMs: SpanMs = 500;
+
+export interface QueuedMove {
+  /** Makes the session call `admit` again. */
+  retarget(): void;
+}
+
+export class MoveQueue {
+  readonly #hasPrimary: () => boolean;
+  readonly #waiting = new Set<QueuedMove>();
+  readonly #parked = new Set<QueuedMove>();
+  /** The attempts in progress, and when each began. */
+  readonly #turns = new Map<QueuedMove, InstantMs>();
+  #window = windowMin;
+  #movedAt = Number.NEGATIVE_INFINITY;
+  #backgroundFrom: InstantMs = 0;
+  #timer: NodeJS.Timeout | null = null;
+
+  constructor(hasPrimary: () => boolean) {
+    this.#hasPrimary = hasPrimary;
+  }
+
+  /** MOVEQUEUE-3 */
+  get isAdvancing(): boolean {
+    return monotonicNow() < this.#movedAt + moveStallMs;
+  }
+
+  /** Whether the session may begin an attempt now. If not, it is queued. */
+  admit(move: QueuedMove, isUrgent: boolean): boolean {
+    if (this.#turns.has(move)) return true;
+    if (isUrgent) this.#parked.delete(move);
+    const isFree = isUrgent && this.#waiting.size === 0 && this.#turns.size < this.#window;
+    if (isFree) this.#turns.set(move, monotonicNow());
+    else (isUrgent ? this.#waiting : this.#parked).add(move);
+    this.#timer ??= setInterval(() => this.#tick(), backgroundEveryMs).unref();
+    return isFree;
+  }
+
+  /** The session's attempt is over, or it needs none any more. */
+  leave(move: QueuedMove): void {
+    this.#waiting.delete(move);
+    this.#parked.delete(move);
+    if (this.#turns.delete(move)) queueMicrotask(() => this.#admitWaiting());
+  }
+
+  urgentMoveCompleted(): void {
+    this.#movedAt = monotonicNow();
+    this.#window = Math.min(windowMax, this.#window + 1);
+  }
+
+  /** A login at the current primary would be wasted. */
+  switchoverExpected(): void {
+    this.#backgroundFrom = monotonicNow() + preparationMs;
+  }
+
+  /** There is another primary, or the switchover was cancelled. */
+  primarySettled(): void {
+    this.#window = windowMin;
+    this.#backgroundFrom = monotonicNow() + afterChangeMs;
+  }
+
+  #tick(): void {
+    const now = monotonicNow();
+    for (const [move, since] of this.#turns) if (since + turnMs <= now) this.#turns.delete(move);
+    this.#admitWaiting();
+    const [next] = this.#parked;
+    if (next && this.#turns.size < windowMin / 2 && this.#backgroundFrom <= now && this.#hasPrimary()) {
+      this.#parked.delete(next);
+      this.#begin(next);
+    }
+    if (this.#timer === null || 0 < this.#turns.size + this.#waiting.size + this.#parked.size) return;
+    clearInterval(this.#timer);
+    this.#timer = null;
+  }
+
+  #admitWaiting(): void {
+    for (const next of this.#waiting) {
+      if (this.#window <= this.#turns.size) return;
+      this.#waiting.delete(next);
+      this.#begin(next);
+    }
+  }
+
+  #begin(move: QueuedMove): void {
+    this.#turns.set(move, monotonicNow());
+    move.retarget();
+  }
+}
