@@ -1,4 +1,13 @@
 /** Classifies database errors, whichever driver or ORM has wrapped them. */
+import { subscribe } from "node:diagnostics_channel";
+
+/** A failed call to another service has the same system error as a failed SQL connection, so its HTTP client must tell them apart. */
+const failedHttpCalls = new WeakSet<object>();
+for (const channel of ["http.client.request.error", "undici:request:error"])
+  subscribe(channel, (message) => {
+    const { error } = message as { readonly error: unknown };
+    if (typeof error === "object" && error !== null) failedHttpCalls.add(error);
+  });
 
 /** The fields that drivers, ORMs and system errors provide. */
 interface ErrorFields {
@@ -65,6 +74,7 @@ const httpClientErrors =
  */
 export function whyUnavailable(error: unknown): string | null {
   const causes = causesOf(error);
+  if (causes.some((cause) => failedHttpCalls.has(cause))) return null;
   const texts = causes
     .flatMap(({ name, message }) => [name, message])
     .filter((text) => typeof text === "string");

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { createServer, type Server } from "node:http";
+import { createServer, get, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { after, before, test } from "node:test";
 import { serve } from "@hono/node-server";
@@ -75,6 +75,7 @@ const routes: Readonly<Record<string, readonly [isHeld: boolean, () => Promise<u
       }
     },
   ],
+  "/dead-callee": [false, () => once(get({ host: "127.0.0.1", port: nobody }), "response")],
   "/syntax": [false, () => pool.query("SELEC 1")],
   "/twice": [false, () => pool.query("INSERT INTO things VALUES ('b'), ('b')")],
   "/bug": [false, () => Promise.reject(new TypeError("x is undefined"))],
