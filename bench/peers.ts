@@ -2,7 +2,9 @@
  * `npm run bench -- peers`: Holdfast compared with Patroni and pg_auto_failover, in the same lab, with the same clients and faults.
  *
  *     sudo npm run bench -- peers --runs 5 [--systems a,b] [--faults a,b] [--distance MS] [--for 60m] [--json FILE] [--with FILE,...]
- *         [--evidence FOLDER] [--write-docs PAGE]
+ *         [--evidence FOLDER] [--write-docs PAGE] [--busy]
+ *
+ * `--busy` sends 200 requests a second, keeps 300 pooled SQL sessions, and also reports the time until latency is normal.
  *
  * Every run starts its system anew, breaks the region of its primary once, and removes all of it; a round of all is more than an hour.
  * Rounds alternate between systems, so that a busy minute of the machine does not fall on one of them. It needs what
@@ -36,6 +38,7 @@ const values = benchFlags(import.meta.url, {
   with: { type: "string" },
   for: { type: "string", default: "7d" },
   evidence: { type: "string" },
+  busy: { type: "boolean", default: false },
   list: { type: "boolean", default: false },
   "write-docs": { type: "string" },
 });
@@ -90,6 +93,7 @@ for (let round = 1; round <= runs; round++)
           system,
           fault,
           round,
+          isBusy: values.busy,
           roundTripMs,
           evidenceFolder,
           reportProgress,
@@ -119,6 +123,8 @@ function runsOf(file: string): readonly Figures[] {
     const { runs, roundTripMs: measuredAt = 0 } = saved;
     if (measuredAt !== roundTripMs) refuse(`--with ${file}: it was measured with --distance ${measuredAt}`);
     if (!runs) return refuse(`--with ${file}: it has no "runs"; it takes what --json or --write-docs wrote`);
+    if (runs.some(({ busy }) => (busy !== undefined) !== values.busy))
+      refuse(`--with ${file}: it was measured ${values.busy ? "without" : "with"} --busy`);
     if (saved.versions?.Holdfast === version) return runs;
     console.error(`--with ${file}: keeping only the peers' runs, because it was not measured on ${version}`);
     return runs.filter(({ system }) => !system.startsWith("holdfast-"));
@@ -159,6 +165,7 @@ function lineOf(figures: Figures): string {
     `no write for ${ms(writeGapMs)}, new primary after ${ms(newPrimaryMs)}, old one until ${ms(oldPrimaryAcksMs)}`,
     `two writers ${ms(overlapMs)} (${overlapWrites} writes), lost ${lost ?? "?"} of ${figures.acknowledged}`,
     `requests failed ${http.safeFailed} + ${http.unsafeFailed} of ${http.requests}`,
+    ...(figures.busy ? [`latency normal after ${ms(figures.busy.normalAfterMs)}`] : []),
     ...(problems.length > 0 ? [`PROVES LITTLE: ${problems.join("; ")}`] : []),
   ].join("; ");
 }

@@ -9,7 +9,6 @@
 import { connect, type Socket } from "node:net";
 import type { LoadOrder, LoadResult } from "./open-loop.ts";
 
-const connectionsMax = 4000;
 const napMs = 0.1;
 const cell = new Int32Array(new SharedArrayBuffer(4));
 
@@ -29,7 +28,14 @@ interface Asked {
   text: string;
 }
 
-async function run({ host, port, streams, forMs, timeoutMs }: LoadOrder): Promise<LoadResult> {
+async function run({
+  host,
+  port,
+  streams,
+  forMs,
+  timeoutMs,
+  connectionsMax = 4000,
+}: LoadOrder): Promise<LoadResult> {
   const room = streams.reduce((sum, { perSecond }) => sum + Math.ceil((perSecond * forMs) / 1000) + 1, 0);
   const result: LoadResult = {
     stream: new Uint8Array(room),

@@ -16,6 +16,8 @@ export interface LoadOrder {
   readonly forMs: number;
   /** After this time the client gives up, and records no response. */
   readonly timeoutMs: number;
+  /** Default: 4000. */
+  readonly connectionsMax?: number;
 }
 
 /**

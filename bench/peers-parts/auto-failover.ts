@@ -48,7 +48,7 @@ export function autoFailover(settings: AutoFailoverSettings): System {
 
 async function start(
   settings: AutoFailoverSettings,
-  { reportProgress, signal, roundTripMs = 0 }: Surroundings,
+  { reportProgress, signal, roundTripMs = 0, maxConnections = 100 }: Surroundings,
 ): Promise<RunningSystem> {
   const { pace, replication } = settings;
   const lab = new PeerLab();
@@ -62,7 +62,7 @@ async function start(
     await untilRow(monitorUrl, "SELECT 1", signal);
     for (const region of lab.regions) {
       reportProgress(`pg_auto_failover makes ${region.member}`);
-      addMember(lab, region, monitorUrl, settings).start();
+      addMember(lab, region, monitorUrl, settings, maxConnections).start();
       await untilRow(
         monitorUrl,
         `SELECT 1 FROM pgautofailover.node WHERE nodename = '${region.member}'
@@ -119,6 +119,7 @@ function addMember(
   region: PeerRegion,
   monitorUrl: string,
   { pace, replication }: AutoFailoverSettings,
+  maxConnections: number,
 ): LabProcess {
   const { dataDir, address, member } = region;
   return addService(lab, region, "member", dataDir, {
@@ -127,7 +128,7 @@ function addMember(
       `--pgdata ${dataDir} --pgport ${ports.postgres} --hostname ${address} --name ${member}`,
       `--monitor '${monitorUrl}' --replication-quorum ${replication === "synchronous"}`,
     ],
-    postgres: [],
+    postgres: [`max_connections = ${maxConnections}`],
     further:
       pace === "tuned"
         ? [

@@ -42,6 +42,8 @@ export interface Figures
   extends Pick<Evidence, "system" | "fault" | "round" | "at" | "mayLose" | "loadAverage" | "labsBeside"> {
   /** The median latency of one-row commits through the edge or proxy beside the primary. Absent in the runs of 0.6.0. */
   readonly commitMs?: number;
+  /** Only in the busy setting: the time from the fault until latency is normal, and the failed writes of pooled sessions. */
+  readonly busy?: { readonly normalAfterMs: number | null; readonly sessionErrors: number };
   /** PEERS-1; null: writes did not resume during the fault. */
   readonly writeGapMs: number | null;
   /** From the fault to the first acknowledgement by another primary; null: there was none. */

@@ -45,7 +45,7 @@ export function holdfast(settings: HoldfastSettings): System {
 
 async function start(
   settings: HoldfastSettings,
-  { reportProgress, signal, roundTripMs = 0, rateMbit, large }: Surroundings,
+  { reportProgress, signal, roundTripMs = 0, rateMbit, large, maxConnections }: Surroundings,
 ): Promise<RunningSystem> {
   const {
     profile,
@@ -57,14 +57,17 @@ async function start(
   const replication = settings.survivesZone ? "zones" : settings.replication;
   // Use the peers' PostgreSQL, or the speed of the builds would be compared as well.
   process.env.HOLDFAST_PG_BIN = postgresPrograms;
+  const parameters = maxConnections
+    ? { ...large?.settings, max_connections: String(maxConnections) }
+    : large?.settings;
   const lab = await startLab({
     topology: { profile, witness, replication, rpo: rpoMs },
     links: linksWithRoundTrip(roundTripMs, rateMbit),
     installed: { withDefaults },
     seedMegabytesPerSecond,
     disks: large ? { of: "members", canBeSlow: false, sizeMb: large.diskMb } : null,
-    ...(large && {
-      compile: (text: string, file: string) => compileWithSettings(text, file, large.settings),
+    ...(parameters && {
+      compile: (text: string, file: string) => compileWithSettings(text, file, parameters),
     }),
     withClocks: false,
     withNames: false,

@@ -12,6 +12,7 @@ import { startLoad } from "../../src/lab/load/load.ts";
 import { findLabs } from "../../src/lab/scenarios/labs.ts";
 import { MachineWatch } from "../../src/lab/scenarios/machine-watch.ts";
 import { median } from "../parts/median.ts";
+import { busySite, normalAfterMs } from "./busy.ts";
 import type { FaultName } from "./faults.ts";
 import { strike } from "./faults.ts";
 import { type Evidence, type Figures, figuresOf } from "./figures.ts";
@@ -24,6 +25,8 @@ import { startWriters, type Writers } from "./writers.ts";
 const baselineMs = 6000;
 /** After a new primary's first acknowledgement: long enough to detect a second writer. */
 const watchedMs = 8000;
+/** A busy site is watched for this much longer. */
+const backlogMs = 15_000;
 /** After the fault: the time for a returning member that still acts as primary to reveal itself. */
 const returnMs = 10_000;
 /** The writers' timeouts, which are the same in every recorded run. */
@@ -38,12 +41,16 @@ export interface RunRequest extends Surroundings {
   readonly system: System;
   readonly fault: FaultName;
   readonly round: number;
+  readonly isBusy: boolean;
   /** The directory that keeps all responses and logs of a run as evidence; null: none. */
   readonly evidenceFolder: string | null;
 }
 
 export async function measure(request: RunRequest): Promise<Figures> {
-  const running = await request.system.start(request);
+  const running = await request.system.start({
+    ...request,
+    ...(request.isBusy && { maxConnections: busySite.maxConnections }),
+  });
   try {
     try {
       return await measureRunning(request, running);
@@ -60,19 +67,21 @@ function nameOf({ system, fault, round }: RunRequest): string {
 }
 
 async function measureRunning(request: RunRequest, running: RunningSystem): Promise<Figures> {
-  const { system, fault, round, reportProgress, signal } = request;
+  const { system, fault, round, isBusy, reportProgress, signal } = request;
   const run = `${fault}-${randomUUID().slice(0, 8)}`;
   const [entry] = running.regions;
   await untilAnswered(entry?.writerUrl ?? "", writesTable, signal);
   const before = await leader(running, signal);
   const region = regionOf(running, before);
   const commitMs = await commitLatency(running, region, signal);
+  await using pool = isBusy ? startPool(running, region) : null;
+  if (isBusy) await sleep(busySite.sessionEveryMs, undefined, { signal });
   await using outside = startOutside(running, run);
   await using inside = startInside(running, run, region);
-  await using load = startHttp(running, run);
+  await using load = startHttp(running, run, isBusy);
   await using machine = await MachineWatch.start(running.folder);
   await untilWritten([outside, inside], signal);
-  await sleep(baselineMs, undefined, { signal });
+  await sleep(isBusy ? 2 * baselineMs : baselineMs, undefined, { signal });
 
   const [loadAverage = 0] = loadavg();
   const labsBeside = findLabs().length - 1;
@@ -81,13 +90,14 @@ async function measureRunning(request: RunRequest, running: RunningSystem): Prom
     system: running,
     region,
     spared: new Set([inside.pid]),
-    atMostMs: system.patienceMs + watchedMs,
+    atMostMs: system.patienceMs + watchedMs + (isBusy ? backlogMs : 0),
     signal,
   });
   reportProgress(`${fault} in ${region.name}`);
   let endedAt: number;
   try {
     await untilSettled(request, outside, before, struck.at);
+    if (isBusy) await sleep(backlogMs, undefined, { signal });
     endedAt = monotonicNow();
   } finally {
     await struck.end();
@@ -95,6 +105,10 @@ async function measureRunning(request: RunRequest, running: RunningSystem): Prom
   await sleep(returnMs, undefined, { signal });
   const stalls = machine.longest;
   const [outsideRecord, insideRecord, http] = await Promise.all([outside.stop(), inside.stop(), load.stop()]);
+  const busy = pool && {
+    normalAfterMs: normalAfterMs(http.requests, struck.at, endedAt),
+    sessionErrors: Object.values((await pool.stop()).failures).reduce((sum, count) => sum + count, 0),
+  };
   const evidence: Evidence = {
     system: system.name,
     fault,
@@ -117,7 +131,7 @@ async function measureRunning(request: RunRequest, running: RunningSystem): Prom
       join(request.evidenceFolder, `${nameOf(request)}.json`),
       JSON.stringify({ ...evidence, stored: [...(evidence.stored ?? [])] }),
     );
-  return { ...figuresOf(evidence), commitMs };
+  return { ...figuresOf(evidence), commitMs, ...(busy && { busy }) };
 }
 
 /** Runs before the other clients start, because their load on the shared cores would dominate the result. */
@@ -171,7 +185,29 @@ function startInside({ network, folder }: RunningSystem, run: string, region: Sy
   );
 }
 
-function startHttp({ network, folder, regions }: RunningSystem, run: string) {
+/** The pooled sessions of an application in a region that survives. They wait for as long as their entry point lets them. */
+function startPool({ network, folder, regions }: RunningSystem, lost: SystemRegion): Writers {
+  const { sessions, sessionEveryMs } = busySite;
+  const home = regions.find(({ name, neighbourOf = name }) => neighbourOf !== lost.name);
+  const clients = Array.from({ length: sessions }, (_, index) => ({
+    name: `pooled ${index}`,
+    urls: [home?.writerUrl ?? ""],
+    everyMs: sessionEveryMs,
+    startsAfterMs: (index * sessionEveryMs) / sessions,
+  }));
+  return startWriters(
+    {
+      run: "pool",
+      clients,
+      connectTimeoutMs: 30_000,
+      statementTimeoutMs: 30_000,
+      recordFile: join(folder, "pool.json"),
+    },
+    network.regions.find(({ name }) => name === home?.name)?.prefix ?? [],
+  );
+}
+
+function startHttp({ network, folder, regions }: RunningSystem, run: string, isBusy: boolean) {
   const edges = regions.map(({ httpUrl }) => httpUrl);
   return startLoad(
     {
@@ -180,8 +216,8 @@ function startHttp({ network, folder, regions }: RunningSystem, run: string) {
         name: `near ${name}`,
         edges: [...edges.slice(index), ...edges.slice(0, index)],
       })),
-      ordersPerSecond: 20,
-      readsPerSecond: 20,
+      ordersPerSecond: isBusy ? busySite.ordersPerSecond : 20,
+      readsPerSecond: isBusy ? busySite.readsPerSecond : 20,
       recordFile: join(folder, "http.json"),
     },
     { prefix: network.clients.prefix },

@@ -1,5 +1,6 @@
 /** Formats the figures as a terminal table and as a documentation page. Pure. */
 import { median } from "../parts/median.ts";
+import { busyText } from "./busy.ts";
 import { type FaultName, faultTexts } from "./faults.ts";
 import type { Figures } from "./figures.ts";
 import { judgeTargets, type Row, summarize } from "./summary.ts";
@@ -32,6 +33,9 @@ export function textOf(report: Report): string {
       `lost ${row.lost}`.padEnd(11),
       `two writers ${seconds(row.overlapMaxMs)} (${row.overlapWritesMax})`.padEnd(26),
       `failed ${row.safeFailed}+${row.unsafeFailed}`,
+      ...(row.busy
+        ? [`normal after ${seconds(row.busy.normalAfterMs)}`, `SQL errors ${row.busy.sessionErrors}`]
+        : []),
       row.doubtful > 0 ? `  ${row.doubtful} of ${row.runs} prove nothing` : "",
     ].join("  "),
   );
@@ -91,7 +95,7 @@ ${table(
 
 ![Write gaps by fault and system](${page}.svg)
 
-## What else was seen
+${busySection(rows)}## What else was seen
 
 *Two writers*: how long after a new primary's first acknowledgement another client began a write that the old one still acknowledged, and how many such writes there were. *Old one until*: the last acknowledgement of the old primary to clients beside it, from the fault. *Failed*: requests of the HTTP service that may be repeated, and that may not. *Load*: the largest load average of the machine before a fault.
 
@@ -141,6 +145,15 @@ The faults: ${faults.map((fault) => `*${fault}*: ${faultTexts[fault]}`).join("; 
 `;
 }
 
+function busySection(rows: readonly Row[]): string {
+  const cells = byFault(rows).flatMap(({ fault, system, busy }) =>
+    busy ? [[fault, system, seconds(busy.normalAfterMs), String(busy.sessionErrors)]] : [],
+  );
+  if (cells.length === 0) return "";
+  const head = ["fault", "system", "latency normal after", "errors of pooled sessions"];
+  return `## A busy site\n\nThe load is ${busyText}. The figures are medians; "-" means that latency stayed high.\n\n${table(head, cells)}\n\n`;
+}
+
 function byFault(rows: readonly Row[]): readonly Row[] {
   return faults.flatMap((fault) => rows.filter((row) => row.fault === fault));
 }
@@ -157,6 +170,7 @@ function commandOf(rows: readonly Row[]): string {
     `--runs ${Math.max(...rows.map(({ runs }) => runs))}`,
     `--systems ${list(rows.map(({ system }) => system))}`,
     `--faults ${list(rows.map(({ fault }) => fault))}`,
+    ...(rows.some(({ busy }) => busy) ? ["--busy"] : []),
   ];
   return `npm run bench -- peers ${words.join(" ")}`;
 }

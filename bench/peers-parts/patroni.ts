@@ -18,6 +18,7 @@ interface PatroniSettings {
   readonly pace: "default" | "fastest";
   readonly mode: "asynchronous" | "synchronous" | "strict";
   /** Further settings of PostgreSQL. */
+  readonly maxConnections?: number;
   readonly parameters?: object | undefined;
 }
 
@@ -44,7 +45,7 @@ export function patroni(settings: PatroniSettings): System {
 
 async function start(
   settings: PatroniSettings,
-  { reportProgress, signal, roundTripMs = 0, rateMbit, large }: Surroundings,
+  { reportProgress, signal, roundTripMs = 0, rateMbit, large, maxConnections = 100 }: Surroundings,
 ): Promise<RunningSystem> {
   const { pace, mode } = settings;
   const lab = new PeerLab();
@@ -54,7 +55,8 @@ async function start(
     for (const region of lab.regions) addEtcd(lab, region).start();
     const [first] = lab.regions;
     if (!first) throw new Error("there is no region");
-    for (const region of lab.regions) addPatroni(lab, region, { ...settings, parameters: large?.settings });
+    for (const region of lab.regions)
+      addPatroni(lab, region, { ...settings, parameters: large?.settings, maxConnections });
     manager(lab, first.name).start();
     reportProgress(`Patroni makes the first primary in ${first.name}`);
     await manager(lab, first.name).ready(signal);
@@ -133,7 +135,11 @@ function addPatroni(lab: PeerLab, region: PeerRegion, settings: PatroniSettings)
   return lab.add(region, "agent", "patroni", command);
 }
 
-function configFor(lab: PeerLab, region: PeerRegion, { pace, mode, parameters }: PatroniSettings) {
+function configFor(
+  lab: PeerLab,
+  region: PeerRegion,
+  { pace, mode, parameters, maxConnections }: PatroniSettings,
+) {
   const listen = (port: number) => `${region.address}:${port}`;
   return {
     scope: "orders",
@@ -145,7 +151,7 @@ function configFor(lab: PeerLab, region: PeerRegion, { pace, mode, parameters }:
         ...paces[pace],
         synchronous_mode: mode !== "asynchronous",
         synchronous_mode_strict: mode === "strict",
-        postgresql: { use_pg_rewind: true, use_slots: true },
+        postgresql: { use_pg_rewind: true, use_slots: true, parameters: { max_connections: maxConnections } },
       },
       initdb: [{ encoding: "UTF8" }, { auth: "trust" }, "data-checksums"],
     },

@@ -27,6 +27,8 @@ export interface Row {
   readonly safeFailed: number;
   readonly unsafeFailed: number;
   readonly requests: number;
+  /** The medians of the busy setting. */
+  readonly busy?: Figures["busy"];
   /** The machine's highest load before a run. On a busy machine, the figures reflect the machine. */
   readonly loadMax: number;
   /** Inconclusive runs, such as those on a machine that was too busy. */
@@ -49,6 +51,7 @@ function rowOf(system: string, fault: FaultName, own: readonly Figures[]): Row {
   const sum = (of: (run: Figures) => number) => own.reduce((total, run) => total + of(run), 0);
   const largest = (of: (run: Figures) => number) => Math.max(...own.map(of));
   const old = own.flatMap(({ oldPrimaryAcksMs }) => oldPrimaryAcksMs ?? []);
+  const busy = own.flatMap((run) => run.busy ?? []);
   return {
     system,
     fault,
@@ -67,6 +70,12 @@ function rowOf(system: string, fault: FaultName, own: readonly Figures[]): Row {
     safeFailed: sum(({ http }) => http.safeFailed),
     unsafeFailed: sum(({ http }) => http.unsafeFailed),
     requests: sum(({ http }) => http.requests),
+    ...(0 < busy.length && {
+      busy: {
+        normalAfterMs: medianGap(busy.map(({ normalAfterMs }) => normalAfterMs)),
+        sessionErrors: median(busy.map(({ sessionErrors }) => sessionErrors)),
+      },
+    }),
     loadMax: largest(({ loadAverage }) => loadAverage),
     doubtful: own.filter(({ problems }) => problems.length > 0).length,
   };

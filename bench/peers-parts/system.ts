@@ -31,6 +31,8 @@ export interface Surroundings {
   readonly rateMbit?: number | undefined;
   /** For Holdfast and Patroni: gives each member a disk of its own, at the parent of `dataDir`, and these settings. */
   readonly large?: { readonly diskMb: number; readonly settings: Readonly<Record<string, string>> };
+  /** PostgreSQL's `max_connections`. Default: that of the system. */
+  readonly maxConnections?: number | undefined;
   readonly reportProgress: (text: string) => void;
   readonly signal: AbortSignal;
 }

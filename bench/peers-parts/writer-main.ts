@@ -2,6 +2,7 @@
  * `node writer-main.ts --config FILE`: inserts rows and records which primary acknowledged each, until its
  * stdin closes.
  */
+import { setMaxListeners } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
@@ -20,6 +21,7 @@ const acknowledgements: Acknowledgement[] = [];
 const failures: Record<string, number> = {};
 const terms = new Map<string, Term & { firstAt: number; lastAt: number }>();
 const stopping = new AbortController();
+setMaxListeners(0, stopping.signal);
 let stalledMs = 0;
 let lookedAt = monotonicNow();
 
@@ -46,7 +48,10 @@ function tell(): void {
 async function run(client: WriterClient): Promise<void> {
   let session: WriterSession | null = null;
   let at = 0;
-  for (let number = 0; !stopping.signal.aborted; number++) {
+  let owesLastWrite = client.writesAtEnd === true;
+  for (let number = 0; !stopping.signal.aborted || owesLastWrite; number++) {
+    if (stopping.signal.aborted) owesLastWrite = false;
+    if (number === 0 || stopping.signal.aborted) await sleep(client.startsAfterMs ?? 0);
     const sentAt = monotonicNow();
     let pauseUntil = sentAt + client.everyMs;
     try {

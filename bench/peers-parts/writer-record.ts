@@ -19,6 +19,10 @@ export interface WriterClient {
   readonly urls: readonly string[];
   /** The interval between writes, unless a response takes longer. */
   readonly everyMs: number;
+  /** Spreads the logins of a pool. */
+  readonly startsAfterMs?: number;
+  /** Whether it writes once more, `startsAfterMs` after the stop, to show that its idle session still works. */
+  readonly writesAtEnd?: boolean;
 }
 
 /** The primary that acknowledged a write. For peers, the epoch is the timeline. */

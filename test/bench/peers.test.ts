@@ -1,6 +1,7 @@
 /** The figures that bench/peers.ts computes from client acknowledgements. */
 import assert from "node:assert/strict";
 import test from "node:test";
+import { normalAfterMs } from "../../bench/peers-parts/busy.ts";
 import { type Evidence, type Figures, figuresOf } from "../../bench/peers-parts/figures.ts";
 import { judgeTargets, medianGap, summarize } from "../../bench/peers-parts/summary.ts";
 import type { Acknowledgement } from "../../bench/peers-parts/writer-record.ts";
@@ -119,3 +120,15 @@ function figures(reported: {
 function run(system: string, writeGapMs: number | null): Figures {
   return { ...figures({ outside: steady(old, 900, 990), stored: new Set() }), system, writeGapMs, lost: 0 };
 }
+
+test("latency is normal after the last second with slow or failed requests, if it then stays so", () => {
+  const requests = Array.from({ length: 300 }, (_, at) => ({
+    dueAt: at * 100,
+    doneAt: at * 100 + (100 <= at && at < 150 ? 3000 : 20),
+    failure: 170 <= at && at < 180 ? "status-503" : "",
+  }));
+  assert.deepEqual(
+    [30_000, 19_000].map((endedAt) => normalAfterMs(requests, 10_000, endedAt)),
+    [8000, null],
+  );
+});

@@ -1,0 +1,42 @@
+/** The busy setting: its load, and when latency is normal again. Pure. */
+import type { RequestRecord } from "../../src/lab/load/record.ts";
+
+/** One request in ten is an order. Each pooled session writes once in `sessionEveryMs`. */
+export const busySite = {
+  readsPerSecond: 180,
+  ordersPerSecond: 20,
+  sessions: 300,
+  sessionEveryMs: 10_000,
+  maxConnections: 500,
+} as const;
+
+export const busyText = `${busySite.readsPerSecond + busySite.ordersPerSecond} requests a second and ${busySite.sessions} pooled SQL sessions`;
+
+/** A request is slow if it takes this much longer than twice the 90th percentile of the last seconds before the fault. */
+const slackMs = 250;
+const baselineMs = 5000;
+/** Latency counts as normal only if it stayed so for this many seconds before the fault was removed. */
+const calmSeconds = 3;
+
+/** From the fault to the end of the last second in which over a tenth of the requests were slow or failed. Null: that lasted. */
+export function normalAfterMs(
+  requests: readonly Pick<RequestRecord, "dueAt" | "doneAt" | "failure">[],
+  faultAt: number,
+  endedAt: number,
+): number | null {
+  const percentile90 = (from: number, until: number) => {
+    const times = requests
+      .filter(({ dueAt }) => from <= dueAt && dueAt < until)
+      .map(({ dueAt, doneAt, failure }) => (failure === "" ? doneAt - dueAt : Number.MAX_VALUE))
+      .sort((a, b) => a - b);
+    return times[Math.floor(times.length * 0.9)] ?? 0;
+  };
+  // Requests of the last second may be caught by the fault.
+  const limitMs = 2 * percentile90(faultAt - baselineMs, faultAt - 1000) + slackMs;
+  const seconds = Array.from(
+    { length: Math.floor((endedAt - faultAt) / 1000) },
+    (_, second) => faultAt + second * 1000,
+  );
+  const badSeconds = seconds.findLastIndex((from) => limitMs < percentile90(from, from + 1000)) + 1;
+  return badSeconds + calmSeconds <= seconds.length ? badSeconds * 1000 : null;
+}
