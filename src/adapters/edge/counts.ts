@@ -41,7 +41,14 @@ export function countsIn(metrics: string): TrafficCounts {
     const [, isTotal, value = "0"] = held.exec(line) ?? [];
     counts[isTotal ? "held" : "holding"] += Number(value);
   }
-  return { requests: [...rows.values()], ...(versions.length > 0 && { versions }), ...counts, errors };
+  const holdCapacity = Number(/^holdfast_edge_hold_capacity (\d+)$/m.exec(metrics)?.[1] ?? 0);
+  return {
+    requests: [...rows.values()],
+    ...(0 < holdCapacity && { holdCapacity }),
+    ...(versions.length > 0 && { versions }),
+    ...counts,
+    errors,
+  };
 }
 
 function versionsIn(metrics: string): readonly VersionCounts[] {

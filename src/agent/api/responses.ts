@@ -196,6 +196,7 @@ export const routersResponse = z.looseObject({
               "upstream attempts for each service version that shares a region's requests; absent: there are none",
             ),
           holding: wholeNumber,
+          holdCapacity: wholeNumber.optional(),
           held: wholeNumber,
           late: wholeNumber
             .optional()

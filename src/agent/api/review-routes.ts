@@ -164,6 +164,12 @@ export const readinessResponse = z.looseObject({
         measured: wholeNumber.describe(
           "number of changes of primary behind this median; 0: the value is computed",
         ),
+        backlog: z
+          .object({ requests: z.number(), isHeld: z.boolean(), lastsMs: z.number().nullable() })
+          .optional()
+          .describe(
+            "the requests that would wait at the peak, and how long they take to clear; null: no spare capacity is known",
+          ),
         loadRps: z.number().nullable().describe("requests a second that the other regions would get"),
         load: z
           .number()

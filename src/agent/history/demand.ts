@@ -41,6 +41,7 @@ const demandRecord = z.looseObject({
   schema: z.literal(1),
   runs: z.looseObject({ version: z.string(), topology: z.string(), since: z.number() }),
   holds: rates,
+  holdCapacity: z.number().optional(),
   hours: z.array(
     z.looseObject({
       at: z.number(),
@@ -142,9 +143,11 @@ export function createDemand(
       const hour = sustainedDemand(counts, newest);
       if (written !== null && !isWorthRecording(hour, written)) return;
       const bytes = await sizes();
-      const outcome = await updateRecord(parts, recordKeys.demand(region), (found) =>
-        withSample(readAs<DemandRecord>(demandRecord, found?.value ?? ""), runs, hour, bytes),
-      );
+      const capacities = [...now.edges.values()].flatMap(({ holdCapacity }) => holdCapacity ?? []);
+      const outcome = await updateRecord(parts, recordKeys.demand(region), (found) => ({
+        ...withSample(readAs<DemandRecord>(demandRecord, found?.value ?? ""), runs, hour, bytes),
+        ...(0 < capacities.length && { holdCapacity: Math.min(...capacities) }),
+      }));
       if (outcome.kind === "succeeded") written = outcome.record.hours.at(-1) ?? null;
     },
   };

@@ -4,6 +4,7 @@ import { defaultReadOnlyMaxAge, type Layout, starterHosts, starterText } from ".
 import { hostNamed } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { hasNonVotingRegion } from "../../core/model/voters.ts";
+import { usableMemoryBytes } from "../../host/memory.ts";
 import { exit, fail } from "../exit.ts";
 import { filesIn, type HostDirectories } from "./host.ts";
 import { type Choices, interview } from "./interview.ts";
@@ -40,6 +41,7 @@ export async function compose(given: Choices & HostDirectories): Promise<Compose
     balance,
     readOnlyMaxAge: maxAge === "none" ? undefined : maxAge,
     sessionContinuity,
+    memoryBytes: usableMemoryBytes(),
     ...offers,
     etcd: choices.etcd ?? [],
     stateDir: given.stateDir,

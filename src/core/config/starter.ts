@@ -72,6 +72,8 @@ export interface Starter {
   readonly readOnlyMaxAge?: string | undefined;
   /** Whether edges replay busy SQL sessions after a failover. */
   readonly sessionContinuity?: boolean | undefined;
+  /** The memory of a database host. Without it, `max_connections` is left at its default. */
+  readonly memoryBytes?: number;
   readonly archive?: StarterArchive | undefined;
   readonly pager?: StarterPager | undefined;
   /** The URLs of an existing etcd cluster. If empty, the hosts get members. */
@@ -181,6 +183,14 @@ function regionDocument(region: StarterRegion, votes: boolean): readonly string[
   ]);
 }
 
+/**
+ * Fifty for each GiB: at 10 MB each, they fill half of the memory. The topology states the number, because a standby needs at least as
+ * many as its primary, whatever its own memory is.
+ */
+function maxConnectionsFor(memoryBytes: number): number {
+  return Math.min(2000, Math.max(100, 50 * Math.round(memoryBytes / 2 ** 30)));
+}
+
 function dataStoreDocument(starter: Starter): readonly string[] {
   const { name, stateDir, readOnlyMaxAge } = starter;
   return document("DataStore", `${name}-db`, [
@@ -191,7 +201,10 @@ function dataStoreDocument(starter: Starter): readonly string[] {
     `  sessionContinuity: ${starter.sessionContinuity === true}`,
     ...archiveLines(starter),
     `  databases: [{ name: "${name}" }]`,
-    "  # settings: { shared_buffers: 1GB, max_connections: 200 } # the defaults depend on the memory of the host",
+    "  # Other settings, such as shared_buffers, default to what suits each host's memory.",
+    starter.memoryBytes === undefined
+      ? "  # settings: { max_connections: 200 }"
+      : `  settings: { max_connections: ${maxConnectionsFor(starter.memoryBytes)} }`,
     "  members:",
     ...databaseHosts(starter).flatMap((host) => [
       `    - name: pg-${host.name}`,

@@ -21,7 +21,7 @@ const changesMax = 100;
 type Rates = Readonly<Record<string, number>>;
 
 /** Maps each edge to its counters since startup. */
-export type EdgeCounts = ReadonlyMap<string, Pick<TrafficCounts, "requests">>;
+export type EdgeCounts = ReadonlyMap<string, Pick<TrafficCounts, "requests" | "holdCapacity">>;
 
 /** Load served at a higher error rate does not count as proven capacity. */
 const failedShareMax = 0.01;

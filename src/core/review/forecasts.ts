@@ -16,6 +16,7 @@ import { survivalText } from "../model/survival.ts";
 import type { SpanMs } from "../model/time.ts";
 import type { Topology } from "../model/topology.ts";
 import type { StaticEstimates } from "./assumptions.ts";
+import { backlogAfterLoss } from "./backlog-forecast.ts";
 import { peakDemand, peakServed } from "./demand.ts";
 import {
   crashesIn,
@@ -114,6 +115,9 @@ export function lossOf(
       `writes pause for longer than ${describeSpan(rtoMs)}`,
       rtoMs < replayMs ? "let the standby catch up: holdfast status" : "holdfast config check",
     );
+  const pausedStores = affectedStores.map((store) => store.name);
+  const waiting = isStop ? null : backlogAfterLoss(facts, lost, pausedStores, pauseMs);
+  if (waiting?.shortfall) addFinding("hold", "warning", waiting.shortfall.text, waiting.shortfall.advice);
   if (isLoadUntested)
     addFinding(
       "load",
@@ -125,6 +129,7 @@ export function lossOf(
     key,
     loadRps,
     load,
+    ...(waiting && { backlog: waiting.backlog }),
     measured: count,
     pauseMs: isStop ? null : pauseMs,
     provenAt: provenAt || null,
@@ -140,6 +145,7 @@ export function lossOf(
                 : pauseText(pauseMs, count, replayMs),
             ...(isStop || affectedStores.length === 0 ? [] : [lossText(facts.topology, affectedStores)]),
             ...(isStop ? [] : latencyAfterLoss(facts.topology, facts.view, lost)),
+            ...(waiting ? [waiting.text] : []),
             ...caching.texts,
             ...(load === null ? [] : [`load of the other regions at ${percent}`]),
             // An earlier recovery is no evidence if the same loss would stop writes now.

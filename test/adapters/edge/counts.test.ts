@@ -16,11 +16,13 @@ test("requests are summed over classes, tables and statuses, by service and regi
   counters.responded({ ...asked, region: "none" }, { ...answered, status: 503, code: "no-target" });
   counters.held("primary changes");
   metrics.gauge("holdfast_edge_held", {}, () => 2);
+  metrics.gauge("holdfast_edge_hold_capacity", {}, () => 17_000);
   assert.deepEqual(countsIn(metrics.text()), {
     requests: [
       { service: "orders", region: "eu-west", answered: 3, failed: 1 },
       { service: "orders", region: "none", answered: 1, failed: 1 },
     ],
+    holdCapacity: 17_000,
     holding: 2,
     held: 1,
     late: 1,

@@ -175,6 +175,29 @@ test("recently measured failures each get a one-line forecast, and are graded pr
   assert.equal(forecasts.find(({ key }) => key === "region/west")?.measured, 2);
 });
 
+test("a region's forecast says how many requests wait at the peak, whether they are held, and how long they take to clear", () => {
+  const forecastWith = (holdCapacity: number, capacityRps: number, limits: object = {}) => {
+    const { forecasts, keys } = readiness({
+      demand: demandOf(70).map((record) => ({ ...record, holdCapacity })),
+      topology: {
+        ...topology,
+        regions: topology.regions.map((region) => ({ ...region, capacityRps })),
+        services: topology.services.map((one) => ({
+          ...one,
+          rules: { ...one.rules, adaptive: ["holdMaxCount"], ...limits },
+        })),
+      },
+    });
+    const { backlog } = forecasts.find(({ key }) => key === "region/west") ?? {};
+    assert.equal(keys.includes("hold/region/west"), !backlog?.isHeld);
+    return backlog;
+  };
+  assert.deepEqual(forecastWith(17_000, 150), { requests: 481, isHeld: true, lastsMs: 6000 });
+  assert.deepEqual(forecastWith(400, 0), { requests: 481, isHeld: false, lastsMs: null });
+  assert.equal(forecastWith(17_000, 150, { holdMaxMs: 2000 })?.isHeld, false);
+  assert.equal(forecastWith(17_000, 150, { adaptive: [], holdMaxCount: 100 })?.isHeld, false);
+});
+
 test("the slowest measurement of a resolver enters the forecast, and is compared with the TTL and the RTO", () => {
   const regions = { west: ["192.0.2.1"], central: ["192.0.2.2"] };
   const zone = { name: "z", domain: "shop.example", servers: [], regions, names: {}, failingTtlMs: 5000 };

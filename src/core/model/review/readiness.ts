@@ -111,7 +111,18 @@ export interface Forecast {
   readonly loadRps: number | null;
   /** `loadRps` as a share of the load that those regions have carried in recent weeks, or null if unmeasured. */
   readonly load: number | null;
+  /** Absent if no request would wait, or requests were not counted. */
+  readonly backlog?: Backlog;
   readonly provenAt: WallMs | null;
   /** The last drill of this failure; a real one is preferred. The field is absent if this failure has no drill. */
   readonly drill?: { readonly id: string; readonly at: WallMs; readonly isSimulated: boolean };
+}
+
+/** The requests that wait during a write pause at last week's peak. */
+export interface Backlog {
+  readonly requests: number;
+  /** Whether the edges can hold all of them for that long. */
+  readonly isHeld: boolean;
+  /** From the end of the pause until no request waits. Null if no spare capacity is known. */
+  readonly lastsMs: SpanMs | null;
 }

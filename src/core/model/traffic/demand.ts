@@ -13,6 +13,8 @@ export interface DemandRecord {
   readonly changedAt?: readonly WallMs[];
   /** The last known size in bytes of each data store whose primary has been in this region. */
   readonly holds: Readonly<Record<StoreName, number>>;
+  /** How many requests the smallest of the counted edges can hold. Absent if none has said so. */
+  readonly holdCapacity?: number;
   /** Hourly load for up to four weeks, oldest first, including hours without requests. */
   readonly hours: readonly DemandHour[];
   /** Daily summaries for 13 months, oldest first. */

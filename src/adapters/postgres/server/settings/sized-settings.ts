@@ -1,9 +1,8 @@
 /** Defaults that are sized for the host's memory. User settings and an adopted cluster's settings override them. */
 
-import { totalmem } from "node:os";
-import { constrainedMemory } from "node:process";
 import type { Member, Topology } from "../../../../core/model/topology.ts";
 import { type ServerConfig, type Settings, userSettingsOf } from "./settings.ts";
+import { usableMemoryBytes } from "../../../../host/memory.ts";
 
 const mebibyte = 1024 ** 2;
 
@@ -40,7 +39,5 @@ export function memoryFor({ store, dataStores }: Topology, { address }: Member):
   const colocated = members.filter(
     (member) => store.kind === "embedded" || member.address.host === address.host,
   );
-  // Without a limit, this returns 0 or more than the total memory.
-  const limit = constrainedMemory() || Number.POSITIVE_INFINITY;
-  return Math.min(totalmem(), limit) / Math.max(1, colocated.length);
+  return usableMemoryBytes() / Math.max(1, colocated.length);
 }

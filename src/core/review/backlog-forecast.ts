@@ -1,0 +1,109 @@
+/**
+ * Forecasts what a write pause does to a busy site. At a rate r, a pause g leaves r × g requests waiting, and with a capacity c
+ * they take g × r / (c − r) to clear. All of them may enter at one edge, so the smallest edge sets the limit.
+ */
+import type { RegionName, StoreName } from "../model/id.ts";
+import { describeSpan } from "../model/primitives/describe.ts";
+import type { Backlog } from "../model/review/readiness.ts";
+import type { SpanMs, WallMs } from "../model/time.ts";
+import type { Service, Topology } from "../model/topology.ts";
+import type { DemandRecord } from "../model/traffic/demand.ts";
+import { isAdaptive } from "../model/traffic/rules.ts";
+import { peakDemand, peakServed } from "./demand.ts";
+
+interface BacklogFacts {
+  readonly topology: Topology;
+  readonly demand: readonly DemandRecord[];
+  readonly now: WallMs;
+}
+
+interface Shortfall {
+  readonly text: string;
+  readonly advice: string;
+}
+
+export interface BacklogForecast {
+  readonly backlog: Backlog;
+  readonly text: string;
+  /** Why some requests would be refused, or null. */
+  readonly shortfall: Shortfall | null;
+}
+
+/** `stores` pause for `pauseMs` after the loss of `lost`. Returns null if no request would wait, or no edge has reported its capacity. */
+export function backlogAfterLoss(
+  facts: BacklogFacts,
+  lost: readonly RegionName[],
+  stores: readonly StoreName[],
+  pauseMs: SpanMs,
+): BacklogForecast | null {
+  const { topology, demand, now } = facts;
+  const peakRps = peakDemand(demand, now);
+  const shareOf = sharesOf(topology.services);
+  const waitingOf = (services: readonly Service[]) =>
+    Math.round((sum(services.map(shareOf)) * peakRps * pauseMs) / 1000);
+  const paused = topology.services.filter(
+    ({ dataStores, rules }) => 0 < rules.holdMaxMs && dataStores.some((name) => stores.includes(name)),
+  );
+  const requests = waitingOf(paused);
+  const capacities = demand.flatMap(({ holdCapacity }) => holdCapacity ?? []);
+  if (requests === 0 || capacities.length === 0) return null;
+  const shortfall = shortfallOf(paused, waitingOf, Math.min(...capacities), pauseMs);
+  const spareRps = capacityWithout(facts, lost, paused) - peakRps;
+  const lastsMs = 0 < spareRps ? Math.ceil(requests / spareRps) * 1000 : null;
+  const course =
+    lastsMs === null ? "no spare capacity is known to clear them" : `cleared in ${describeSpan(lastsMs)}`;
+  return {
+    backlog: { requests, isHeld: shortfall === null, lastsMs },
+    text: `${requests} requests wait at the peak (${shortfall ? "not all" : "all"} held; ${course})`,
+    shortfall,
+  };
+}
+
+function shortfallOf(
+  paused: readonly Service[],
+  waitingOf: (services: readonly Service[]) => number,
+  edgeCapacity: number,
+  pauseMs: SpanMs,
+): Shortfall | null {
+  for (const service of paused) {
+    const { name, rules } = service;
+    if (rules.holdMaxMs < pauseMs)
+      return {
+        text: `writes pause for longer than edges hold a request of ${name} (${describeSpan(rules.holdMaxMs)})`,
+        advice: `raise rules.holdMax of ${name} to at least ${Math.ceil(pauseMs / 1000) + 2}s`,
+      };
+    if (!isAdaptive(rules, "holdMaxCount") && rules.holdMaxCount < waitingOf([service]))
+      return {
+        text: `${waitingOf([service])} requests of ${name} wait at the peak, and an edge holds ${rules.holdMaxCount}`,
+        advice: `raise or remove rules.holdMaxCount of ${name}`,
+      };
+  }
+  const sharing = waitingOf(paused.filter(({ rules }) => isAdaptive(rules, "holdMaxCount")));
+  if (sharing <= edgeCapacity) return null;
+  return {
+    text: `${sharing} requests wait at the peak, and the smallest edge holds ${edgeCapacity}`,
+    advice: "give the edges more memory, file descriptors and connections (docs/concepts/routing.md#holds)",
+  };
+}
+
+/** The peak is measured for all services together. It is divided by their declared demand, or else equally. */
+function sharesOf(services: readonly Service[]): (service: Service) => number {
+  const declaredRps = sum(services.map(({ demandRps }) => demandRps));
+  const isDeclared = services.every(({ demandRps }) => 0 < demandRps);
+  return ({ demandRps }) => (isDeclared ? demandRps / declaredRps : 1 / services.length);
+}
+
+/** A region's capacity is what it declares, or the most that it has served. */
+function capacityWithout(
+  { topology, demand }: BacklogFacts,
+  lost: readonly RegionName[],
+  services: readonly Service[],
+): number {
+  const serving = new Set(services.flatMap(({ endpoints }) => endpoints.map(({ region }) => region)));
+  const others = topology.regions.filter(({ name }) => serving.has(name) && !lost.includes(name));
+  return sum(others.map(({ name, capacityRps }) => Math.max(capacityRps, peakServed(demand, name))));
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((total, value) => total + value, 0);
+}
