@@ -206,7 +206,7 @@ export const errorCodes = {
   },
   HOLDFAST_HOLD_ENDED: {
     means:
-      "No primary, or no endpoint with free capacity, became available within the longest time that the edge holds a request.",
+      "No primary, or no endpoint with free capacity, became available within the longest time that the edge holds a request. The edge also sends this at once if its queue is full, or the service is known to be down.",
     retryable: true,
     advice: "Send the request again after Retry-After; the service never received it.",
   },

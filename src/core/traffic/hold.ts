@@ -41,7 +41,7 @@ export function placesOf({ requests, bytes }: HoldCapacity, bodyBytes: number): 
 }
 
 /** A backlog counts as moving for this long after a response. It covers the logins of a pool at a new primary. */
-export const backlogStallMs: SpanMs = 5000;
+const backlogStallMs: SpanMs = 5000;
 
 /** HOLD-2. `movedAt`: when the backlog of the service last moved. */
 export function holdEndsAt(rules: ServiceRules, arrivedAt: InstantMs, movedAt: InstantMs): InstantMs {
@@ -61,4 +61,33 @@ export function restartWaitMs(rules: ServiceRules): SpanMs {
 /** The pause before a resend that no event announces: 5, 10, 20, ... milliseconds, up to half a second. */
 export function resendPauseMs(pauses: number): SpanMs {
   return Math.min(500, 5 * 2 ** pauses);
+}
+
+/** With a third of its capacity to spare, a service needs this long to catch up on a pause of 10 s, also at other edges. */
+const afterFailoverMs: SpanMs = 30_000;
+/** A queue that lasts longer is ordinary overload. */
+const releaseMaxMs: SpanMs = 300_000;
+
+/** The time in which a service works off the requests that waited for it. */
+export class Release {
+  #beganAt = Number.NEGATIVE_INFINITY;
+  #endsAt = Number.NEGATIVE_INFINITY;
+  /** When the release began, or a held request last succeeded. */
+  movedAt: InstantMs = Number.NEGATIVE_INFINITY;
+
+  /** `recovery`: the same primary, or the service itself, is back. */
+  begin(cause: "new-primary" | "recovery", now: InstantMs): void {
+    this.#beganAt = this.movedAt = now;
+    this.#endsAt = Math.max(this.#endsAt, now + (cause === "new-primary" ? afterFailoverMs : backlogStallMs));
+  }
+
+  heldRequestSucceeded(now: InstantMs): void {
+    if (!this.isRunning(now)) return;
+    this.movedAt = now;
+    this.#endsAt = Math.max(this.#endsAt, Math.min(now + backlogStallMs, this.#beganAt + releaseMaxMs));
+  }
+
+  isRunning(now: InstantMs): boolean {
+    return now < this.#endsAt;
+  }
 }

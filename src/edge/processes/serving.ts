@@ -1,6 +1,5 @@
 /** The serving part of one process: HTTP and TCP listeners, and everything that a request passes through. */
 
-import { totalmem } from "node:os";
 import { join } from "node:path";
 import type { LogSettings } from "../../core/model/primitives/log-settings.ts";
 import type { RoutingTable, ServiceRoute } from "../../core/model/routing.ts";
@@ -15,6 +14,7 @@ import { holdCapacityOf } from "../../core/traffic/hold.ts";
 import { fullShare, shareOfLimit, type WorkerShare } from "../../core/traffic/worker-share.ts";
 import { instancesFile } from "../../host/instances/discovery.ts";
 import { RelayClient } from "../../host/instances/relay-client.ts";
+import { usableMemoryBytes } from "../../host/memory.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { LogExporter } from "../../host/telemetry/log-exporter.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
@@ -132,7 +132,7 @@ export class Serving implements Frontend {
       },
     );
     const connectionsMax = shareOfLimit(config.connectionsMax, workerShare);
-    const memoryBytes = Math.min(totalmem(), process.constrainedMemory() || totalmem()) / workerShare.of;
+    const memoryBytes = usableMemoryBytes() / workerShare.of;
     const capacity = holdCapacityOf({ memoryBytes, descriptors: openFilesLimit(), connectionsMax });
     const holdQueues = new HoldQueues(metrics, capacity, workerShare);
     const wakeAll = () => holdQueues.wakeAll();

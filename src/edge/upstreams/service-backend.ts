@@ -14,7 +14,7 @@ import { Overflow } from "../../core/traffic/distance/overflow.ts";
 import type { InstanceTarget } from "../../core/traffic/endpoints/instances.ts";
 import { Outliers } from "../../core/traffic/failover/outliers.ts";
 import { type SamplingContext, TrafficSampler } from "../../core/traffic/failover/sampler.ts";
-import { Release } from "../../core/traffic/release.ts";
+import { Release } from "../../core/traffic/hold.ts";
 import { RetryCounter } from "../../core/traffic/retry-budget.ts";
 import { compileServiceFinder, type ServiceFinder } from "../../core/traffic/service.ts";
 import { ServiceBaseline } from "../../core/traffic/service-habits.ts";

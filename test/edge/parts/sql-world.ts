@@ -1,6 +1,7 @@
 /** Two members of a data store, simulated by one PostgreSQL behind two gates with separate epochs. */
 import assert from "node:assert/strict";
 import { connect } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Client } from "pg";
 import type { SessionMoveSettings } from "../../../src/core/model/session.ts";
 import type { Address } from "../../../src/core/model/topology.ts";
@@ -27,6 +28,7 @@ export class SqlWorld {
   #generation = 0;
   #epoch = 0;
   #intactSince = 0;
+  hasContinuity = true;
   postgres!: Postgres;
   edge!: EdgeHere;
   gate!: RepeatingGate;
@@ -109,6 +111,26 @@ export class SqlWorld {
     if (andCloses) await this.#order("closed");
   }
 
+  /** Waits until the gate has reported the idle sessions, which it begins within three seconds. */
+  async untilReported(): Promise<void> {
+    for (let before = -1; before !== (await this.countAsked()); await sleep(3000))
+      before = await this.countAsked();
+  }
+
+  /** The primary's gate closes without a drain. */
+  crash(): Promise<void> {
+    return this.#order("closed");
+  }
+
+  /** The primary stops responding, and the edge learns its likely successor. */
+  async hang(): Promise<void> {
+    await this.#order("hold");
+    const member = members[(this.#epoch + 1) % 2] as string;
+    const successor = { member, region: "west", gate: this.edge.gates[member], replaces: this.#epoch };
+    const order = { dataStore: "orders-db", ...(await this.terms()), successor };
+    assert.equal((await this.edge.post("/v1/roles", order)).status, 200);
+  }
+
   /** The drained member stays primary. */
   async cancel(): Promise<void> {
     await this.#order("open");
@@ -145,7 +167,7 @@ export class SqlWorld {
     });
   }
 
-  async #order(mode: "open" | "closed"): Promise<void> {
+  async #order(mode: "open" | "hold" | "closed"): Promise<void> {
     const forEver = { holdAt: Number.POSITIVE_INFINITY, cutAt: Number.POSITIVE_INFINITY };
     await this.gate.order({ member: this.#member, epoch: this.#epoch, mode, ...forEver });
   }
@@ -153,8 +175,9 @@ export class SqlWorld {
   async #tell(changing: boolean): Promise<void> {
     const gate = this.edge.gates[this.#member] ?? anyPort;
     const writer = { member: this.#member, region: "west", gate };
+    const history = { intactSince: this.#intactSince };
     const stores = {
-      "orders-db": { epoch: this.#epoch, writer, changing, history: { intactSince: this.#intactSince } },
+      "orders-db": { epoch: this.#epoch, writer, changing, ...(this.hasContinuity ? { history } : history) },
     };
     const services = { orders: service([target("west", 1)]) };
     const next = table(++this.#generation, { epoch: this.#epoch, services, stores });
