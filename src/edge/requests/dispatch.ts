@@ -1,3 +1,4 @@
+/** Decides what happens to a request that has no try in flight: it is sent to a target, held, or responded to by the edge. */
 import type { DegradationAction } from "../../core/model/traffic/degradation.ts";
 import { degradationActionOf, isRefusedByOrder } from "../../core/traffic/degrade.ts";
 import { admitByMode } from "../../core/traffic/mode.ts";

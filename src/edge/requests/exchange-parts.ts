@@ -1,3 +1,4 @@
+/** The state of one exchange that its dispatch and its delivery share. */
 import type { ExchangeScope } from "./exchange-context.ts";
 import type { Measurement } from "./measurement.ts";
 import type { OutgoingRequest } from "./outgoing-request.ts";

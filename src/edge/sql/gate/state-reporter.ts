@@ -1,3 +1,16 @@
+/**
+ * Queries the state of an idle session, and sends its edge a report (`state-report.ts`) with the state to restore in a new session
+ * (SESSION-8).
+ *
+ * - STATEQUERY-1. While a query of the gate is in flight, no client message is forwarded: the responses would be mixed up.
+ * - STATEQUERY-2. A client on a standby may set the WAL position of a write (`SET holdfast.after`), and a session that moves sets the
+ *   position that it has seen. Its next request waits until the standby has replayed that. If this takes too long, the session moves to
+ *   another member. The gate can wait only between transactions, so it refuses a read that follows the position more closely.
+ * - STATEQUERY-3. An edge that accepts a move request sends all later client messages to the next session. So the gate forwards none of them
+ *   while the edge may be moving the session, even if the switchover is cancelled: they would run twice.
+ * - STATEQUERY-4. An edge that recovers a session looks up its statements in the next primary's catalog. If a migration removes an effect
+ *   from a name that the session has used, that lookup would miss it, so the session is queried again (STATEREPORT-3).
+ */
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import {
   canPark,
