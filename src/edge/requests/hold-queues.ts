@@ -98,8 +98,10 @@ export class HoldQueues {
   }
 
   #release(queue: HoldQueue): void {
-    if (queue.release(releaseBatch)) this.#woken.delete(queue);
-    else setImmediate(() => this.#release(queue));
+    this.#woken.delete(queue);
+    if (queue.release(releaseBatch)) return;
+    this.#woken.add(queue);
+    setImmediate(() => this.#release(queue));
   }
 
   /** QUEUE-2. Evicts a request from the longest queue, if that has more than `places`. */

@@ -15,12 +15,12 @@ test("waiting sessions log in first and in a growing window, and parked ones one
   const begun: number[] = [];
   const sessions = Array.from({ length: 112 }, (_, number) => ({
     isUrgent: 100 <= number,
-    retarget() {
+    takeTurn() {
       if (queue.admit(this, this.isUrgent)) begun.push(number);
     },
   }));
-  for (const session of sessions) session.retarget();
-  Object.assign(sessions[50]!, { isUrgent: true }).retarget();
+  for (const session of sessions) session.takeTurn();
+  Object.assign(sessions[50]!, { isUrgent: true }).takeTurn();
   assert.deepEqual([begun.splice(0), queue.isAdvancing], [[100, 101, 102, 103, 104, 105, 106, 107], false]);
 
   queue.leave(sessions[100]!);

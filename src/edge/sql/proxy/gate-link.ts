@@ -216,6 +216,10 @@ export class GateLink {
     if (this.#retryLoop !== null) this.#restart(this.#retryLoop);
   }
 
+  takeTurn(): void {
+    if (this.#retryLoop !== null) this.#attempt(this.#retryLoop);
+  }
+
   switchoverCancelled(): void {
     this.closePrePromotionLogin();
     if (this.#retryLoop !== null && this.target?.expected !== null) this.#restart(this.#retryLoop);

@@ -25,7 +25,7 @@ const afterChangeMs: SpanMs = 500;
 
 export interface QueuedMove {
   /** Makes the session call `admit` again. */
-  retarget(): void;
+  takeTurn(): void;
 }
 
 export class MoveQueue {
@@ -106,6 +106,6 @@ export class MoveQueue {
 
   #begin(move: QueuedMove): void {
     this.#turns.set(move, monotonicNow());
-    move.retarget();
+    move.takeTurn();
   }
 }
