@@ -118,7 +118,10 @@ export interface Gate {
     last: PositionReading | null,
     signal: AbortSignal,
   ): Promise<number | null>;
-  /** Waits until no session has an open transaction or the signal aborts. Resolves with the number of open transactions. */
+  /**
+   * Waits until no session has an open transaction or the signal aborts, and up to `drainExtensionMaxMs` longer. Resolves with the number of
+   * open transactions.
+   */
   drain(member: MemberName, signal: AbortSignal): Promise<number>;
   /** Lists the clients of the member. Rejects if the gate does not respond. */
   sessions(member: MemberName, signal: AbortSignal): Promise<readonly SessionInfo[]>;

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { urlOf } from "../../core/model/address.ts";
 import type { MemberName } from "../../core/model/id.ts";
-import type { NextPrimary, SessionInfo } from "../../core/model/session.ts";
+import { drainExtensionMaxMs, type NextPrimary, type SessionInfo } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { anySignal } from "../../host/any-signal.ts";
@@ -13,6 +13,9 @@ import { GateOrders, orderTimeoutMs } from "./gate-orders.ts";
 
 /** A drain is requested in short parts, so that the last count is known when the caller gives up. */
 const drainPieceMs: SpanMs = 100;
+/** While this many sessions finish within `drainStallMs`, the rest only wait for their turn at the CPU, and must not be closed for that. */
+const drainProgressMin = 10;
+const drainStallMs: SpanMs = 500;
 /** Longer than the gate's own timeout (`session-group.ts`). */
 const prepareTimeoutMs: SpanMs = 20_000;
 /** Longer than the gate keeps a request for positions open (`position-feed.ts`). */
@@ -94,7 +97,11 @@ export class EdgeGate implements Gate {
    */
   async drain(member: MemberName, signal: AbortSignal): Promise<number> {
     let open = Number.POSITIVE_INFINITY;
-    while (open > 0 && !signal.aborted) {
+    let [openAtProgress, progressAt, allowedAt] = [0, Number.NEGATIVE_INFINITY, performance.now()];
+    const isAdvancing = () =>
+      performance.now() < Math.min(progressAt + drainStallMs, allowedAt + drainExtensionMaxMs);
+    while (open > 0 && (!signal.aborted || isAdvancing())) {
+      if (!signal.aborted) allowedAt = performance.now();
       const piece = AbortSignal.timeout(drainPieceMs + orderTimeoutMs);
       const answer = await this.#client.call(
         "POST",
@@ -104,6 +111,8 @@ export class EdgeGate implements Gate {
       );
       if (answer.status !== 200) throw unexpected("drain", answer.status, answer.body);
       open = (answer.body as { readonly open: number }).open;
+      openAtProgress = Math.max(openAtProgress, open);
+      if (open <= openAtProgress - drainProgressMin) [openAtProgress, progressAt] = [open, performance.now()];
     }
     return open;
   }

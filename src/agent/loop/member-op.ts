@@ -5,7 +5,7 @@ import type { MemberOutcome } from "../../core/machine/event.ts";
 import { isLimitedByProgress } from "../../core/machine/progress/progress.ts";
 import { messageOf } from "../../core/model/error-code.ts";
 import type { MemberName } from "../../core/model/id.ts";
-import { describeRisks, hasWork } from "../../core/model/session.ts";
+import { describeRisks, drainExtensionMaxMs, hasWork } from "../../core/model/session.ts";
 import { anySignal } from "../../host/any-signal.ts";
 import { watchProgress, workMaxMs } from "../../host/stall.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -54,9 +54,8 @@ export function withDeadline(
       resolve(outcome);
     };
     const giveUp = (because: string) => settle({ kind: "unknown", op: op.kind, because });
-    let cancel = clock.after(limitMs + graceMs, () =>
-      giveUp(`no answer within ${Math.round(limitMs + graceMs)} ms`),
-    );
+    const giveUpAfterMs = limitMs + graceMs + (op.kind === "drain" ? drainExtensionMaxMs : 0);
+    let cancel = clock.after(giveUpAfterMs, () => giveUp(`no answer within ${Math.round(giveUpAfterMs)} ms`));
     const hurry = () => {
       cancel();
       cancel = clock.after(graceMs, () =>

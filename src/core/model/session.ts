@@ -90,3 +90,6 @@ export interface SessionMoveSettings extends RoleKeys {
   /** Edges before 0.7.0 ignore it. */
   readonly successor?: LikelySuccessor | undefined;
 }
+
+/** How long a drain may outlast its time limit while sessions are still leaving in numbers. */
+export const drainExtensionMaxMs = 5000;

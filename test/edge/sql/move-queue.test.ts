@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MoveQueue } from "../../../src/edge/sql/proxy/move-queue.ts";
 
-test("waiting sessions log in first and in a growing window, and parked ones one by one once there is a primary", async (t) => {
+test("MOVEQUEUE-1: waiting sessions log in first and in a growing window, and parked ones one by one once there is a primary", async (t) => {
   let [now, hasPrimary] = [0, false];
   t.mock.timers.enable({ apis: ["setInterval"] });
   t.mock.method(performance, "now", () => now);
