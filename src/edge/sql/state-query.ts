@@ -20,8 +20,9 @@ const queryToXml = 2924;
 export const temporarySchema = "temporary-schema";
 
 /** An SQL condition: the session's commits do not wait for a standby's disk, or did not when it began. */
-export const commitsAsynchronously = `exists (select from pg_show_all_settings()
+const commitsAsynchronouslyIn = (settings: string) => `exists (select from ${settings}
   where name = 'synchronous_commit' and not array[setting, reset_val] <@ '{on,remote_apply}')`;
+export const commitsAsynchronously = commitsAsynchronouslyIn("pg_show_all_settings()");
 
 /** This setting marks a read-only session. Its next standby must have replayed all that it has seen or waits for. */
 const readOnlySetting = "current_setting('holdfast.reads', true)";
@@ -37,16 +38,18 @@ interface UnlistedSettings {
 const listOf = (names: readonly string[]): string => `'{${[...new Set(names)].join(",")}}'::text[]`;
 
 /**
- * Calls functions instead of their system views, whose first use in a session takes ten times as long.
+ * Calls functions instead of their system views, whose first use in a session takes ten times as long. Listing the settings is a third of
+ * the work, so it is done once.
  *
  * A moved session keeps the defaults that it began with, except those that only a superuser may set.
  */
 const sessionStateSql = ({ names, defaults }: UnlistedSettings): string => `
+with settings as materialized (select name, setting, reset_val, source, context from pg_catalog.pg_show_all_settings())
 select 'user', session_user::text, null, null
 union all select 'setting', 'role', current_setting('role'), null
 union all select 'setting', 'search_path', search_path, null from caller
 union all select case source when 'session' then 'setting' else 'default' end, name, current_setting(name), null
-  from pg_catalog.pg_show_all_settings()
+  from settings
   where name not in ('role', 'search_path', 'transaction_isolation', 'transaction_read_only', 'transaction_deferrable')
     and (source = 'session' or context = 'user'
       and (source in ('global', 'database', 'user', 'database user') or lower(name) = any(${listOf(defaults)})))
@@ -59,7 +62,7 @@ union all select 'setting', '${minLsnSetting}',
   where ${readOnlySetting} is not null
 union all select case when from_sql then 'sql-prepared' else 'prepared' end, name, statement, parameter_types::oid[]::text
   from pg_catalog.pg_prepared_statement()
-union all select 'asynchronous', '', null, null where ${commitsAsynchronously}
+union all select 'asynchronous', '', null, null where ${commitsAsynchronouslyIn("settings")}
 union all select 'cursor', name, null, null from pg_catalog.pg_cursor() where name <> ''
 union all select case when current_setting('holdfast.listen', true) = 'again' then 'listens' else 'channel' end, c, null, null
   from pg_catalog.pg_listening_channels() c

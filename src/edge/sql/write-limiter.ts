@@ -63,8 +63,10 @@ export class WriteLimiter {
     return since < this.#ramp.since;
   }
 
-  succeeded(write: WriteAttempt): void {
-    this.#ramp = afterWriteSucceeded(this.#ramp, this.#sampleOf(write));
+  /** `requestsAtTarget` includes reads. Fewer writes would not shorten a queue of reads, and would only fall behind them. */
+  succeeded(write: WriteAttempt, requestsAtTarget: number): void {
+    const timeoutMs = write.timeoutMs * Math.max(1, requestsAtTarget / Math.max(1, this.#inFlight));
+    this.#ramp = afterWriteSucceeded(this.#ramp, { ...this.#sampleOf(write), timeoutMs });
   }
 
   /** Lowers the limit because the primary is overloaded. Returns false if a concurrent write has already lowered it. */

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MoveQueue } from "../../../src/edge/sql/proxy/move-queue.ts";
 
-test("MOVEQUEUE-1: waiting sessions log in first and in a growing window, and parked ones one by one once there is a primary", async (t) => {
+test("MOVEQUEUE-1: waiting sessions log in first and few at a time, and parked ones one by one once there is a primary", async (t) => {
   let [now, hasPrimary] = [0, false];
   t.mock.timers.enable({ apis: ["setInterval"] });
   t.mock.method(performance, "now", () => now);
@@ -13,7 +13,7 @@ test("MOVEQUEUE-1: waiting sessions log in first and in a growing window, and pa
   };
   const queue = new MoveQueue(() => hasPrimary);
   const begun: number[] = [];
-  const sessions = Array.from({ length: 112 }, (_, number) => ({
+  const sessions = Array.from({ length: 2000 }, (_, number) => ({
     isUrgent: 100 <= number,
     takeTurn() {
       if (queue.admit(this, this.isUrgent)) begun.push(number);
@@ -21,19 +21,16 @@ test("MOVEQUEUE-1: waiting sessions log in first and in a growing window, and pa
   }));
   for (const session of sessions) session.takeTurn();
   Object.assign(sessions[50]!, { isUrgent: true }).takeTurn();
-  assert.deepEqual([begun.splice(0), queue.isAdvancing], [[100, 101, 102, 103, 104, 105, 106, 107], false]);
+  const window = begun.length;
+  assert.ok(window < 1000 && !queue.isAdvancing);
 
   queue.leave(sessions[100]!);
   queue.urgentMoveCompleted();
   await Promise.resolve();
-  assert.deepEqual([begun.splice(0), queue.isAdvancing], [[108, 109], true]);
+  assert.deepEqual([begun.length, queue.isAdvancing], [window + 1, true]);
 
-  tick(4000);
-  assert.deepEqual(
-    [begun.splice(0), queue.isAdvancing],
-    [[110, 111, 50], false],
-    "stuck logins block no other",
-  );
+  for (let second = 0; second < 500; second++) tick(1000);
+  assert.deepEqual(begun.splice(0), [...[...sessions.keys()].slice(100), 50], "stuck logins block no other");
   hasPrimary = true;
   tick(100);
   assert.deepEqual(begun, [0]);

@@ -17,3 +17,15 @@ test("writes that hang at the old primary do not block the first write to the ne
   writes.ended(hanging);
   assert.equal(writes.hasCapacity, false, "the end of an older one makes no room");
 });
+
+test("slow writes keep the limit low, unless they have queued behind reads", () => {
+  const hasCapacityAfter = (requestsAtTarget: number) => {
+    const writes = new WriteLimiter();
+    writes.primaryFailed();
+    for (let count = 0; count < 12; count++) writes.began();
+    for (const elapsedMs of [100, 700, 700, 700, 700, 700])
+      writes.succeeded({ since: monotonicNow(), elapsedMs, timeoutMs: 2000 }, requestsAtTarget);
+    return writes.hasCapacity;
+  };
+  assert.deepEqual([12, 120].map(hasCapacityAfter), [false, true]);
+});

@@ -18,6 +18,7 @@ import type { GateSession } from "./gate-session.ts";
 const reportAfterMs: SpanMs = 1500;
 /** From a preparation until its drain, which a checkpoint may delay, sessions are reported this soon. */
 const eagerReportAfterMs: SpanMs = 200;
+const roundPauseMs: SpanMs = 50;
 const eagerForMs: SpanMs = 30_000;
 /** A report that takes longer is waiting for a lock, and does not hold up the next one. */
 const reportWithinMs: SpanMs = 200;
@@ -54,16 +55,12 @@ export class IdleReports {
   async reportDue(): Promise<void> {
     if (this.#isReporting) return;
     this.#isReporting = true;
-    do {
-      for (const session of [...this.#group.sessions]) {
-        if (!this.#isDue(session)) continue;
-        const startedAt = monotonicNow();
-        session.reporter?.report();
-        await this.#untilReported(session);
-        if (!this.#isEager) await pause(monotonicNow() - startedAt);
-      }
-      if (this.#isEager) await pause(eagerReportAfterMs / 2, undefined, { ref: false });
-    } while (this.#isEager && this.#group.isOpen());
+    while (this.#group.isOpen()) {
+      const due = [...this.#group.sessions].filter((session) => this.#isDue(session));
+      if (due.length === 0 && !this.#isEager) break;
+      for (const session of due) await this.#report(session);
+      await pause(roundPauseMs, undefined, { ref: false });
+    }
     this.#eagerUntil = 0;
     this.#isReporting = false;
   }
@@ -99,12 +96,20 @@ export class IdleReports {
     return sessions.length;
   }
 
+  async #report(session: GateSession): Promise<void> {
+    if (!this.#isDue(session) || !this.#group.isOpen()) return;
+    const startedAt = monotonicNow();
+    session.reporter?.report();
+    await this.#untilReported(session);
+    if (!this.#isEager) await pause(monotonicNow() - startedAt);
+  }
+
   get #isEager(): boolean {
     return monotonicNow() < this.#eagerUntil;
   }
 
   #isDue(session: GateSession): boolean {
-    if (session.reporter?.isReportCurrent !== false || !session.isIdle || !this.#group.isOpen()) return false;
+    if (session.reporter?.isReportCurrent !== false || !session.isIdle) return false;
     return session.startedAt + (this.#isEager ? eagerReportAfterMs : reportAfterMs) <= monotonicNow();
   }
 

@@ -140,11 +140,9 @@ export class GateLink {
     const withinMs = hasRequestInTransit ? this.#listener.holdMaxMs : undefined;
     const retryLoop = this.#beginRetryLoop(move, replica, (previous) => closeGracefully(previous, withinMs));
     const pendingLogin = this.#prePromotionLogin;
-    // An edge whose table does not show the switchover would not learn of its cancellation either.
-    if (!pendingLogin?.hasStarted || !this.#listener.route?.changing) {
-      this.closePrePromotionLogin();
-      return this.#attempt(retryLoop);
-    }
+    // An edge whose table does not show the switchover would not learn of its cancellation either. The table may only be late, so
+    // the login is kept until the session is established.
+    if (!pendingLogin?.hasStarted || !this.#listener.route?.changing) return this.#attempt(retryLoop);
     const expected = { ...pendingLogin.nextPrimary, epoch: this.#listener.route.epoch + 1 };
     this.#useLogin(pendingLogin, retryLoop, expected, expected.epoch);
   }

@@ -2,17 +2,19 @@
  * Decides when the moving sessions of a listener log in. A login takes PostgreSQL about 15 ms of a core, so thousands do not fit
  * into a pause.
  *
- * - MOVEQUEUE-1. Sessions whose clients wait go first, in order, and few at a time: each completed move admits one more.
+ * - MOVEQUEUE-1. Sessions whose clients wait go first, in order, and only as many at a time as keep the primary busy.
  * - MOVEQUEUE-2. An idle session is parked: it has its state at the edge, no backend and no deadline. It moves in the background,
  *   or when its client speaks.
  * - MOVEQUEUE-3. No session's deadline passes while the sessions ahead of it are still completing their moves.
  */
+import { availableParallelism } from "node:os";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 
-/** With more logins at once, the first write waits for all of them. The maximum covers six round trips to a distant primary. */
-const windowMin = 8;
-const windowMax = 64;
+/** With more logins at once, the first write waits for all of them. A nearby primary is taken to have as many cores as this host. */
+const nearbyWindow = Math.max(4, 2 * availableParallelism());
+/** A login at a distant primary spends most of its time in seven round trips. */
+const distantWindow = Math.max(48, nearbyWindow);
 /** A login that takes longer waits for something other than the CPU, such as a lock, and lets the next one begin. */
 const turnMs: SpanMs = 1000;
 const backgroundEveryMs: SpanMs = 100;
@@ -34,7 +36,7 @@ export class MoveQueue {
   readonly #parked = new Set<QueuedMove>();
   /** The attempts in progress, and when each began. */
   readonly #turns = new Map<QueuedMove, InstantMs>();
-  #window = windowMin;
+  #window = nearbyWindow;
   #movedAt = Number.NEGATIVE_INFINITY;
   #backgroundFrom: InstantMs = 0;
   #timer: NodeJS.Timeout | null = null;
@@ -68,7 +70,6 @@ export class MoveQueue {
 
   urgentMoveCompleted(): void {
     this.#movedAt = monotonicNow();
-    this.#window = Math.min(windowMax, this.#window + 1);
   }
 
   /** A login at the current primary would be wasted. */
@@ -77,8 +78,8 @@ export class MoveQueue {
   }
 
   /** There is another primary, or the switchover was cancelled. */
-  primarySettled(): void {
-    this.#window = windowMin;
+  primarySettled(isNearby: boolean): void {
+    this.#window = isNearby ? nearbyWindow : distantWindow;
     this.#backgroundFrom = monotonicNow() + afterChangeMs;
   }
 
@@ -87,7 +88,7 @@ export class MoveQueue {
     for (const [move, since] of this.#turns) if (since + turnMs <= now) this.#turns.delete(move);
     this.#admitWaiting();
     const [next] = this.#parked;
-    if (next && this.#turns.size < windowMin / 2 && this.#backgroundFrom <= now && this.#hasPrimary()) {
+    if (next && this.#turns.size < nearbyWindow && this.#backgroundFrom <= now && this.#hasPrimary()) {
       this.#parked.delete(next);
       this.#begin(next);
     }

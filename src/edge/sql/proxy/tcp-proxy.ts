@@ -168,14 +168,15 @@ export class TcpProxy implements SessionListener<TcpSession> {
     if (next?.history?.fork) this.#forks.set(next.epoch, next.history.fork);
     for (const epoch of this.#forks.keys()) if (this.#forks.size > forksMax) this.#forks.delete(epoch);
     this.replicaRouter?.applyRoutingTable(table, next);
+    const isNearby = next?.writer?.region === this.config.region;
     if (before && next && isSamePrimary(before, next)) {
       if (!before.changing || next.changing) return;
-      this.moves.primarySettled();
+      this.moves.primarySettled(isNearby);
       for (const session of this.#sessions) session.switchoverCancelled();
       return;
     }
     this.#expected = null;
-    this.moves.primarySettled();
+    this.moves.primarySettled(isNearby);
     this.successorLogins.stop();
     // After a planned change on the same member, the gate has closed the old epoch's sessions and reopened, so current sessions may
     // stay.
