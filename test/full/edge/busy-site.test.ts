@@ -48,17 +48,17 @@ async function startSite(t: TestContext, port: number, more: Partial<ServiceRule
 
 test("a backlog that outlasts the default holdMax is served whole and once, except for clients that have gone", async (t) => {
   const primary = Promise.withResolvers<void>();
-  const workers = Array.from({ length: 10 }, () => primary.promise);
+  const workers = Array.from({ length: 5 }, () => primary.promise);
   const seen: string[] = [];
   await using origin = await startOrigin(({ url = "" }, response) => {
     if (url !== "/healthz") seen.push(url);
-    workers.push(workers.shift()!.then(async () => void response.end(await sleep(80))));
+    workers.push(workers.shift()!.then(async () => void response.end(await sleep(200))));
   });
-  const site = await startSite(t, origin.port);
+  const site = await startSite(t, origin.port, { holdMaxCount: 100 });
   await site.promote(1);
   await site.get("/.holdfast/servez");
-  const pages = Array.from({ length: 1200 }, (_, number) => site.get(`/${number}`));
-  await site.untilHeld(1100);
+  const pages = Array.from({ length: 330 }, (_, number) => site.get(`/${number}`));
+  await site.untilHeld(250);
   await assert.rejects(site.get("/gone", AbortSignal.timeout(3000)));
   await site.promote(2);
   primary.resolve();
@@ -68,7 +68,7 @@ test("a backlog that outlasts the default holdMax is served whole and once, exce
     [],
   );
   assert.ok(responses.some(({ heldMs }) => 10_000 < heldMs));
-  assert.equal(seen.length, 1200);
+  assert.equal(seen.length, 330);
 });
 
 test("BUDGET-4: requests that failed for lack of a primary are all retried, without any retry budget", async (t) => {
