@@ -3,7 +3,7 @@
 import { hostname } from "node:os";
 import type { ClusterInspection, Obstacle, RemoteInspection, Survey } from "../../adapters/adapters.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
-import type { Member } from "../../core/model/topology.ts";
+import type { DataStore, Member } from "../../core/model/topology.ts";
 import type { Paint } from "../output/paint.ts";
 import { type AdoptTarget, clientAddressOf } from "./options.ts";
 
@@ -19,7 +19,7 @@ export function reportLines(
   const service = former.unit || (former.kind === "debian" ? `${former.major} ${former.name}` : "");
   return [
     `PostgreSQL ${survey.version} in ${former.dataDir} becomes ${member.name}, the first primary of ${store.name}`,
-    ...surveyLines(survey, paint, clientAddressOf(target), [
+    ...surveyLines(survey, store, paint, clientAddressOf(target), [
       row(
         "service",
         service === "" ? "the agent starts the cluster from now on" : `${service} is stopped and disabled`,
@@ -56,7 +56,7 @@ export function copyReportLines(
   const where = `${address.host}:${address.port}`;
   return [
     `${member.name} copies the PostgreSQL ${survey.version} of ${where}, and takes over its writes when you run --finish`,
-    ...surveyLines(survey, paint, clientAddressOf(target), [
+    ...surveyLines(survey, store, paint, clientAddressOf(target), [
       row(
         "now",
         `on ${where}: role holdfast, without a password; a replication slot for each standby, and an unprivileged role of the same name`,
@@ -91,11 +91,17 @@ export function obstacleLines(obstacles: readonly Obstacle[], what: string, pain
 /** `changes` are the lines about the old cluster. */
 function surveyLines(
   survey: Survey,
+  store: Pick<DataStore, "settings">,
   paint: Paint,
   clientAddress: string,
   changes: readonly string[],
 ): readonly string[] {
-  const { settings, rules, databases, roles, tablespaces } = survey;
+  const { rules, databases, roles, tablespaces } = survey;
+  const settings = survey.settings.map((one) => {
+    const declared = String(store.settings?.[one.name] ?? one.value);
+    if (one.because !== "" || declared === one.value) return one;
+    return { ...one, because: `${one.value} becomes ${declared}, unless you remove it from spec.settings` };
+  });
   const kept = settings.filter(({ because }) => because === "");
   const replaced = settings.filter(({ because }) => because !== "");
   const listOrNone = (of: readonly string[]) => (of.length === 0 ? "none" : of.join(", "));

@@ -10,6 +10,7 @@ import { filesIn, type HostDirectories } from "./host.ts";
 import { type Choices, interview } from "./interview.ts";
 import { withCopiedSecrets } from "./offers.ts";
 import { canAsk, incompatibleRegionsReason } from "./questions.ts";
+import { findClusters } from "./survey.ts";
 
 export interface Composed {
   readonly text: string;
@@ -41,7 +42,8 @@ export async function compose(given: Choices & HostDirectories): Promise<Compose
     balance,
     readOnlyMaxAge: maxAge === "none" ? undefined : maxAge,
     sessionContinuity,
-    memoryBytes: usableMemoryBytes(),
+    // A database that is about to be adopted keeps its own max_connections.
+    ...(findClusters().every(({ isEmpty }) => isEmpty) && { memoryBytes: usableMemoryBytes() }),
     ...offers,
     etcd: choices.etcd ?? [],
     stateDir: given.stateDir,

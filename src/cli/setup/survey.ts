@@ -162,7 +162,7 @@ function whyUnusable(address: Address): Promise<string> {
 }
 
 /** On Debian and Ubuntu, which list them. */
-function findClusters(): readonly FoundCluster[] {
+export function findClusters(): readonly FoundCluster[] {
   if (findProgram("pg_lsclusters") === null) return [];
   // It fails if the data of one is away, such as on a disk that is not mounted.
   const { stdout } = spawnSync("pg_lsclusters", ["--no-header"], { encoding: "utf8" });
