@@ -560,7 +560,7 @@ export class Agent {
       this.#kernel.dispatch("part", `agent ${this.region}`, `${op.kind} ${member}`);
     // Seeding runs in the agent's process and ends with it. Work that SQL has begun continues.
     const isWanted = () => !done && (op.kind !== "rejoin" || life === this.process.life);
-    const isOld = this.#release !== thisRelease && isOlder(this.#release.ownVersionInfo.version, "0.8.0");
+    const isOld = isOlder(this.#release.ownVersionInfo.version, "0.8.0");
     operations.perform(op, isWanted, finish, {
       isRunning: () => life === this.process.life,
       sealsEarly: isOld,

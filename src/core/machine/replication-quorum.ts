@@ -10,11 +10,11 @@ import { effectiveProfile } from "../lease/lease.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { unusableAfterMs } from "../model/database/reachability.ts";
 import { storagePolicyOf } from "../model/database/storage.ts";
-import { isDelayed } from "../model/database/time-to-serve.ts";
+import { delayedFromMs, isDelayed, isReadyToServe } from "../model/database/time-to-serve.ts";
 import { allAgentsSupport } from "../model/formats.ts";
 import { hostOf, hostOfMember } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
-import type { LeaseRecord, MemberRef } from "../model/record.ts";
+import type { LeaseRecord, MemberRef, MemberReport } from "../model/record.ts";
 import { isInAnyScope } from "../model/scope.ts";
 import { standbyRole } from "../model/survival.ts";
 import { NEVER, type SpanMs } from "../model/time.ts";
@@ -187,10 +187,9 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
     const isManaged = isAttached && (isAlive(context, hostOf(member)) || !isStoreAvailable);
     // A host in maintenance gets no grace period, because it was probably shut down.
     const since = holderState?.detachedSince[member.name] ?? context.at;
-    // Nor does a standby of the first quorum whose backlog was not known at the promotion.
-    const isReplaying =
-      !record.durable.publication && !streaming && report?.state === "standby" && isDelayed(report);
-    const until = since + (isInAnyScope(inMaintenance, member) || isReplaying ? 0 : graceMs);
+    const isJoining = !record.durable.publication && !streaming;
+    const waitMs = isJoining ? firstGraceMs(report, graceMs) : graceMs;
+    const until = since + (isInAnyScope(inMaintenance, member) ? 0 : waitMs);
     if (!isManaged) detachedSince[member.name] = since;
     const isPastGrace = !isManaged && until <= context.at;
     const usualTier = isWalCopy ? wal : intact;
@@ -221,6 +220,12 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
   if (dataStore.strict && attached < dataStore.acknowledgements)
     return { acknowledgements: record.durable.acknowledgements, standbys: record.durable.standbys };
   return acknowledgements === 0 ? { acknowledgements: 0, standbys: [] } : { acknowledgements, standbys };
+}
+
+/** A standby of the first quorum streams only after its replay, whose length may not have been known at the promotion. */
+function firstGraceMs(report: MemberReport | undefined, graceMs: SpanMs): SpanMs {
+  if (report?.state !== "standby" || isReadyToServe(report)) return graceMs;
+  return isDelayed(report) ? 0 : Math.min(graceMs, delayedFromMs);
 }
 
 /** A move is better than commits without a standby, so a short grace period is extended while the probes decide (USABLE-1). */

@@ -23,6 +23,11 @@ test("an asynchronous standby fetches the newer writes of a slow one before it t
   assert.ok(!sometimes.has("asynchronous writes were lost"));
 });
 
+test("a backlog that appears just before the failure prolongs no outage", () => {
+  for (const index of [133, 161, 372, 203_886])
+    assert.equal(run(sizePlan(firstSizeSeed + index)).violation, null);
+});
+
 test("random sizes and faults break no rule", () => {
   for (let index = 0; index < (isThorough ? 500 : 10); index++)
     assert.equal(run(sizePlan(firstSizeSeed + index)).violation, null, `seed ${firstSizeSeed + index}`);
