@@ -113,8 +113,9 @@ export function redactLiterals(query: string): string {
   return shown.length <= 80 ? shown : `${shown.slice(0, 79)}…`;
 }
 
+/** A seal requests a pause too, which slow replay takes a while to reach. */
 function isPaused({ pause }: BlockerRow): boolean {
-  return pause !== null && pause !== "not paused";
+  return pause === "paused";
 }
 
 /**
