@@ -14,6 +14,7 @@ set -eu
 # python3-django, ruby-railties, ruby-activerecord, ruby-pg: the examples for read replicas
 # patroni, python3-etcd: adoption from Patroni; zsh, fish: shell completion; nginx, wrk: benchmarks
 # redis-server: the Valkey recipe, which also runs with Redis; gcc, libc6-dev: an extension that writes its own WAL
+# mariadb-server: the recipe for an external data store
 # pgbackrest, and on Debian 12 pg_cron, pg_partman and pgaudit: a DBA's tasks
 # seaweedfs (an S3 server), age, helm, grpcurl and Valkey come from conda-forge, if micromamba is installed
 # --peers: also what the benchmarks compare Holdfast with
@@ -25,6 +26,7 @@ parts="etcd-server etcd-client postgresql haproxy nginx wrk openssl git systemd 
 parts="$parts knot knot-dnsutils bind9 bind9-dnsutils unbound chromium prometheus-alertmanager prometheus pgbouncer python3-psycopg python3-psycopg2 patroni python3-etcd tcpdump caddy zsh fish"
 parts="$parts golang-go golang-github-lib-pq-dev redis-server gcc libc6-dev pgbackrest"
 parts="$parts python3-django ruby-railties ruby-activerecord ruby-pg"
+parts="$parts mariadb-server"
 if grep -qs '^12\.' /etc/debian_version; then
   parts="$parts postgresql-15-cron postgresql-15-partman postgresql-15-pgaudit"
 fi

@@ -16,6 +16,7 @@ import {
   managesZone,
   type Topology,
   tcpRoutesAt,
+  tcpRoutesOf,
 } from "../core/model/topology.ts";
 import { edgesManagedBy, votersOf } from "../core/model/voters.ts";
 import { digest } from "../host/digest.ts";
@@ -51,6 +52,7 @@ export function walCopiesIn({ dataStores }: Topology, region: string) {
 export function reachedHosts({
   regions,
   dataStores,
+  externalStores = [],
   services,
   edges,
   store,
@@ -64,12 +66,10 @@ export function reachedHosts({
   const addresses = [
     ...hostsOf({ regions }).map(({ agent }) => agent),
     ...dataStores.flatMap(({ members }) => members.flatMap(({ address, gate }) => [address, gate])),
-    ...dataStores.flatMap(({ tcpRoutes = [] }) =>
-      tcpRoutes.flatMap(({ targets, memberTargets = {} }) => [
-        ...Object.values(targets),
-        ...Object.values(memberTargets),
-      ]),
-    ),
+    ...tcpRoutesOf({ dataStores, externalStores }).flatMap(({ targets, memberTargets = {} }) => [
+      ...Object.values(targets),
+      ...Object.values(memberTargets),
+    ]),
     ...edges.flatMap(({ http, admin, tcp, tcpReads = {} }) => [
       ...(http ? [http] : []),
       admin,

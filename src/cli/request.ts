@@ -5,7 +5,7 @@
 
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Command, InvalidArgumentError } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import { hostOf } from "../core/model/hosts.ts";
 import { coldCacheKey } from "../core/model/member-diagnostic.ts";
 import { lostBySwitchover } from "../core/model/planned-change.ts";
@@ -28,6 +28,7 @@ export interface RequestOptions extends ConnectOptions {
   readonly reason?: string;
   readonly ifEpoch?: number;
   readonly wait: boolean;
+  readonly confirmOff?: string;
 }
 
 interface RequestCommand {
@@ -45,7 +46,8 @@ export function registerRequestCommand(program: Command, request: RequestCommand
     .argument("[data-store]", "data store; may be omitted if there is only one");
   if (request.without !== null)
     command.option("--to <region>", `region, host or member of the new primary; default: ${request.without}`);
-  if (request.kind !== "approve") addSessionOptions(command);
+  if (request.kind === "approve") command.addOption(confirmOffOption());
+  else addSessionOptions(command);
   withRequestOptions(command, 'reason, shown by "holdfast incident review" of the incident').action(
     async (
       named: string | undefined,
@@ -60,6 +62,13 @@ export function registerRequestCommand(program: Command, request: RequestCommand
         options,
       );
     },
+  );
+}
+
+export function confirmOffOption(): Option {
+  return new Option(
+    "--confirm-off <region>",
+    "external data store: skip the fence, because you have made sure that the database in this region is off",
   );
 }
 
@@ -99,6 +108,7 @@ export async function submitAndFollow(
   const body: RequestBody = {
     ...request,
     ...(await targetOf(request, connection)),
+    ...(options.confirmOff !== undefined && { confirmOff: options.confirmOff }),
     ifEpoch,
     by: userName(),
     why: reason,

@@ -48,6 +48,8 @@ export async function listSessionsAtRisk(
   const view = await connection.ask((client) => client.status());
   const store = view.dataStores.find(({ name }) => name === dataStore);
   if (!store) fail(`the topology has no data store ${dataStore}`, exit.usage);
+  if (store.external)
+    fail(`Holdfast does not see the sessions of ${dataStore}: a switchover closes all of them`, exit.usage);
   const member = store.primary?.member;
   if (member === undefined) fail(`${dataStore} has no primary`, exit.refused);
   const responses = await connection.askEach((client) => client.sessions());

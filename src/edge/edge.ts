@@ -130,10 +130,17 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     return gate;
   });
 
+  // EXTERNAL-7. No gate protects an external database, so a stored table may name one that was replaced while this host was off.
+  const unconfirmedWriters = () =>
+    tables.isConfirmed
+      ? []
+      : Object.values(tables.table?.stores ?? {}).flatMap(({ external, writer }) =>
+          external && writer ? writer.member : [],
+        );
   const routes = new TcpRoutes(
     config.tcpHoldMaxMs,
     metrics,
-    (member) => gates.byMember.get(member)?.state.verdict === "cut",
+    (member) => gates.byMember.get(member)?.state.verdict === "cut" || unconfirmedWriters().includes(member),
   );
 
   const epochs = new Map<string, number>();
@@ -205,6 +212,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
         digest: tableInUse.digest,
         because: tableInUse.because,
       },
+      ...(unconfirmedWriters().length > 0 && { isUnconfirmed: true }),
       processes: frontend.pids,
       held,
       writersFailing,

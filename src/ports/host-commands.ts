@@ -1,6 +1,11 @@
 /** Port to the commands that a host allows by name. Only a file on that host has their command lines. */
 
-export type CommandOutcome = { readonly kind: "done" | "failed"; readonly because: string };
+export interface CommandOutcome {
+  readonly kind: "done" | "failed";
+  readonly because: string;
+  /** The start of its standard output, if it wrote any. */
+  readonly output?: string;
+}
 
 export interface HostCommands {
   /** Returns the reason why this host refuses the command, or "" if it is allowed. */

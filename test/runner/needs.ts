@@ -32,6 +32,7 @@ const deployment = [
   "full/examples/cart.",
   "full/examples/valkey.",
   "full/examples/valkey-zones.",
+  "full/external/",
   "full/lab/",
   "full/power/",
 ];

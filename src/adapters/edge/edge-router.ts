@@ -59,16 +59,18 @@ export class EdgeRouter implements Router {
     return body as SignedTable | null;
   }
 
-  /** There is no drift: an edge always applies its table, and only a new table changes its routes. */
+  /** An edge always applies its table. It reports drift only to get a stored one confirmed (EXTERNAL-7). */
   async inspect(signal: AbortSignal): Promise<DataPlaneInspection> {
     const { body } = await this.#client.call("GET", "/v1/state", undefined, signal);
     const {
       table,
+      isUnconfirmed,
       version = firstVersion,
       reads = [],
       certificates = [],
     } = body as Partial<Pick<VersionInfo, "version" | "reads">> & {
       readonly table: TableIdentity | null;
+      readonly isUnconfirmed?: boolean;
       readonly certificates?: readonly { readonly certFile: string; readonly notAfter: string | null }[];
     };
     const expiries = certificates.flatMap(({ certFile, notAfter }) =>
@@ -77,7 +79,7 @@ export class EdgeRouter implements Router {
     const identity = table && { epoch: table.epoch, generation: table.generation, digest: table.digest };
     return {
       table: identity,
-      drift: [],
+      drift: isUnconfirmed ? ["it has restarted, and holds the clients of external data stores"] : [],
       speaks: { version, reads, ...(expiries.length > 0 && { certificates: Object.fromEntries(expiries) }) },
     };
   }

@@ -10,6 +10,7 @@
 import { spawn } from "node:child_process";
 import { accessSync, constants, statSync } from "node:fs";
 import { isAbsolute } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import { parse } from "yaml";
 import { z } from "zod";
 import { type Account, readAccounts } from "../../host/accounts.ts";
@@ -36,6 +37,9 @@ export interface AllowedCommand {
 
 /** How much of a command's output is reported. */
 const outputTailChars = 300;
+const stdoutCharsMax = 65_536;
+/** Output can arrive after the exit, but a daemon that the command has started may keep the pipe open. */
+const lateOutputMs = 200;
 const killTimeoutMs = 5000;
 
 /** `file` is reread for each command. */
@@ -127,6 +131,10 @@ function run(
       output = `${output}${part}`.slice(-outputTailChars);
     };
     child.stdout.on("data", onOutput);
+    let stdout = "";
+    child.stdout.on("data", (part: Buffer) => {
+      if (stdout.length < stdoutCharsMax) stdout += part;
+    });
     child.stderr.on("data", onOutput);
     const killGroup = (signalName: NodeJS.Signals) => {
       try {
@@ -153,11 +161,14 @@ function run(
       clearTimeout(timer);
       signal.removeEventListener("abort", terminate);
       const last = output.trim().replace(/\s+/g, " ");
-      resolve({ kind, because: `${summary}${last && `: ${last}`}` });
+      resolve({ kind, because: `${summary}${last && `: ${last}`}`, ...(stdout && { output: stdout }) });
     };
     child.on("error", (error) => finish("failed", `the command could not start: ${error.message}`));
-    child.on("exit", (code, exitSignal) => {
-      if (signal.aborted) finish("failed", "the command timed out, and was killed");
+    const closed = new Promise((onClose) => child.once("close", onClose));
+    child.on("exit", async (code, exitSignal) => {
+      const isKilled = signal.aborted;
+      await Promise.race([closed, pause(lateOutputMs)]);
+      if (isKilled) finish("failed", "the command timed out, and was killed");
       else if (code === 0) finish("done", "exit code 0");
       else finish("failed", exitSignal === null ? `exit code ${code}` : `killed by ${exitSignal}`);
     });

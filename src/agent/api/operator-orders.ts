@@ -4,10 +4,12 @@
  */
 
 import type { AgentState } from "../../core/machine/state.ts";
+import { epochOf } from "../../core/machine/state.ts";
 import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { RequestRecord } from "../../core/model/record.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { DrainBody, LevelBody, RequestBody } from "../../core/model/status.ts";
+import { allStoresOf } from "../../core/model/topology.ts";
 import { whyNoRestore } from "../../features/restore/decisions.ts";
 import { orderDrain, whyNoDrain } from "../../features/traffic-orders/drains.ts";
 import { orderLevel } from "../../features/traffic-orders/levels.ts";
@@ -33,7 +35,7 @@ export function createOperatorOrders(
     if (refused) return refused;
     // Bind an approval to the current primary. It stays open until the failover is declared, and must not
     // also cover the loss of the next primary.
-    const { epoch = 0 } = state().dataStores[body.dataStore ?? ""]?.lease?.record ?? {};
+    const epoch = epochOf(state(), body.dataStore ?? "") ?? 0;
     const ifEpoch = body.kind === "approve" && body.ifEpoch === 0 ? epoch : body.ifEpoch;
     const record: RequestRecord = {
       schema: 1,
@@ -106,12 +108,12 @@ function validateLevel({ topology }: AgentState, name: string, level: number) {
 
 /** Checks a request before it is stored: names that are not in the topology, an old epoch, an unknown kind. */
 function validateRequest(state: AgentState, body: RequestBody) {
-  const { topology, dataStores } = state;
+  const { topology } = state;
   const names = (list: readonly { readonly name: string }[]) => list.map((one) => one.name).join(", ");
-  const store = topology.dataStores.find((candidate) => candidate.name === body.dataStore);
+  const store = allStoresOf(topology).find((candidate) => candidate.name === body.dataStore);
   if (!store)
     return invalid(
-      `no data store ${body.dataStore} in topology ${topology.name}; known data stores: ${names(topology.dataStores)}`,
+      `no data store ${body.dataStore} in topology ${topology.name}; known data stores: ${names(allStoresOf(topology))}`,
     );
   // Roles and guardrails have checked the region, so the member must be in it.
   const membersInRegion = store.members.filter(({ region }) => region === body.toRegion);
@@ -127,7 +129,14 @@ function validateRequest(state: AgentState, body: RequestBody) {
     return invalid(
       `no region ${body.toRegion} in topology ${topology.name}; known regions: ${names(topology.regions)}`,
     );
-  if (body.kind === "restore") {
+  if ("commands" in store) {
+    if (["reseed", "restart", "restore"].includes(body.kind))
+      return invalid(`Holdfast does not run ${store.name}: ${body.kind} it with your own tools`);
+    if (body.sessions)
+      return invalid(`Holdfast does not see the sessions of ${store.name}: a switchover closes all of them`);
+  } else if (body.confirmOff !== undefined) {
+    return invalid(`Holdfast fences ${store.name} itself: only an external data store takes a confirmation`);
+  } else if (body.kind === "restore") {
     const because = whyNoRestore(state, store, body.restore?.branch);
     if (because !== null) return conflict(because);
   }
@@ -140,7 +149,7 @@ function validateRequest(state: AgentState, body: RequestBody) {
     return conflict(
       'an agent or edge does not respond, or is too old to check SQL sessions: "holdfast status" shows which',
     );
-  const epoch = dataStores[store.name]?.lease?.record.epoch ?? 0;
+  const epoch = epochOf(state, store.name) ?? 0;
   if (body.ifEpoch !== 0 && body.ifEpoch !== epoch)
     return conflict(
       `the request is for epoch ${body.ifEpoch}, but ${store.name} is at epoch ${epoch}; check "holdfast status" before you send it again`,

@@ -27,6 +27,9 @@ export const requestBodySchema = z
       .min(0)
       .default(0)
       .describe("the request is refused unless this is the current epoch; 0: any epoch"),
+    confirmOff: name
+      .optional()
+      .describe("approve, allow-data-loss: region whose external database is off, and needs no fence"),
     sessions: z
       .strictObject({
         waitMs: z

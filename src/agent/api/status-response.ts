@@ -125,6 +125,24 @@ const dataStore = z.looseObject({
     .optional()
     .describe("how the current primary got its role"),
   isPausePlanned: z.literal(true).optional().describe("a major upgrade holds clients, within its time limit"),
+  external: z
+    .looseObject({
+      rpoMs: millis,
+      mayHaveLostWrites: z
+        .boolean()
+        .describe("the primary was promoted without proof that it had every write"),
+      problems: z.array(
+        z.looseObject({
+          code: text,
+          subject: text,
+          severity: openEnum("error", "warning", "notice", "info"),
+          text,
+          advice: text,
+        }),
+      ),
+    })
+    .optional()
+    .describe("Holdfast does not run this database: it has no lease, and its members have no position"),
   isRpoZero: z.literal(true).optional().describe("the topology allows no loss of acknowledged writes"),
   rpo: z
     .looseObject({

@@ -28,7 +28,7 @@ export function watchLastMoves({ listeners }: Runtime, state: () => AgentState) 
       from: isWithinRegion ? from : regionOf(from),
       to: isWithinRegion ? to : regionOf(to),
       at: impactAt + (chronicle.t5Writable ?? chronicle.t3Decided ?? 0),
-      mayHaveLostWrites: epochBefore < lossAt,
+      mayHaveLostWrites: store.external?.mayHaveLostWrites ?? epochBefore < lossAt,
     } as const;
     return { ...store, lastMove };
   };

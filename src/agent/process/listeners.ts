@@ -2,6 +2,7 @@
 import { parseOrigin } from "../../core/config/decoding/units.ts";
 import { hostNamed, hostOf } from "../../core/model/hosts.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
+import { tcpRoutesOf } from "../../core/model/topology.ts";
 import { membersIn } from "../units.ts";
 import type { LocalEtcdMember } from "./local-etcd-member.ts";
 
@@ -24,7 +25,7 @@ export function listenersOf(
     audience: Listener["audience"],
     ...addresses: (Address | null | undefined)[]
   ) => addresses.flatMap((address) => (address ? { ...address, process, audience } : []));
-  const routes = topology.dataStores.flatMap(({ tcpRoutes = [] }) => tcpRoutes);
+  const routes = tcpRoutesOf(topology);
   return [
     ...of("the agent", "operators", hostNamed(topology, host)?.agent),
     ...membersIn(topology, host).flatMap(({ address, gate }) => [

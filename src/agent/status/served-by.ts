@@ -339,3 +339,12 @@ function isAwaited({ agents, startedAt, timing }: AgentState, host: HostName, no
 export function silentAfterMs(seen: ObservedAgent, { silentMs, heartbeatMs }: Timing): SpanMs {
   return isKnownAlive(seen) ? silentMs : 2 * heartbeatMs;
 }
+
+export function externalServedBy(state: AgentState, store: DataStoreView, now: InstantMs): string {
+  const { name, primary, epoch, holding, stalled, takeover } = store;
+  if (!state.storeLoaded || storeLostFor(state, now) !== null)
+    return `this agent does not know whether writes to ${name} are served: it does not reach the control store; ${otherAgentHint}`;
+  if (primary === null) return `writes to ${name} are not served: ${holding}`;
+  if (stalled || holding) return `writes to ${name} may wait: ${stalled || holding}`;
+  return `writes to ${name} are served by ${primary.region} (external, epoch ${epoch}); if it fails now, ${takeover?.text}`;
+}

@@ -35,7 +35,7 @@ import { regionsAwaitingTable } from "./drains-view.ts";
 import { asyncCommitsText, lossesOf } from "./loss-view.ts";
 import { diagnoseMember } from "./member-diagnostics.ts";
 import { viewRegion } from "./region-view.ts";
-import { lastSeen, servedBy, storeLostFor, wasSeenAlive } from "./served-by.ts";
+import { externalServedBy, lastSeen, servedBy, storeLostFor, wasSeenAlive } from "./served-by.ts";
 import { viewServices } from "./service-view.ts";
 import { storageDiagnostics, storageHoldReason, waitingCommits } from "./storage-view.ts";
 import { spareMembers } from "./store-majority.ts";
@@ -56,6 +56,7 @@ export function shownStatus(
     readonly store: Pick<AgentParts["store"], "silentMembers">;
   },
   isSettled?: (loss: string) => boolean,
+  external?: readonly DataStoreView[],
 ): StatusView {
   const seen = links?.() ?? [];
   const now = clock.now();
@@ -71,7 +72,7 @@ export function shownStatus(
   // relies on it.
   const gone = silentVoters.filter((name) => typeof silence?.(name) === "number");
   const silentStoreMembers = store.silentMembers?.() ?? [];
-  const view = viewStatus(state, now, silentVoters, silentStoreMembers, isSettled, gone);
+  const view = viewStatus(state, now, silentVoters, silentStoreMembers, isSettled, gone, external);
   const clientCertificates = Object.entries(state.localProcesses ?? {}).flatMap(
     ([name, { certificates = {} }]) =>
       Object.entries(certificates).map(([file, endsAt]) => ({
@@ -109,13 +110,15 @@ export function viewStatus(
   silentStoreMembers: readonly string[] = [],
   isSettled: (loss: string) => boolean = () => false,
   vanished: readonly HostName[] = [],
+  external: readonly DataStoreView[] = [],
 ): StatusView {
   const { topology, routing, self, storeRefusal } = state;
-  const dataStores = topology.dataStores.map(({ name }): DataStoreView => {
+  const managed = topology.dataStores.map(({ name }): DataStoreView => {
     const seen = viewStore(state, state.dataStores[name] as DataStoreState, now);
     const store = seen.losses ? { ...seen, losses: seen.losses.filter(({ id }) => !isSettled(id)) } : seen;
     return { ...store, ...viewSurvival(state, store, now, gone, silentStoreMembers) };
   });
+  const dataStores = [...managed, ...external];
   const seen = topology.regions.map((region) => viewRegion(state, region, now, vanished));
   const regions = seen.map((region) => ({
     ...region,
@@ -136,7 +139,7 @@ export function viewStatus(
     servedBy: [
       ...(down.length > 0 ? [`${listed(down)} ${failsEverywhere(down.length)}`] : []),
       ...(dataStores.length > 0
-        ? dataStores.map((store) => servedBy(state, store, now))
+        ? dataStores.map((store) => (store.external ? externalServedBy : servedBy)(state, store, now))
         : ["the topology has no data store"]),
     ].join("; "),
     dataStores,

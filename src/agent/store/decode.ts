@@ -266,6 +266,7 @@ const requestRecord = z.looseObject({
   toRegion: z.string().nullable().default(null),
   toMember: z.string().optional(),
   sessions: z.looseObject({ waitMs: whole.optional(), keep: z.boolean().optional() }).optional(),
+  confirmOff: z.string().optional(),
   interrupted: z.string().optional(),
   ifEpoch: whole,
   by: z.string(),

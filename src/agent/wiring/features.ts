@@ -7,6 +7,7 @@ import { startAlerts } from "../../features/alerts/controller.ts";
 import { startArchiving } from "../../features/archive/controller.ts";
 import type { Clocks } from "../../features/clocks/controller.ts";
 import { createLiveDrills } from "../../features/drills/live-drills.ts";
+import { startExternalStores } from "../../features/external-store/controller.ts";
 import { startFeatureLevel } from "../../features/feature-level/controller.ts";
 import { type HostChecks, startHostChecks } from "../../features/host-checks/controller.ts";
 import { startMajorUpgrades } from "../../features/major-upgrade/controller.ts";
@@ -54,9 +55,25 @@ export function startFeatures(wiring: Wiring, machine: Machine, clocks: Clocks) 
   const { dependencies, hostChecks } = startChecks(wiring, machine, clocks);
   startFeatureLevel(runtime, machine.controller.state);
   const dataProtection = startDataProtection(wiring, machine, clocks);
+  const externalStores =
+    parts.plans &&
+    startExternalStores(runtime, {
+      ...machine.controller,
+      commands: parts.plans.commands,
+      isAgentAlive: wasSeenAlive,
+    });
   const traffic = createTrafficControl(wiring, machine);
   const monitoring = startMonitoring(wiring, machine, syntheticChecks);
-  return { secrets, syntheticChecks, dependencies, hostChecks, ...dataProtection, ...traffic, ...monitoring };
+  return {
+    secrets,
+    syntheticChecks,
+    dependencies,
+    hostChecks,
+    externalStores,
+    ...dataProtection,
+    ...traffic,
+    ...monitoring,
+  };
 }
 
 /** Starts the checks of this host, and of what its services depend on. */

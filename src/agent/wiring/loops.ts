@@ -21,6 +21,8 @@ const peersEveryMs = 20_000;
 
 /** The agent corrects manual changes of a data plane, or the loss of its disk, within this time. */
 const planesEveryMs = 5000;
+/** A restarted edge holds the clients of external data stores until the next check. */
+const planesWithExternalEveryMs = 1000;
 
 /** A new password, or a new edge, is known within this time. Until then the edge cannot restore its sessions after a change of primary. */
 const rolesEveryMs = 5000;
@@ -87,12 +89,17 @@ export function startNetworkLoops(
   { controller, fallbacks, readers, loops }: Machine,
 ): void {
   const { every } = runtime;
-  neighboursRound(parts, planesEveryMs, controller.dispatch, runtime, () =>
-    publishedRoundTrips(
-      topology,
-      parts.distances?.() ?? new Map(),
-      controller.state().roundTripMs ?? controller.state().agents[region]?.record.roundTripMs,
-    ),
+  neighboursRound(
+    parts,
+    topology.externalStores ? planesWithExternalEveryMs : planesEveryMs,
+    controller.dispatch,
+    runtime,
+    () =>
+      publishedRoundTrips(
+        topology,
+        parts.distances?.() ?? new Map(),
+        controller.state().roundTripMs ?? controller.state().agents[region]?.record.roundTripMs,
+      ),
   );
   startReachability(runtime, controller, parts);
   rolesRound(parts, topology, rolesEveryMs, runtime, (name) => {

@@ -22,7 +22,10 @@ export function assembleStatus(
   const { archiving, losses, hostChecks, trafficFailover, liveDrills } = features;
   const { outcomes, notifying, syntheticChecks, dependencies } = features;
   const archives = archiving.view();
-  const status = withProblems(shownStatus(controller.state(), parts, losses.isSettled), healthProblems);
+  const status = withProblems(
+    shownStatus(controller.state(), parts, losses.isSettled, features.externalStores?.()),
+    healthProblems,
+  );
   const live = liveRegions(hostViews(status));
   const traffic = trafficFailover.view(live);
   return {

@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { agentCommand } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
 import { reasonOption } from "../input/reason.ts";
-import { parseEpoch, type RequestOptions, submitAndFollow } from "../request.ts";
+import { confirmOffOption, parseEpoch, type RequestOptions, submitAndFollow } from "../request.ts";
 
 export function register(program: Command): void {
   agentCommand(program, "failover")
@@ -19,6 +19,7 @@ export function register(program: Command): void {
       reasonOption('reason, shown by "holdfast incident review" of the incident').makeOptionMandatory(),
     )
     .option("--allow-data-loss", "confirm that acknowledged writes may be lost")
+    .addOption(confirmOffOption())
     .option("--no-wait", "do not wait for the outcome")
     .option("--json", "print the request as JSON")
     .action(async (dataStore: string, options: RequestOptions & { readonly allowDataLoss?: boolean }) => {

@@ -48,6 +48,10 @@ export function register(program: Command): void {
       "in the layouts zones and two-regions: the most that the loss of the primary's region may lose; default: 5s",
       parseRpo,
     )
+    .option(
+      "--no-postgres",
+      "set up no PostgreSQL: for services without a database, or with one that Holdfast does not run",
+    )
     .option("--here <region>", "region of this host; default: the one whose address this host has")
     .option(
       "--service <port>",

@@ -63,6 +63,10 @@ function summary(
         text: `, ${region.role}, in ${region.jurisdiction}${hasAgent(region) && region.votes !== false ? "" : ", no vote"}`,
       })),
     ),
+    ...(topology.externalStores ?? []).map(
+      ({ name, members }) =>
+        ["data store", `${name}, external: ${members.map(({ region }) => region).join(", ")}`] as const,
+    ),
     ...dataStores.map(
       ({ name, replication, members }) =>
         [

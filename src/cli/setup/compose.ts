@@ -35,6 +35,7 @@ export async function compose(given: Choices & HostDirectories): Promise<Compose
   const text = starterText({
     name: choices.name ?? "app",
     mode: choices.mode ?? "auto",
+    postgres: choices.postgres,
     layout,
     regions: regionsOf(choices),
     rpo,
@@ -63,6 +64,9 @@ export function whyImpossible(choices: Choices): string | null {
       return "the layout two-regions takes two regions and no witness. The first needs three hosts, which hold the votes: --region NAME=ADDRESS,ADDRESS,ADDRESS --region NAME=ADDRESS";
   } else if (regions.length < 3 || serving.length < 2)
     return `${regions.length === 0 ? "name the regions" : "there are too few regions"}: --region NAME=ADDRESS for at least two, and a third with --region or --witness, so that two can agree when one is lost. Without a third site, use --layout two-regions`;
+  const { archive, readOnlyFallback, sessionContinuity } = choices;
+  if (choices.postgres === false && (rpo || balance || archive || readOnlyFallback || sessionContinuity))
+    return "--rpo, --balance, --archive, --read-only-fallback and --session-continuity need PostgreSQL: remove them, or --no-postgres";
   if (layout === "zones" && homeHosts < 2)
     return "the layout zones needs a host in each of two or better three zones of the first region: --region NAME=ADDRESS,ADDRESS,ADDRESS";
   if (layout === "synchronous" && rpo !== undefined)
@@ -80,7 +84,9 @@ export function layoutOf(topology: Topology): Layout {
 export function optionsMismatch(topology: Topology, given: Choices): string | null {
   const { name, regions } = topology;
   if (given.name !== undefined && given.name !== name) return `describes ${name}, not ${given.name}`;
-  if (given.layout !== undefined && given.layout !== layoutOf(topology))
+  // Only a data store tells these two layouts apart.
+  const layout = given.postgres === false && given.layout === "zones" ? "synchronous" : given.layout;
+  if (layout !== undefined && layout !== layoutOf(topology))
     return `has the layout ${layoutOf(topology)}, not ${given.layout}`;
   for (const host of regionsOf(given).flatMap(starterHosts)) {
     const known = hostNamed(topology, host.name) ?? regions.find((one) => one.name === host.name);
@@ -103,6 +109,7 @@ export function ignoredOptions(topology: Topology, given: Choices): readonly str
     );
   const isFollowed = {
     "--mode": !mode || mode === topology.mode,
+    "--no-postgres": given.postgres !== false || store === undefined,
     "--rpo": !rpo || parseDuration(rpo) === store?.rpoMs,
     "--service":
       !service ||

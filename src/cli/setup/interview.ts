@@ -19,6 +19,7 @@ import { parseHost, parseMaxAge, parseName, parseRpo, parseService, parseZones }
 /** The options that shape the topology. An absent one has its default. */
 export interface Choices {
   readonly name?: string | undefined;
+  readonly postgres?: boolean | undefined;
   readonly layout?: Layout | undefined;
   readonly region?: readonly StarterRegion[] | undefined;
   readonly witness?: readonly StarterRegion[] | undefined;
@@ -81,7 +82,7 @@ export async function askChoices(given: Choices, dialog: Dialog): Promise<Choice
     given.layout ?? (hasRegions ? "synchronous" : await ask("Layout", "synchronous", oneOf(layouts)));
   const regions = hasRegions ? {} : await askRegions(ask, layout);
   const rpo =
-    layout === "synchronous"
+    layout === "synchronous" || given.postgres === false
       ? given.rpo
       : (given.rpo ??
         (await ask("Writes that the loss of the primary's region may lose (RPO)", defaultRpo, parseRpo)));
@@ -90,6 +91,19 @@ export async function askChoices(given: Choices, dialog: Dialog): Promise<Choice
     given.service === undefined
       ? await ask("Port of your HTTP service on these hosts, or none", "none", parseService)
       : given.service;
+  const database = given.postgres === false ? {} : await askDatabase(ask, { ...given, layout, service });
+  const pager =
+    given.pager ??
+    (await ask(
+      "Pager: pagerduty=KEY_FILE, slack=URL_FILE, alertmanager=URL, webhook=URL, or none",
+      "none",
+      unless("none", parsePager),
+    ));
+  return { ...given, ...regions, name, layout, rpo, mode, service, ...database, pager };
+}
+
+async function askDatabase(ask: Ask, given: Choices): Promise<Choices> {
+  const { layout, service } = given;
   const balance =
     given.balance ??
     (service === null
@@ -110,26 +124,7 @@ export async function askChoices(given: Choices, dialog: Dialog): Promise<Choice
       "none",
       unless("none", parseArchive),
     ));
-  const pager =
-    given.pager ??
-    (await ask(
-      "Pager: pagerduty=KEY_FILE, slack=URL_FILE, alertmanager=URL, webhook=URL, or none",
-      "none",
-      unless("none", parsePager),
-    ));
-  const answers = {
-    name,
-    layout,
-    rpo,
-    mode,
-    service,
-    balance,
-    readOnlyFallback,
-    sessionContinuity,
-    archive,
-    pager,
-  };
-  return { ...given, ...regions, ...answers };
+  return { balance, readOnlyFallback, sessionContinuity, archive };
 }
 
 /** Repeats a question until `parse` accepts the answer. An empty answer means `usual`. */

@@ -1,6 +1,7 @@
 /** The data stores in `holdfast status`: a table of all members, and each data store's lease, losses and archives. */
 
 import { describeArchive } from "../../core/model/archive-text.ts";
+import { externalPromiseText } from "../../core/model/database/external.ts";
 import { lostWritesAdvice } from "../../core/model/database/loss.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import { reportingRegions } from "../../core/model/liveness.ts";
@@ -25,8 +26,10 @@ const header = ["MEMBER", "DATA STORE", "REGION", "STATE", "EPOCH", "REPLICATION
 export function memberTable(view: StatusView, paint: Paint): readonly string[] {
   // What a silent agent last reported of its member may be outdated.
   const reporting = reportingRegions(hostViews(view));
-  const rows = view.dataStores.flatMap(({ name, members, walCopy }) => [
-    ...members.map((member) => memberRow(name, member, reporting.includes(hostOf(member)), view, paint)),
+  const rows = view.dataStores.flatMap(({ name, members, walCopy, external }) => [
+    ...members.map((member) =>
+      memberRow(name, member, external !== undefined || reporting.includes(hostOf(member)), view, paint),
+    ),
     ...(walCopy ? [walCopyRow(name, walCopy, reporting.includes(hostOf(walCopy)), paint)] : []),
   ]);
   if (rows.length === 0) return [];
@@ -51,7 +54,8 @@ function memberRow(
   // A standby that is cut off notices it late, and without the control store its primary cannot report it.
   const stream = view.isStoreLost || !isReporting ? "unconfirmed" : "streaming";
   const replication = role === "primary" ? "-" : streaming ? stream : sealed ? "sealed" : "not streaming";
-  const lag = role === "standby" && lagBytes !== null ? formatBytes(lagBytes) : "-";
+  const lagTime = member.replayLagMs === undefined ? "-" : describeSpan(member.replayLagMs);
+  const lag = role !== "standby" ? "-" : lagBytes === null ? lagTime : formatBytes(lagBytes);
   const behind = Object.entries(member.shared?.behindMs ?? {}).map(
     ([from, ms]) => `${from}${ms < 1000 ? "" : ` until ${describeSpan(ms)} ago`}`,
   );
@@ -151,7 +155,9 @@ export function dataStoreLines(view: StatusView, paint: Paint): readonly string[
         : []),
     ];
     return [
-      `  ${name}  epoch ${epoch}, ${phase}, ${formatLease(store)}; ${formatDurability(store)}`,
+      store.external
+        ? `  ${name}  epoch ${epoch}, external; ${externalPromiseText}`
+        : `  ${name}  epoch ${epoch}, ${phase}, ${formatLease(store)}; ${formatDurability(store)}`,
       ...details.map((line) => `    ${line}`),
     ];
   });

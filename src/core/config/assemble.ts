@@ -21,6 +21,7 @@ import { assembleArchive } from "./fields/archive.ts";
 import { assembleDnsZone } from "./fields/dns-zone.ts";
 import { assembleServing } from "./fields/edge.ts";
 import { assembleEndpoints } from "./fields/endpoints.ts";
+import { assembleExternalStore } from "./fields/external-store.ts";
 import { assembleFollowPrimary } from "./fields/follow-primary.ts";
 import { assemblePlacement, writtenHost } from "./fields/hosts.ts";
 import { assembleNotifier } from "./fields/notification.ts";
@@ -53,7 +54,10 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     dataStore(draft, drafts.Region, baseDir, backupSchedule),
   );
   const edges = drafts.Edge.map((draft) => withParts(edge(draft, baseDir), dataStores));
-  const isLed = (name: string) => dataStores.some((store) => store.name === name);
+  const externalStores = drafts.ExternalDataStore.map((draft) =>
+    assembleExternalStore(nameOf(draft), whole(draft)),
+  );
+  const isLed = (name: string) => [...dataStores, ...externalStores].some((store) => store.name === name);
   return {
     name: nameOf(topology),
     digest: digest(canonical(drafts)),
@@ -66,6 +70,7 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     ...(rehearse && { rehearse: { hour: rehearse.hour, everyMs: rehearse.every } }),
     regions: drafts.Region.map(region),
     dataStores,
+    ...(externalStores.length > 0 && { externalStores }),
     // Writes to an active-active data store may go to any region.
     services: drafts.Service.map((draft) => service(draft, drafts.Region, edges, isLed, baseDir)),
     edges,

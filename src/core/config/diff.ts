@@ -94,6 +94,7 @@ function change(kind: Change["kind"], steps: Steps, before: string | null, after
 const rooms: Readonly<Record<string, string>> = {
   regions: "Region",
   dataStores: "DataStore",
+  externalStores: "ExternalDataStore",
   services: "Service",
   edges: "Edge",
   routers: "Router",

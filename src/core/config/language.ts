@@ -16,6 +16,7 @@ import { sharedFields } from "./fields/active-active.ts";
 import { archiveKind } from "./fields/archive.ts";
 import { dnsZoneKind } from "./fields/dns-zone.ts";
 import { servingFields } from "./fields/edge.ts";
+import { externalStoreKind } from "./fields/external-store.ts";
 import { followPrimaryFields } from "./fields/follow-primary.ts";
 import { hostField, hostsField } from "./fields/hosts.ts";
 import { notificationKind } from "./fields/notification.ts";
@@ -399,6 +400,10 @@ export const kinds = {
     spec: regionKind,
   },
   DataStore: { doc: "A replicated database and its members.", spec: dataStoreKind },
+  ExternalDataStore: {
+    doc: "A replicated database that Holdfast does not run. Your commands fence and promote it.",
+    spec: externalStoreKind,
+  },
   Service: { doc: "An HTTP service, and its objectives.", spec: serviceKind },
   Edge: {
     doc: "Holdfast's own data plane: it forwards each request to an allowed, healthy region.",

@@ -217,7 +217,7 @@ function namesIn(documents: readonly TextDocument[]): Names {
   for (const document of documents) {
     const kind = nearest(kindOf(document)?.value ?? "", kindNames);
     if (kind === "Region") note("Jurisdiction", textAt(document, ["spec", "jurisdiction"]));
-    const referred = referable.find((to) => to === kind);
+    const referred = kind === "ExternalDataStore" ? "DataStore" : referable.find((to) => to === kind);
     if (referred) note(referred, nameIn(document));
     // It could be any of them.
     if (kind === null || document.extendsIntoNextDocument) for (const to of referable) incomplete.add(to);

@@ -58,6 +58,8 @@ export interface Starter {
   /** The name of the topology, the service and the database. */
   readonly name: string;
   readonly mode: PolicyMode;
+  /** `false`: the topology has no data store. */
+  readonly postgres?: boolean | undefined;
   /** Defaults to `synchronous`. */
   readonly layout?: Layout | undefined;
   /** In the order of the failover plan. */
@@ -113,8 +115,14 @@ export function starterText(starter: Starter): string {
       regionDocument(region, layout !== "two-regions" || index === 0),
     ),
     "",
-    "# PostgreSQL: the first member becomes the first primary, the others copy it.",
-    ...dataStoreDocument(starter),
+    ...(starter.postgres === false
+      ? [
+          "# Holdfast runs no database here. To let it fail yours over, add an ExternalDataStore: docs/guide/external-databases.md",
+        ]
+      : [
+          "# PostgreSQL: the first member becomes the first primary, the others copy it.",
+          ...dataStoreDocument(starter),
+        ]),
     "",
     "# Where clients connect: to the edge of their own region, which routes them to the primary, wherever it is.",
     ...databaseHosts(starter).flatMap((host) => edgeDocument(starter, host)),
@@ -258,11 +266,15 @@ function archiveLines({ archive, regions }: Starter): readonly string[] {
   ];
 }
 
-function edgeDocument({ name, stateDir }: Starter, host: StarterHost): readonly string[] {
+function edgeDocument({ name, stateDir, postgres }: Starter, host: StarterHost): readonly string[] {
   return document("Edge", `edge-${host.name}`, [
     ...placementLines(host).map((line) => `  ${line}`),
-    `  tcp: { ${name}-db: "${at(host.address, "sql")}" } # SQL`,
-    "  tcpTls: { required: false } # offers TLS to SQL clients, with a certificate from secrets/trust/authority.pem",
+    ...(postgres === false
+      ? []
+      : [
+          `  tcp: { ${name}-db: "${at(host.address, "sql")}" } # SQL`,
+          "  tcpTls: { required: false } # offers TLS to SQL clients, with a certificate from secrets/trust/authority.pem",
+        ]),
     `  http: "${at(host.address, "http")}" # your services`,
     `  admin: "${at(host.address, "edgeAdmin")}" # its agent, other edges and Prometheus`,
     `  stateDir: ${JSON.stringify(`${stateDir}/edge-${host.name}`)}`,
@@ -273,7 +285,7 @@ function serviceDocument(starter: Starter, port: number): readonly string[] {
   const { name, balance } = starter;
   return document("Service", name, [
     `  objectives: { availability: 99.9%, rto: 15s, rpo: ${rpoOf(starter) ?? "0s"} }`,
-    `  dataStores: [${name}-db]`,
+    ...(starter.postgres === false ? [] : [`  dataStores: [${name}-db]`]),
     ...(balance ? [`  balance: { regions: ${balance} } # docs/guide/distant-regions.md`] : []),
     "  endpoints: # each must answer 200 on /healthz while it can serve",
     ...databaseHosts(starter).map(

@@ -1,6 +1,7 @@
 /** Events that an agent passes to its machine: one closed union. Each has the instant at which it happened on this host. */
 
 import type { CutoverRequest } from "../model/database/cutover.ts";
+import type { ExternalWriter } from "../model/database/external.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { ReachabilityReport } from "../model/database/reachability.ts";
 import type { FeatureLevel, LocalProcessVersions } from "../model/formats.ts";
@@ -89,6 +90,8 @@ export type AgentEventBody =
   /** All data planes of this region have the table of this generation, or a later one. */
   | { readonly kind: "table-applied"; readonly generation: number }
   | { readonly kind: "cutover-ordered"; readonly dataStore: StoreName; readonly order: CutoverRequest | null }
+  /** The record of an external data store has changed. This affects only the routing table. */
+  | { readonly kind: "external-writer"; readonly dataStore: StoreName; readonly writer: ExternalWriter }
   /** Read-only service needs the local member to run, or no longer does. */
   | { readonly kind: "standby-wanted"; readonly dataStore: StoreName; readonly isWanted: boolean }
   /** The reports of the local edges and fencers, or the list of unresponsive data planes, have changed. */

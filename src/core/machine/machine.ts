@@ -165,6 +165,9 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
       return forAll(context, (draft) => {
         if (draft.dataStore.name === event.dataStore) draft.cutover = event.order;
       });
+    case "external-writer":
+      context.state.externalWriters = { ...context.state.externalWriters, [event.dataStore]: event.writer };
+      return invalidateRouting(context);
     case "standby-wanted":
       return forAll(context, (draft) => {
         if (draft.dataStore.name === event.dataStore) draft.isStandbyWanted = event.isWanted;

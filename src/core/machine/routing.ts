@@ -113,6 +113,7 @@ export function handleTableOutcome(context: TransitionContext, outcome: WriteOut
 
 export function advanceRouting(context: TransitionContext): void {
   watchCanaries(context);
+  watchPublisher(context);
   deliverTable(context);
   publishIfDue(context);
 }
@@ -133,6 +134,18 @@ function watchCanaries(context: TransitionContext): void {
   if (areAllRegionsAlive === routing.areAllRegionsAlive) return;
   context.state.routing = { ...routing, areAllRegionsAlive };
   invalidateRouting(context);
+}
+
+/** The changes that an agent saw while another one was the publisher may never have been published. */
+function watchPublisher(context: TransitionContext): void {
+  const { topology, routing } = context.state;
+  if (!publishesWithoutLease(topology) || routing.isPublisher === isPublisher(context)) return;
+  context.state.routing = { ...routing, isPublisher: isPublisher(context) };
+  invalidateRouting(context);
+}
+
+function publishesWithoutLease({ dataStores, externalStores }: Topology): boolean {
+  return dataStores.length === 0 || externalStores !== undefined;
 }
 
 /** Pause between tables that change only the health of services: with thousands of services, each takes every agent and edge some 50 ms. */
@@ -163,8 +176,10 @@ function publishIfDue(context: TransitionContext): void {
   const isLarge = exceedsLegacyTableSize(context.state.topology);
   // Commands for the lease or a member go first. The table follows at once, with the next event.
   if (isLarge && context.commands.some(({ kind }) => kind === "write" || kind === "member")) return;
+  // A failed write no longer matters once another agent publishes, or has published the same table.
+  const { problem: _, ...settled } = routing;
   if (!isPublisher(context)) {
-    context.state.routing = { ...routing, stale: false };
+    context.state.routing = { ...settled, stale: false };
     return;
   }
   const previous = routing.signed?.table ?? null;
@@ -182,7 +197,7 @@ function publishIfDue(context: TransitionContext): void {
   });
   const throttle = isLarge ? { throttledUntil: context.at + healthEveryMs } : {};
   if (table === previous) {
-    context.state.routing = { ...routing, stale: false, ...throttle };
+    context.state.routing = { ...settled, stale: false, ...throttle };
     return;
   }
   const id = nextId(context);
@@ -212,7 +227,7 @@ function isPublisher(context: TransitionContext): boolean {
       !isGivingUpLease(current.holderState)
     );
   }
-  if (topology.dataStores.length > 0) return false;
+  if (!publishesWithoutLease(topology)) return false;
   return votersOf(topology).find((region) => isAlive(context, region)) === self;
 }
 
@@ -311,6 +326,7 @@ function factsOf(context: TransitionContext): RoutingFacts {
   );
   return {
     stores,
+    externalWriters: context.state.externalWriters,
     regions: {},
     health,
     modes: {},

@@ -11,6 +11,7 @@ import type { Move } from "../decide/voluntary-move.ts";
 import { type Delays, delaysFrom, type StoredDelays } from "../lease/fit.ts";
 import type { ObservedLease } from "../lease/lease.ts";
 import type { CutoverRequest } from "../model/database/cutover.ts";
+import type { ExternalWriter } from "../model/database/external.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { ReachabilityReport } from "../model/database/reachability.ts";
 import type { StorageMove } from "../model/database/storage.ts";
@@ -99,6 +100,7 @@ export interface AgentState {
   readonly agents: Readonly<Record<HostName, ObservedAgent>>;
   /** Absent until an agent has stored it. */
   readonly featureLevel?: Readers["featureLevel"];
+  readonly externalWriters?: Readonly<Record<StoreName, ExternalWriter>>;
   /** Direct reports of other agents about their sealed members (REPORT-1). */
   readonly directReports: Readonly<Record<MemberName, DirectReport>>;
   readonly requests: Readonly<Record<string, ObservedRequest>>;
@@ -189,6 +191,8 @@ export interface Routing {
   readonly throttledUntil?: InstantMs;
   /** Whether every serving region has a live agent. Only tracked during a canary release (TRIAL-1). */
   readonly areAllRegionsAlive?: boolean;
+  /** Whether this agent publishes. Only tracked where no lease may name the publisher. */
+  readonly isPublisher?: boolean;
   /** Why this agent failed to publish its last table, if it did. */
   readonly problem?: string;
 }
@@ -554,4 +558,9 @@ export function pendingDecisionOf(
 /** Whether the agent has written since this one started. The first record that an agent reads may be of any age. */
 export function isKnownAlive({ aliveSince, seenAt }: ObservedAgent): boolean {
   return aliveSince < seenAt;
+}
+
+/** The epoch of a data store of either kind, or undefined before it has a record. */
+export function epochOf({ dataStores, externalWriters }: AgentState, name: StoreName): number | undefined {
+  return dataStores[name]?.lease?.record.epoch ?? externalWriters?.[name]?.epoch;
 }

@@ -52,6 +52,7 @@ export const formats = {
   "heartbeat-pauses": "0.7.0",
   resolvers: "0.7.0",
   logs: "0.7.0",
+  "external-stores": "0.8.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;
 
 /** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */
@@ -70,6 +71,7 @@ const edgeFormats: ReadonlySet<string> = new Set<FormatName>([
   "declared-routes",
   "read-your-writes",
   "logs",
+  "external-stores",
   "singletons",
 ]);
 

@@ -440,6 +440,8 @@ export interface RequestRecord {
   readonly restore?: RestoreTarget | undefined;
   /** `switchover` and `failback` only. */
   readonly sessions?: SessionPolicy | undefined;
+  /** `approve` and `allow-data-loss` of an external data store: the region whose database is off, and needs no fence. */
+  readonly confirmOff?: RegionName | undefined;
   /** Names the SQL sessions that could not move, once the old primary has drained. */
   readonly interrupted?: string | undefined;
 }

@@ -76,6 +76,8 @@ export interface StoreRoute {
   readonly replayAfterLocks?: boolean | undefined;
   /** Set if a service of this data store has `readYourWrites`. Edges before 0.7 ignore it. */
   readonly localReads?: LocalReads | undefined;
+  /** `ExternalWriter.traffic` of an external data store. `writer.gate` is then the database itself. */
+  readonly external?: string | undefined;
 }
 
 export interface LocalReads {

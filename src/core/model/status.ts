@@ -6,6 +6,7 @@
 import type { BreakGlassAccess, ProposalView } from "./access/users.ts";
 import type { ArchiveView } from "./archive.ts";
 import type { ActiveActiveReport } from "./database/active-active.ts";
+import type { ExternalView } from "./database/external.ts";
 import type { LossView } from "./database/loss.ts";
 import type { Lsn } from "./database/lsn.ts";
 import type { CommitWait } from "./database/storage.ts";
@@ -200,6 +201,8 @@ export interface DataStoreView {
   readonly name: StoreName;
   /** The active-active data store of which this is one region's part. */
   readonly partOf?: StoreName;
+  /** Set if Holdfast does not run this database. It then has no lease, and its members have no position. */
+  readonly external?: ExternalView;
   readonly epoch: Epoch;
   /** `none`: there is no lease record yet. */
   readonly phase: "none" | LeaseRecord["phase"];
@@ -480,6 +483,7 @@ export interface RequestBody {
   /** `restore` only. */
   readonly restore?: RestoreTarget | undefined;
   readonly sessions?: RequestRecord["sessions"];
+  readonly confirmOff?: RequestRecord["confirmOff"];
 }
 
 /** An operator's degradation order. The agent adds the number and time. */

@@ -2,6 +2,7 @@
 
 import type { Guardrail } from "./access/guardrail.ts";
 import type { TableRule } from "./database/active-active.ts";
+import type { ExternalStore } from "./database/external.ts";
 import type { PostgresConfig } from "./database/postgres.ts";
 import type { StoragePolicy } from "./database/storage.ts";
 import type { EdgeName, HostName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
@@ -54,6 +55,7 @@ export interface Topology {
   /** At least one, in failover order: the first eligible region takes over. */
   readonly regions: readonly Region[];
   readonly dataStores: readonly DataStore[];
+  readonly externalStores?: readonly ExternalStore[];
   readonly services: readonly Service[];
   readonly edges: readonly Edge[];
   /** Third-party data planes. Absent in older recordings. */
@@ -197,12 +199,38 @@ export interface TcpRoute {
   readonly memberTargets?: Readonly<Record<MemberName, Address>>;
 }
 
-/** The TCP routes for which an edge listens. */
-export function tcpRoutesAt({ dataStores }: Pick<Topology, "dataStores">, edge: EdgeName) {
-  return dataStores.flatMap(({ name: dataStore, tcpRoutes = [] }) =>
-    tcpRoutes.flatMap(({ name, listen, ...targets }) =>
-      Object.hasOwn(listen, edge) ? [{ name, dataStore, listen: listen[edge] as Address, ...targets }] : [],
+type Stores = Pick<Topology, "dataStores" | "externalStores">;
+
+/** The data stores that Holdfast runs, and the external ones. */
+export function allStoresOf({
+  dataStores,
+  externalStores = [],
+}: Stores): readonly (DataStore | ExternalStore)[] {
+  return [...dataStores, ...externalStores];
+}
+
+/** The declared TCP routes, and one for the clients of each external data store. */
+export function tcpRoutesOf({
+  dataStores,
+  externalStores = [],
+}: Stores): readonly (TcpRoute & { readonly dataStore: StoreName })[] {
+  return [
+    ...dataStores.flatMap(({ name, tcpRoutes = [] }) =>
+      tcpRoutes.map((route) => ({ ...route, dataStore: name })),
     ),
+    ...externalStores.map(({ name, listen, members }) => ({
+      name,
+      dataStore: name,
+      listen,
+      targets: Object.fromEntries(members.map(({ region, address }) => [region, address])),
+    })),
+  ];
+}
+
+/** The TCP routes for which an edge listens. */
+export function tcpRoutesAt(topology: Stores, edge: EdgeName) {
+  return tcpRoutesOf(topology).flatMap(({ name, dataStore, listen, ...targets }) =>
+    Object.hasOwn(listen, edge) ? [{ name, dataStore, listen: listen[edge] as Address, ...targets }] : [],
   );
 }
 

@@ -25,11 +25,15 @@ import { trafficConditions } from "./conditions/traffic.ts";
 
 export function conditionsOf(view: StatusView): readonly Diagnostic[] {
   return bySeverity([
-    ...view.dataStores.flatMap((store) => [
-      ...storeConditions(store, view),
-      ...store.members.flatMap((member) => memberConditions(member, store, view)),
-      ...walCopyConditions(store, view),
-    ]),
+    ...view.dataStores.flatMap((store) =>
+      store.external
+        ? store.external.problems.map(toDiagnostic)
+        : [
+            ...storeConditions(store, view),
+            ...store.members.flatMap((member) => memberConditions(member, store, view)),
+            ...walCopyConditions(store, view),
+          ],
+    ),
     ...serviceConditions(view),
     ...outcomeConditions(view),
     ...trafficConditions(view),
@@ -45,10 +49,18 @@ export function conditionsOf(view: StatusView): readonly Diagnostic[] {
   ]);
 }
 
+function toDiagnostic({
+  code,
+  subject,
+  severity,
+  text,
+  advice,
+}: Omit<Diagnostic, "key" | "params">): Diagnostic {
+  return diagnostic(code, subject, severity, text, advice);
+}
+
 function ofHosts({ hostChecks = [] }: StatusView): readonly Diagnostic[] {
-  const all = hostChecks
-    .flatMap(({ problems }) => problems)
-    .map(({ code, subject, severity, text, advice }) => diagnostic(code, subject, severity, text, advice));
+  const all = hostChecks.flatMap(({ problems }) => problems).map(toDiagnostic);
   // Several hosts may watch one resolver.
   return [...new Map(all.map((one) => [one.key, one])).values()];
 }

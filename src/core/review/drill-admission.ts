@@ -64,6 +64,8 @@ function refuseCrash(fault: CrashFault, region: RegionName, facts: DrillFacts): 
   const { dataStore: name } = fault;
   const store = facts.view.dataStores.find((one) => one.name === name);
   const declared = facts.topology.dataStores.find((one) => one.name === name);
+  if (store?.external)
+    return refuse("no-effect", `Holdfast does not run ${name}, so it cannot crash it: rehearse a switchover`);
   if (!store || !declared) return refuse("unknown", `the topology has no data store ${name}`);
   if (store.epoch !== fault.epoch || store.primary?.region !== region)
     return refuse("moved", `${name} has no primary of epoch ${fault.epoch} in ${region}`);

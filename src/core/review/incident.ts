@@ -168,7 +168,9 @@ const stepsMax = 100;
 /** The display text of the steps that every change of primary has. */
 const stepTexts: Readonly<Record<string, string>> = {
   claim: "the primary of the next epoch was chosen",
-  promote: "PostgreSQL was promoted",
+  fence: "the old primary was fenced",
+  "catch-up": "the replica had every write",
+  promote: "the database was promoted",
   commit: "the new epoch was confirmed",
   writable: "writes were accepted again",
   route: "every running edge had confirmed the new epoch",

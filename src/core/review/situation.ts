@@ -96,6 +96,7 @@ export function summarizeSituation(view: StatusView, outlook: () => OutlookView)
     if (cause.code === "writes-held" && cause.advice === "") return [];
     const store = view.dataStores.find(({ name }) => cause.key === stopped + name);
     if (store === undefined) return [todoOf(cause)];
+    if (store.external) return cause.advice === "" ? [] : [todoOf(cause)];
     if (store.asks) return [decision(store, store.asks, view)];
     return isRecoveryExpected(store, view) ? [] : [todoOf({ ...cause, advice: adviceOnStuck(view) })];
   });
@@ -238,6 +239,7 @@ function byItself(view: StatusView): readonly string[] {
         (one) => one.name === primary?.region && livenessOf(one) === "silent",
       );
       const takeover = (!isRegionLost && survival?.[0]) || store.takeover;
+      if (store.external?.problems.some(({ code, advice }) => code === "writes-stopped" && advice)) return [];
       if (asks || phase === "none" || phase === "released") return [];
       if (silent.includes(store))
         return takeover?.needs === "nothing"

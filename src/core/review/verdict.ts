@@ -104,7 +104,9 @@ function unsure(text: string): Verdict {
 /** Data stores whose primary is in a region that has fallen silent: whether it serves shows only when its lease has ended. */
 export function withSilentPrimary({ dataStores, regions }: StatusView): readonly DataStoreView[] {
   const silent = hostViews({ regions }).filter((region) => ["silent", "new"].includes(livenessOf(region)));
-  return dataStores.filter(({ primary }) => primary && silent.some(({ name }) => name === hostOf(primary)));
+  return dataStores.filter(
+    ({ primary, external }) => primary && !external && silent.some(({ name }) => name === hostOf(primary)),
+  );
 }
 
 /** Omits the reasons, which would not fit on a phone. */

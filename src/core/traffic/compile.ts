@@ -7,6 +7,7 @@
  * - SAFE-5: The epoch of a data store never goes down. If the facts are older than the previous table, the route stays as it was.
  */
 
+import type { ExternalStore, ExternalWriter } from "../model/database/external.ts";
 import type { Generation, RegionName, ServiceName, StoreName } from "../model/id.ts";
 import {
   intactSinceOf,
@@ -39,6 +40,7 @@ import { exceedsLegacyTableSize } from "./size.ts";
 
 export interface RoutingFacts {
   readonly stores: Readonly<Record<StoreName, StoreFact>>;
+  readonly externalWriters?: Readonly<Record<StoreName, ExternalWriter>> | undefined;
   /** States that differ from the roles in the topology, such as `fenced`. */
   readonly regions: Readonly<Record<RegionName, RegionState>>;
   /** Health of targets; those without an entry are up. */
@@ -99,6 +101,12 @@ export function compileTable(request: CompileArguments): RoutingTable {
       ];
     }),
   );
+  for (const store of topology.externalStores ?? [])
+    stores[store.name] = externalRoute(
+      store,
+      facts.externalWriters?.[store.name],
+      previous?.stores[store.name],
+    );
   const regionOrder = new Map(topology.regions.map(({ name }, index) => [name, index]));
   const capacities = sharedCapacitiesOf(topology);
   const placementFacts = {
@@ -215,6 +223,22 @@ function regionsOf(topology: Topology, facts: RoutingFacts): Record<RegionName, 
         facts.regions[region.name] ?? (region.role === "active" ? "active" : "standby"),
       ]),
   );
+}
+
+function externalRoute(
+  { members }: ExternalStore,
+  writer: ExternalWriter | undefined,
+  before: StoreRoute | undefined,
+): StoreRoute {
+  const { epoch = 0, region = null, traffic = "open" } = writer ?? {};
+  if (before && epoch < before.epoch) return before;
+  const member = members.find((one) => one.region === region);
+  return {
+    epoch,
+    writer: member ? { member: member.name, region: member.region, gate: member.address } : null,
+    changing: traffic !== "open",
+    external: traffic,
+  };
 }
 
 function storeRoute(

@@ -18,6 +18,7 @@ export function tcpRouteTarget(
   store: StoreRoute | undefined,
   isFenced: (member: MemberName) => boolean,
 ): Address | null {
-  if (!store?.writer || store.changing || isFenced(store.writer.member)) return null;
+  if (!store?.writer || (store.changing && store.external !== "draining") || isFenced(store.writer.member))
+    return null;
   return memberTargets?.[store.writer.member] ?? targets[store.writer.region] ?? null;
 }

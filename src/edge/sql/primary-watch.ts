@@ -136,6 +136,8 @@ export class PrimaryWatch {
   }
 
   #respondedRecently(name: string): boolean {
+    // An external database has no gate, and may block a host that keeps sending it another protocol.
+    if (this.#tableOf()?.stores[name]?.external) return true;
     return monotonicNow() < (this.#respondedAt.get(name) ?? Number.NEGATIVE_INFINITY) + healthyForMs;
   }
 

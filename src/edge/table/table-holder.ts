@@ -38,6 +38,8 @@ export class TableHolder {
   /** The current table, byte for byte as it arrived. */
   #bytes: Uint8Array = new Uint8Array();
   #signed: SignedTable | null = null;
+  /** Whether an agent has sent the current table, or a later one, since this edge started. */
+  isConfirmed = false;
   /**
    * Describes the workers that may not use the newest table yet. The result is empty if all of them use it. It is called
    * after each `apply`.
@@ -103,8 +105,9 @@ export class TableHolder {
   }
 
   /** `bytes`: a signed table as JSON in UTF-8. The caller must not change them afterwards. */
-  async apply(bytes: Uint8Array): Promise<ApplyOutcome> {
+  async apply(bytes: Uint8Array, isFromAgent = true): Promise<ApplyOutcome> {
     const outcome = await this.#enqueue(() => this.#apply(bytes));
+    if (isFromAgent && outcome.kind !== "refused") this.isConfirmed = true;
     // Also check after an unchanged table: a sender that retries needs to know whether all workers use it by now.
     const because = (await this.describeLag?.()) ?? "";
     return because === "" ? outcome : { kind: "unknown", because, generation: outcome.generation };
@@ -128,7 +131,7 @@ export class TableHolder {
     const bytes = await readIfExists(join(this.#evacuationsDir, `${encodeURIComponent(region)}.json`));
     if (bytes === null)
       return this.#refuse("evacuation", `this edge has no prepared routing table that evacuates ${region}`);
-    return this.apply(bytes);
+    return this.apply(bytes, false);
   }
 
   async close(): Promise<void> {

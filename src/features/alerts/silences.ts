@@ -8,6 +8,7 @@ import {
   type SilencesRecord,
 } from "../../core/model/review/silence.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { allStoresOf } from "../../core/model/topology.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import { watchRecords } from "../../runtime/records.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
@@ -58,7 +59,7 @@ export function watchSilences(runtime: Runtime, topology: Topology, isSupported:
 function unknownNameIn(scope: Omit<Silence, "until">, topology: Topology): string | null {
   const declared = [
     ["service", scope.service, topology.services],
-    ["data store", scope.dataStore, topology.dataStores],
+    ["data store", scope.dataStore, allStoresOf(topology)],
     ["region", scope.region, topology.regions],
   ] as const;
   const found = declared.find(([, name, all]) => name !== undefined && !all.some((one) => one.name === name));

@@ -38,7 +38,7 @@ const keptMax = 20;
 export function createLossWatch(
   topology: Topology,
   clock: ClockReadings,
-): (seen: Pick<AgentState, "dataStores" | "lastStoreWriteAt">) => readonly DuePlan[] {
+): (seen: Pick<AgentState, "dataStores" | "externalWriters" | "lastStoreWriteAt">) => readonly DuePlan[] {
   const names = planNames(topology);
   const written = (topology.plans ?? []).flatMap(({ name, afterFailover }) => (afterFailover ? [name] : []));
   const wanted = written.length > 0 ? written : names.filter((name) => name === verificationPlanName);
@@ -48,7 +48,7 @@ export function createLossWatch(
   >();
   let due: readonly DuePlan[] = [];
   let checkedAt = clock.now();
-  return ({ dataStores, lastStoreWriteAt }) => {
+  return ({ dataStores, externalWriters = {}, lastStoreWriteAt }) => {
     if (wanted.length === 0) return due;
     const now = clock.now();
     const isStale = staleAfterMs < now - Math.min(checkedAt, lastStoreWriteAt);
@@ -57,20 +57,29 @@ export function createLossWatch(
       primaries.clear();
       return due;
     }
-    for (const { dataStore, lease, lastRenewalSeenAt } of Object.values(dataStores)) {
-      const primary = lease?.record.primary;
-      const region = primary ? regionOf(dataStore, primary.member) : undefined;
-      if (!primary || region === undefined) continue;
-      const before = primaries.get(dataStore.name);
-      primaries.set(dataStore.name, {
-        region,
-        epoch: primary.epoch,
-        lastSeenAt: clock.wall() - (now - lastRenewalSeenAt),
-      });
-      if (!before || primary.epoch <= before.epoch || region === before.region || primary.asked) continue;
+    const managed = Object.values(dataStores).map(({ dataStore, lease, lastRenewalSeenAt: seenAt }) => {
+      const { member = "", epoch = 0, asked } = lease?.record.primary ?? {};
+      return {
+        store: dataStore.name,
+        region: regionOf(dataStore, member),
+        epoch,
+        isFailover: !asked,
+        seenAt,
+      };
+    });
+    const external = Object.entries(externalWriters).map(([store, writer]) => ({
+      store,
+      ...writer,
+      seenAt: now,
+    }));
+    for (const { store, region, epoch, isFailover, seenAt } of [...managed, ...external]) {
+      if (!region) continue;
+      const before = primaries.get(store);
+      primaries.set(store, { region, epoch, lastSeenAt: clock.wall() - (now - seenAt) });
+      if (!before || epoch <= before.epoch || region === before.region || !isFailover) continue;
       const plans = wanted.flatMap((name) => {
         const plan = [`${name} ${before.region}`, name].find((one) => names.includes(one));
-        const incident = `${dataStore.name}-${primary.epoch}`;
+        const incident = `${store}-${epoch}`;
         return plan === undefined
           ? []
           : [{ plan, region: before.region, incident, since: before.lastSeenAt }];

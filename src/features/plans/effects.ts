@@ -5,6 +5,7 @@
 
 import { once } from "node:events";
 import type { AgentState } from "../../core/machine/state.ts";
+import { epochOf } from "../../core/machine/state.ts";
 import { withoutCredentials } from "../../core/model/address.ts";
 import { regionOfHost } from "../../core/model/hosts.ts";
 import type { PlanStep, StepAction } from "../../core/model/plan.ts";
@@ -194,7 +195,7 @@ function change(
   signal: AbortSignal,
   isRefusalFinal: boolean,
 ): Promise<Effect> {
-  const epoch = () => state().dataStores[act.dataStore]?.lease?.record.epoch;
+  const epoch = () => epochOf(state(), act.dataStore);
   const { dataStore } = act;
   const attempt = async (refusal: string): Promise<Effect | string> => {
     if (whyNotDone(act, view()) === "")

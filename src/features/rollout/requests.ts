@@ -108,6 +108,10 @@ export function beginRollout(
     return conflict(
       'logs need version 0.7.0 of every agent and edge: "holdfast status" shows which to upgrade',
     );
+  if (isTooNew(({ externalStores }) => externalStores !== undefined, "external-stores"))
+    return conflict(
+      'an ExternalDataStore needs version 0.8.0 of every agent and edge: "holdfast status" shows which to upgrade',
+    );
   const loser = serviceLosingRequests(topology.services, next.services);
   if (loser !== null)
     return conflict(

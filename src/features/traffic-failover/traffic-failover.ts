@@ -143,7 +143,8 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     const { unreached } = measurements;
     const results = [...regionsUsing].map(([store, regions]) => {
       const others = liveRegions.filter((name) => name !== self && regions.has(name));
-      const gate = state().routing.signed?.table.stores[store]?.writer?.gate ?? null;
+      const route = state().routing.signed?.table.stores[store];
+      const gate = route?.external ? null : (route?.writer?.gate ?? null);
       const reports = new Map(others.map((name) => [name, reportFrom(name)]));
       const result = dependencies.checkPrimary(store, gate, unreached.has(store), reports);
       // The agent's direct check keeps failing while a second path works.

@@ -67,7 +67,12 @@ export class TopologyEdits {
   }
 
   /** undefined removes a field. */
-  set(kind: "Topology" | "DataStore", fields: object): this {
+  add(kind: string, name: string, spec: Document["spec"]): this {
+    this.#documents.push({ apiVersion: "holdfast/v1", kind, metadata: { name }, spec });
+    return this;
+  }
+
+  set(kind: "Topology" | "DataStore" | "Service", fields: object): this {
     Object.assign(this.#spec(kind), fields);
     return this;
   }

@@ -116,7 +116,7 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
   } satisfies MemberParts;
 
   const router = simulatedRouter(edge, ask, ({ table }) => {
-    for (const route of Object.values(table.stores))
+    for (const route of Object.values(table.stores).filter(({ external }) => !external))
       if (route.writer?.region !== region) gate.see(route.epoch);
     return true;
   });

@@ -1,6 +1,7 @@
 /** Computes whether a topology can keep its promises, before anything runs. */
 
 import { writersOf } from "../../model/database/active-active.ts";
+import type { ExternalStore } from "../../model/database/external.ts";
 import { bySeverity, type Diagnostic, type Severity } from "../../model/diagnostic.ts";
 import { hostOf, hostsIn, hostsOf } from "../../model/hosts.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
@@ -46,6 +47,12 @@ const monthMs = 30 * 86_400_000;
 
 function objectives(topology: Topology, service: Service, assumptions: Assumptions): readonly Diagnostic[] {
   const subject = `Service/${service.name}`;
+  const external = topology.externalStores?.filter(({ name }) => service.dataStores.includes(name)) ?? [];
+  if (external.length > 0)
+    return [
+      ...external.flatMap((store) => externalObjectives(store, service)),
+      ...dataObjectives(topology, service),
+    ];
   const stateful = service.dataStores.length > 0;
   const silence = recoveryFrom("silence", topology, assumptions);
   const crash = recoveryFrom("crash", topology, assumptions);
@@ -116,6 +123,42 @@ function objectives(topology: Topology, service: Service, assumptions: Assumptio
     ),
   );
   return [...found, ...dataObjectives(topology, service)];
+}
+
+function externalObjectives(
+  store: ExternalStore,
+  { name, objectives: { rtoMs, rpoMs } }: Service,
+): readonly Diagnostic[] {
+  const subject = `Service/${name}`;
+  const detectMs = 1.5 * store.downAfterMs + store.checkEveryMs;
+  const told = `the loss of ${store.name} is detected within ${describeSpan(detectMs)}, and then your fence and promote commands run`;
+  const recovery =
+    rtoMs < detectMs
+      ? finding(
+          "recovery-exceeds-rto",
+          subject,
+          "error",
+          `${told}, which exceeds the RTO of ${describeSpan(rtoMs)}`,
+          "set a longer RTO, or a shorter downAfter",
+          { detectMs, rtoMs },
+        )
+      : finding(
+          "recovery-within-rto",
+          subject,
+          "info",
+          `${told}; the RTO leaves them ${describeSpan(rtoMs - detectMs)}`,
+          "",
+          { detectMs, rtoMs },
+        );
+  if (store.rpoMs <= rpoMs) return [recovery];
+  const text = `its RPO is ${describeSpan(rpoMs)}, but a failover of ${store.name} may lose ${describeSpan(store.rpoMs)} of writes`;
+  return [
+    recovery,
+    finding("rpo-exceeded", subject, "error", text, "give both the same rpo", {
+      rpoMs,
+      storeRpoMs: store.rpoMs,
+    }),
+  ];
 }
 
 function shorter(topology: Topology, rtoMs: number, assumptions: Assumptions): string {

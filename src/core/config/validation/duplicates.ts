@@ -8,9 +8,10 @@ import type { KindName } from "../language.ts";
 
 export function findDuplicates(drafts: Drafts): readonly Violation[] {
   return [
-    ...(
-      ["Topology", "Region", "DataStore", "Service", "DnsZone", "Notification", "Plan", "Guardrail"] as const
-    ).flatMap((kind) => duplicateViolations(namesOf(drafts, kind))),
+    ...(["Topology", "Region", "Service", "DnsZone", "Notification", "Plan", "Guardrail"] as const).flatMap(
+      (kind) => duplicateViolations(namesOf(drafts, kind)),
+    ),
+    ...duplicateViolations([...namesOf(drafts, "DataStore"), ...namesOf(drafts, "ExternalDataStore")]),
     // Edges and routers share a namespace, since a response names the data plane that it came through.
     ...duplicateViolations([...namesOf(drafts, "Edge"), ...namesOf(drafts, "Router")]),
     ...duplicateViolations(domainsOf(drafts)),

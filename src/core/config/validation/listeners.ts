@@ -73,7 +73,7 @@ export function addressesIn(drafts: Drafts): readonly Pick<Listener, "draft" | "
   return [...listenersOf(drafts, machines), ...endpointsOf(drafts, machines)];
 }
 
-/** All addresses on which Holdfast or its PostgreSQL listens. */
+/** All addresses on which Holdfast or a database listens. */
 function listenersOf(drafts: Drafts, machines: Machines): readonly Listener[] {
   const all: Listener[] = [];
   const add = (
@@ -114,17 +114,24 @@ function listenersOf(drafts: Drafts, machines: Machines): readonly Listener[] {
       ...(dns?.also ?? []).map((address, index): AddressField => [["spec", "dns", "also", index], address]),
     ]);
   }
-  for (const draft of drafts.DataStore)
-    for (const [index, route] of (draft.spec.tcpRoutes ?? []).entries())
-      for (const [name, address] of Object.entries(route?.listen ?? {})) {
-        const edge = drafts.Edge.find((one) => one.name === name)?.spec;
-        add(
-          draft,
-          writtenHost(edge),
-          [[["spec", "tcpRoutes", index, "listen", name], address]],
-          [edge?.admin?.host],
-        );
-      }
+  const routes = [
+    ...drafts.DataStore.flatMap((draft) =>
+      (draft.spec.tcpRoutes ?? []).map((route, index) => ({
+        draft,
+        path: ["spec", "tcpRoutes", index],
+        route,
+      })),
+    ),
+    ...drafts.ExternalDataStore.map((draft) => ({ draft, path: ["spec"], route: draft.spec })),
+  ];
+  for (const { draft, path, route } of routes)
+    for (const [name, address] of Object.entries(route?.listen ?? {})) {
+      const edge = drafts.Edge.find((one) => one.name === name)?.spec;
+      add(draft, writtenHost(edge), [[[...path, "listen", name], address]], [edge?.admin?.host]);
+    }
+  for (const draft of drafts.ExternalDataStore)
+    for (const [index, member] of (draft.spec.members ?? []).entries())
+      add(draft, member?.region, [[["spec", "members", index, "address"], member?.address]]);
   for (const draft of drafts.Router)
     add(draft, writtenHost(draft.spec), [[["spec", "plane", "haproxy", "http"], draft.spec.plane?.http]]);
   return all;

@@ -14,6 +14,7 @@ import { dnsViolations } from "./dns-rules.ts";
 import { findDuplicates } from "./duplicates.ts";
 import { edgeViolations } from "./edge-rules.ts";
 import { endpointViolations } from "./endpoint-rules.ts";
+import { externalStoreViolations } from "./external-rules.ts";
 import { followPrimaryViolations } from "./follow-primary-rules.ts";
 import { hostViolations } from "./host-rules.ts";
 import { findAddressCollisions } from "./listeners.ts";
@@ -36,6 +37,7 @@ export function findViolations(drafts: Drafts, baseDir: string): readonly Violat
     ...archiveViolations(drafts),
     ...walCopyViolations(drafts),
     ...followPrimaryViolations(drafts),
+    ...externalStoreViolations(drafts),
     ...standbyViolations(drafts),
     ...postgresViolations(drafts),
     ...activeActiveViolations(drafts),
@@ -63,7 +65,14 @@ function freezeWindowViolations({ Guardrail }: Drafts): readonly Violation[] {
   });
 }
 
-function planDocumentViolations({ Plan, Service, DataStore, Region, Router }: Drafts): readonly Violation[] {
+function planDocumentViolations({
+  Plan,
+  Service,
+  DataStore,
+  ExternalDataStore,
+  Region,
+  Router,
+}: Drafts): readonly Violation[] {
   const violations = planViolations(Plan, {
     services: new Map(
       Service.map(({ name = "", spec }) => [
@@ -76,10 +85,10 @@ function planDocumentViolations({ Plan, Service, DataStore, Region, Router }: Dr
       ]),
     ),
     promotableRegions: new Map(
-      DataStore.map(({ name = "", spec }) => [
+      [...DataStore, ...ExternalDataStore].map(({ name = "", spec }) => [
         name,
         (spec.members ?? []).flatMap((member) =>
-          member?.promotable === false ? [] : (member?.region ?? []),
+          member && "promotable" in member && member.promotable === false ? [] : (member?.region ?? []),
         ),
       ]),
     ),

@@ -290,7 +290,9 @@ function endpointsOfEtcd(drafts: Drafts): readonly DraftWarning[] {
 
 function idleRegions(drafts: Drafts): readonly DraftWarning[] {
   const used = new Set([
-    ...drafts.DataStore.flatMap(({ spec }) => (spec.members ?? []).map((member) => member?.region)),
+    ...[...drafts.DataStore, ...drafts.ExternalDataStore].flatMap(({ spec }) =>
+      (spec.members ?? []).map((member) => member?.region),
+    ),
     ...drafts.Service.flatMap(({ spec }) => (spec.endpoints ?? []).map((endpoint) => endpoint?.region)),
     ...[...drafts.Edge, ...drafts.Router].map(({ spec }) => spec.region),
     ...drafts.Region.flatMap(({ name, spec }) => (spec.standby?.mode === "archive" ? [name] : [])),
@@ -371,6 +373,20 @@ function withoutEffect(drafts: Drafts): readonly DraftWarning[] {
         "levels.flags and levels.page need a degradation level: add one under steps",
       );
   }
+  const canFailOver =
+    drafts.ExternalDataStore.length > 0 ||
+    drafts.DataStore.some(({ spec }) => {
+      const promotable = (spec.members ?? []).filter((member) => member?.promotable !== false);
+      return 1 < new Set(promotable.map((member) => member?.region)).size;
+    });
+  for (const draft of drafts.Plan)
+    if (draft.spec.afterFailover && !canFailOver)
+      add(
+        draft,
+        ["spec", "afterFailover"],
+        "declare a database that Holdfast does not run as an ExternalDataStore",
+        "without a data store whose primary can move to another region",
+      );
   for (const draft of drafts.Edge)
     if (draft.spec.cache && drafts.Service.every(({ spec }) => spec.rules?.staleMax === 0))
       add(draft, ["spec", "cache"], "no service caches responses: set rules.staleMax of a service above 0");

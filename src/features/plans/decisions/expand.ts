@@ -14,6 +14,7 @@ import type {
   UserPlan,
 } from "../../../core/model/plan.ts";
 import type { Topology } from "../../../core/model/topology.ts";
+import { allStoresOf } from "../../../core/model/topology.ts";
 import { agentsRunMaintenance, maintenanceNames, maintenanceSteps, whyNoMaintenance } from "./maintenance.ts";
 import {
   drillEffects,
@@ -280,7 +281,7 @@ function actOf({ topology, view }: PlanFacts, act: BareAct, region: string | nul
         toRegion: act.to,
       };
     case "failback": {
-      const store = topology.dataStores.find(({ name }) => name === act.dataStore);
+      const store = allStoresOf(topology).find(({ name }) => name === act.dataStore);
       return {
         kind: "failback",
         dataStore: act.dataStore,

@@ -3,6 +3,7 @@
  * status.
  */
 
+import type { ExternalStore } from "../../../core/model/database/external.ts";
 import type { PastDuration, PlanStep, StepAction } from "../../../core/model/plan.ts";
 import { lostBySwitchover } from "../../../core/model/planned-change.ts";
 import { describeNames } from "../../../core/model/primitives/describe.ts";
@@ -165,8 +166,8 @@ export function primaryRegionOf({ dataStores }: StatusView, dataStore: string): 
 }
 
 /** Returns the region that `holdfast failback` would choose. */
-export function homeOf({ members }: DataStore): string | undefined {
-  return members.find(({ promotable }) => promotable)?.region;
+export function homeOf({ members }: DataStore | ExternalStore): string | undefined {
+  return members.find((member) => !("promotable" in member) || member.promotable)?.region;
 }
 
 function homeStores(topology: Topology, region: string): readonly string[] {
@@ -177,10 +178,10 @@ function homeStores(topology: Topology, region: string): readonly string[] {
  * Sorts the data stores of the most important services first. Omits active-active ones, which have a primary
  * in every region.
  */
-function byImportance({ dataStores, services }: Topology): readonly DataStore[] {
-  const tierOf = ({ name }: DataStore) =>
+function byImportance({ dataStores, externalStores = [], services }: Topology) {
+  const tierOf = ({ name }: DataStore | ExternalStore) =>
     Math.min(...services.flatMap((one) => (one.dataStores.includes(name) ? [one.tier] : [])));
-  const stores = dataStores.filter(({ shared }) => !shared);
+  const stores = [...dataStores.filter(({ shared }) => !shared), ...externalStores];
   return stores.toSorted((a, b) => (tierOf(a) === tierOf(b) ? 0 : tierOf(a) - tierOf(b)));
 }
 

@@ -1,0 +1,60 @@
+#!/bin/sh
+# The commands of an external data store for MariaDB: docs/guide/external-databases.md.
+# Usage: mariadb.sh DIRECTORY, which holds client.cnf and source.sql.
+set -eu
+directory=$1
+
+# Statements go through standard input, because other users can see arguments.
+sql_at() {
+  printf '%s\n' "$3" | mariadb --defaults-extra-file="$directory/client.cnf" --protocol=tcp \
+    --host="$1" --port="$2" --connect-timeout=3 --batch --vertical
+}
+sql() { sql_at "$HOLDFAST_MEMBER_HOST" "$HOLDFAST_MEMBER_PORT" "$1"; }
+field() { printf '%s\n' "$result" | sed -n "s/^ *$1: //p"; }
+fail() { echo "$1" >&2; exit 1; }
+
+case $HOLDFAST_ACTION in
+status)
+  if ! result=$(sql 'SELECT @@read_only AS locked, @@gtid_current_pos AS gtid; SHOW SLAVE STATUS' 2>&1); then
+    # A server that refuses the login or has no free connection is not down. Output other than JSON casts no vote.
+    case $result in *1040* | *1045* | *1129* | *1130* | *1227*) echo "$result"; exit 0 ;; esac
+    fail "$result"
+  fi
+  role=fenced
+  [ -z "$(field Master_Host)" ] || role=replica
+  case $(field locked) in 0 | OFF) role=primary ;; esac
+  lag=$(field Seconds_Behind_Master | tr -cd 0-9)
+  printf '{"role":"%s","lagSeconds":%s,"position":"%s"}\n' "$role" "${lag:-null}" "$(field gtid)"
+  ;;
+fence)
+  # read_only=ON in the configuration file keeps this across a restart.
+  if ! result=$(sql 'SET SESSION lock_wait_timeout = 5; SET GLOBAL read_only = ON' 2>&1); then
+    [ -x "$directory/power-off" ] || fail "$result"
+    # Only for a server that cannot be reached, not for one that is busy.
+    case $result in *'ERROR 20'*) "$directory/power-off" ;; *) fail "$result" ;; esac
+  fi
+  ;;
+promote)
+  result=$(sql 'STOP SLAVE IO_THREAD; SHOW SLAVE STATUS')
+  received=$(field Gtid_IO_Pos)
+  if [ -n "$received" ]; then
+    result=$(sql "SELECT MASTER_GTID_WAIT('$received', 30) AS waited")
+    [ "$(field waited)" = 0 ] || fail "the replica has not applied its relay log up to $received"
+  fi
+  sql 'STOP SLAVE; RESET SLAVE ALL; SET GLOBAL read_only = OFF'
+  ;;
+rejoin)
+  result=$(sql_at "$HOLDFAST_PRIMARY_HOST" "$HOLDFAST_PRIMARY_PORT" "SELECT CONCAT(@@gtid_binlog_state, ',', @@gtid_slave_pos) AS state")
+  state=$(field state | tr , '\n')
+  result=$(sql 'SELECT @@gtid_current_pos AS gtid')
+  for gtid in $(field gtid | tr , ' '); do
+    last=$(printf '%s\n' "$state" | sed -n "s/^${gtid%-*}-//p" | sort -n | tail -1)
+    [ "${gtid##*-}" -le "${last:-0}" ] ||
+      fail "it has transactions up to $gtid that the primary lacks: save them from its binary log, then copy it anew"
+  done
+  sql "STOP SLAVE; SET GLOBAL gtid_slave_pos = @@gtid_current_pos;
+    CHANGE MASTER TO MASTER_HOST = '$HOLDFAST_PRIMARY_HOST', MASTER_PORT = $HOLDFAST_PRIMARY_PORT,
+      MASTER_USE_GTID = slave_pos, MASTER_CONNECT_RETRY = 2, $(cat "$directory/source.sql");
+    START SLAVE" 2>&1 | { ! grep -o '^ERROR [0-9]*' >&2; }
+  ;;
+esac

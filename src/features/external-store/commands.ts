@@ -1,0 +1,97 @@
+/** Runs the team's commands for one external data store, and reads the output of `status`. */
+import { z } from "zod";
+import type { ExternalStore } from "../../core/model/database/external.ts";
+import type { RegionName } from "../../core/model/id.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { HostCommands } from "../../ports/host-commands.ts";
+import type { Observation, WriterRecord } from "./record.ts";
+
+export type Status = Observation & { readonly position?: string | number | null | undefined };
+export type Commands = ReturnType<typeof openCommands>;
+
+const statusOutput = z.object({
+  role: z.enum(["primary", "replica", "fenced"]),
+  lagSeconds: z.number().min(0).nullish(),
+  position: z.union([z.string(), z.int()]).nullish(),
+});
+
+const unobserved = (role: "down" | "unknown", problem: string): Status => ({
+  role,
+  lagMs: null,
+  hasPosition: false,
+  problem,
+});
+
+export function parseStatus(output: string): Status {
+  try {
+    const { role, lagSeconds, position } = statusOutput.parse(JSON.parse(output));
+    const lagMs = role !== "replica" || lagSeconds == null ? null : Math.ceil(lagSeconds * 10) * 100;
+    // A query that fails prints an empty position on both sides, which must not count as equal.
+    return { role, lagMs, position, hasPosition: position != null && position !== "", problem: "" };
+  } catch {
+    const printed = JSON.stringify(output.trim().slice(0, 100));
+    return unobserved(
+      "unknown",
+      `the status command printed ${printed} instead of JSON like {"role":"replica","lagSeconds":0,"position":"0-1-42"}`,
+    );
+  }
+}
+
+export function openCommands(
+  store: ExternalStore,
+  host: HostCommands,
+  clock: Clock,
+  record: () => WriterRecord,
+) {
+  const variablesOf = (region: RegionName | null, prefix: string) => {
+    const address = store.members.find((member) => member.region === region)?.address;
+    return {
+      [`${prefix}region`]: region ?? "",
+      [`${prefix}host`]: address?.host ?? "",
+      [`${prefix}port`]: String(address?.port ?? ""),
+    };
+  };
+  const timeoutsMs = {
+    status: store.downAfterMs / 2,
+    fence: store.commandTimeoutMs,
+    promote: store.commandTimeoutMs,
+    rejoin: store.rejoinTimeoutMs,
+  };
+  const run = async (action: keyof typeof timeoutsMs, region: RegionName, signal: AbortSignal) => {
+    signal.throwIfAborted();
+    const { epoch, writer } = record();
+    const variables = {
+      action,
+      data_store: store.name,
+      epoch: String(epoch),
+      ...variablesOf(region, "member_"),
+      ...variablesOf(writer, "primary_"),
+    };
+    const outcome = await host.run(
+      store.commands[action] ?? "",
+      variables,
+      clock.timeout(timeoutsMs[action], signal),
+    );
+    signal.throwIfAborted();
+    return outcome;
+  };
+  return {
+    /** Why this host cannot run all commands, or an empty string. */
+    refusal: () => [...new Set(Object.values(store.commands))].map(host.whyNotAllowed).find(Boolean) ?? "",
+    async status(region: RegionName, signal: AbortSignal): Promise<Status> {
+      const refusal = host.whyNotAllowed(store.commands.status);
+      if (refusal) return unobserved("unknown", refusal);
+      const { kind, because, output = "" } = await run("status", region, signal);
+      return kind === "done" ? parseStatus(output) : unobserved("down", because);
+    },
+    /** Resolves with the failure, or an empty string. */
+    async change(
+      action: "fence" | "promote" | "rejoin",
+      region: RegionName,
+      signal: AbortSignal,
+    ): Promise<string> {
+      const { kind, because } = await run(action, region, signal);
+      return kind === "done" ? "" : `the ${action} command failed for ${region} (${because})`;
+    },
+  };
+}

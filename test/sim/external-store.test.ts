@@ -1,0 +1,52 @@
+/** Changes of an external data store's writer, while its commands misbehave and agents die. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { isThorough } from "../thorough.ts";
+import { crashRun } from "./agents/crash-run.ts";
+import { actions, defects, type ExternalCase, externalStore } from "./agents/external-store.ts";
+
+async function play(given: ExternalCase, seed = 1, killAt = 0) {
+  const seen = new Set<string>();
+  const { violation, story, steps } = await crashRun(
+    (stage) => externalStore(stage, { ...given, seen }),
+    seed,
+    killAt,
+  );
+  assert.equal(
+    violation?.text,
+    undefined,
+    `seed ${seed}, step ${killAt}: ${violation?.text}\n${story.slice(-10).join("\n")}`,
+  );
+  return {
+    steps,
+    seen,
+    consents: ["approve", "allow-data-loss", "confirm-off"].filter((one) => seen.has(one)),
+  };
+}
+
+const needs: readonly (readonly [ExternalCase, readonly string[]])[] = [
+  [{ event: "switchover" }, []],
+  [{ event: "crash" }, []],
+  [{ event: "loss", lagSeconds: 6 }, ["allow-data-loss", "confirm-off"]],
+  [{ event: "crash", lagSeconds: null }, ["allow-data-loss"]],
+  [{ event: "crash", mode: "approve" }, ["approve"]],
+];
+for (const [given, expected] of needs.slice(0, isThorough ? undefined : 3))
+  test(`${JSON.stringify(given)} needs ${expected.join(" and ") || "no consent"}`, async () => {
+    assert.deepEqual((await play(given)).consents, expected);
+  });
+
+for (const event of isThorough ? (["switchover", "crash", "loss"] as const) : []) {
+  for (const action of actions)
+    for (const defect of defects)
+      test(`a ${event} ends with one writer: ${action}, ${defect}`, async () => {
+        const { seen } = await play({ event, defect: [action, defect] });
+        if (event !== "loss") assert.ok(!seen.has("two-primaries"));
+      });
+
+  test(`a ${event} ends with one writer if an agent dies after any command or write`, async () => {
+    const { steps } = await play({ event });
+    for (let killAt = 1; killAt <= steps; killAt++)
+      for (const seed of [1, 2]) await play({ event }, seed, killAt);
+  });
+}
