@@ -14,7 +14,7 @@ import {
 } from "../../ports/store.ts";
 import type { AccessSource } from "./access.ts";
 import { Endpoints } from "./endpoints.ts";
-import { EtcdFailure, type Failure, toFailure } from "./failure.ts";
+import { compactedText, EtcdFailure, type Failure, toFailure } from "./failure.ts";
 import {
   Compare_CompareResult,
   Compare_CompareTarget,
@@ -124,6 +124,17 @@ class EtcdStore implements Store {
     prefix: string,
     signal: AbortSignal,
   ): Promise<{ readonly records: readonly StoredRecord[]; readonly revision: Revision }> {
+    for (;;) {
+      try {
+        return await this.#listOnce(prefix, signal);
+      } catch (error) {
+        // All pages are of one revision, which a compaction may remove between two of them.
+        if (signal.aborted || !String(error).includes(compactedText)) throw error;
+      }
+    }
+  }
+
+  async #listOnce(prefix: string, signal: AbortSignal) {
     const action = `list ${JSON.stringify(prefix)}`;
     // The empty prefix matches every key.
     const [name, range] = [prefix || "-", this.#keys.under(prefix)];

@@ -26,6 +26,7 @@ export class EtcdFailure extends Error {
   }
 }
 
+export const compactedText = "required revision has been compacted";
 const deniedMaintenance = "permission denied for a maintenance call";
 
 /** etcd refuses a key and a maintenance call with the same text, but they need different roles. */
@@ -67,6 +68,7 @@ const failuresByText: readonly (readonly [text: string, failure: Omit<Failure, "
       next: "give-up",
     },
   ],
+  [compactedText, { ...unreachable("read the current revision", true), next: "give-up" }],
   ["request is too large", refused("raise --max-request-bytes on its members")],
   ["received message larger than max", refused("raise --max-request-bytes on its members")],
   ["invalid auth token", authenticateAgain()],

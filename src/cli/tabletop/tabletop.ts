@@ -118,7 +118,8 @@ async function choose(
     print(`\n${paint("bold", "What do you do?")}${showsMenu ? ` Type one of these:${menu}` : words}`);
     const reply = await ask("> ");
     if (reply === null) return null;
-    const normal = (command: string) => essenceOf(command, exercise.world.storeName);
+    const normal = (command: string) =>
+      essenceOf(command, exercise.world.storeName, exercise.world.lease()?.epoch ?? 0);
     const word = normal(reply.line);
     if (word === "end") return null;
     exercise.think(reply.tookMs);
@@ -131,9 +132,11 @@ async function choose(
 }
 
 /** Removes the parts of a command that do not change the decision. */
-function essenceOf(command: string, dataStore: string): string {
+function essenceOf(command: string, dataStore: string, epoch: number): string {
   return command
     .replace(/\s--reason[\s=]+("[^"]*"|'[^']*'|\S+)/, "")
+    .replace(new RegExp(`\\s--if-epoch[\\s=]+${epoch}\\b`), "")
+    .replace(/\b(incident\s+)?acknowledge\s*$/, "ack")
     .trim()
     .split(/\s+/)
     .filter((word, index) => !["sudo", "holdfast"].includes(word) && (word !== dataStore || index === 0))

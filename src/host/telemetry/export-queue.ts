@@ -6,6 +6,7 @@
  * - EXPORT-3. After the first collector has failed, the fallback gets every batch. The first one gets a batch again only once it has
  *   responded to an empty request, so that a collector in a lost region delays the items once.
  * - EXPORT-4. A collector that works gets every item: a batch that is too large is split, and a timeout doubles the next wait.
+ * - EXPORT-5. A collector gets no request before its `Retry-After` has passed, and the pause after a failure grows.
  */
 import { withoutCredentials } from "../../core/model/address.ts";
 import { type Delivery, postTo, type SignalPath } from "./otlp.ts";
@@ -34,6 +35,9 @@ const queueCharsMax = 8 * 2 ** 20;
 /** The wait for a collector that has an alternative. A longer one means fewer duplicates, and later records. */
 const failoverAfterMs = 2_000;
 const retryMs = 1_000;
+/** Short, because the queue fills meanwhile. */
+const retryMaxMs = 8_000;
+const retryAfterMaxMs = 600_000;
 const timeoutMaxMs = 20_000;
 const defaults = { timeoutMs: 5_000, probeEveryMs: 10_000 };
 
@@ -45,6 +49,8 @@ export class ExportQueue {
   /** The longer waits for collectors that are slow. */
   readonly #timeoutsMs = new Map<string, number>();
   #probeAt = 0;
+  readonly #throttledUntil = new Map<string, number>();
+  #failures = 0;
   /** Whether the first collector has refused a probe, so that only a batch can show if it works. */
   #isTrialDue = false;
   #batchChars = batchCharsMax;
@@ -64,6 +70,7 @@ export class ExportQueue {
     if (urls.join() === this.#urls.join()) return;
     this.#failing.clear();
     this.#timeoutsMs.clear();
+    this.#throttledUntil.clear();
     this.#batchChars = batchCharsMax;
     this.#urls = urls;
   }
@@ -111,7 +118,9 @@ export class ExportQueue {
     this.#sending ??= this.#sendBatch().then((isDone) => {
       this.#sending = null;
       const pauseMs = this.#chars < this.#batchChars ? this.#options.pauseMs : 0;
-      this.#sendAfter(isDone ? pauseMs : retryMs);
+      const backoffMs = Math.min(retryMaxMs, retryMs * 1.5 ** this.#failures) * (1 - Math.random() / 4);
+      this.#failures = isDone ? 0 : this.#failures + 1;
+      this.#sendAfter(isDone ? pauseMs : backoffMs);
       return isDone;
     });
     return this.#sending;
@@ -165,8 +174,12 @@ export class ExportQueue {
   async #post(url: string, body: string, timeoutMs?: number): Promise<Delivery> {
     const waitMs = timeoutMs ?? this.#timeoutsMs.get(url) ?? this.#options.timeoutMs;
     const sentAt = performance.now();
+    if (sentAt < (this.#throttledUntil.get(url) ?? 0))
+      return { kind: "unavailable", because: "it has asked for a pause" };
     const delivery = await postTo(url, this.#options.path, body, waitMs);
     if (!this.#urls.includes(url)) return delivery;
+    if (delivery.kind === "unavailable" && delivery.retryAfterMs)
+      this.#throttledUntil.set(url, performance.now() + Math.min(retryAfterMaxMs, delivery.retryAfterMs));
     // EXPORT-4
     if (delivery.kind === "timed-out" && timeoutMs === undefined)
       this.#timeoutsMs.set(url, Math.min(2 * waitMs, timeoutMaxMs));

@@ -1,6 +1,7 @@
 /** OTLP over HTTP, in the JSON of protocol buffers: what spans, metrics and logs have in common. */
 import type { IncomingMessage } from "node:http";
 import { request as requestTls, Agent as TlsAgent } from "node:https";
+import { unescape as decode } from "node:querystring";
 import { messageOf } from "../../core/model/error-code.ts";
 import { systemTrustStore } from "../network/certificate-authorities.ts";
 import { Agent as PlainAgent, request as requestPlain } from "../network/http.ts";
@@ -19,7 +20,11 @@ export type Delivery =
   /** `rejected`: the items that the collector has discarded nevertheless. */
   | { readonly kind: "accepted"; readonly rejected: number }
   /** The same request may succeed later only if it was `unavailable` or `timed-out`. */
-  | { readonly kind: "unavailable" | "timed-out" | "too-large" | "refused"; readonly because: string };
+  | {
+      readonly kind: "unavailable" | "timed-out" | "too-large" | "refused";
+      readonly because: string;
+      readonly retryAfterMs?: number;
+    };
 
 /** Source: OTLP specification, "Retryable Response Codes". */
 const retryableStatuses = [429, 502, 503, 504];
@@ -40,12 +45,20 @@ export async function postTo(
   const url = `${base.replace(/\/*(\/v1\/(traces|metrics|logs))?\/*$/, "")}${path}`;
   const signal = AbortSignal.timeout(timeoutMs);
   try {
-    const { status, text } = await (proxyFor(url) === null ? postDirectly : postByProxy)(url, body, signal);
+    const { status, text, retryAfter } = await (proxyFor(url) === null ? postDirectly : postByProxy)(
+      url,
+      body,
+      signal,
+    );
     const rejected = Number(/"rejected\w+"\s*:\s*"?(\d+)/.exec(text)?.[1] ?? 0);
     if (status < 300) return { kind: "accepted", rejected };
     const because = [`status ${status}`, reasonIn(text)].filter(Boolean).join(": ");
     if (status === 413) return { kind: "too-large", because };
-    return { kind: retryableStatuses.includes(status) ? "unavailable" : "refused", because };
+    if (!retryableStatuses.includes(status)) return { kind: "refused", because };
+    const retryAfterMs = /^\d+$/.test(retryAfter)
+      ? Number(retryAfter) * 1000
+      : Date.parse(retryAfter) - Date.now();
+    return { kind: "unavailable", because, ...(0 < retryAfterMs && { retryAfterMs }) };
   } catch (error) {
     return signal.aborted
       ? { kind: "timed-out", because: `no response in ${timeoutMs} ms` }
@@ -65,21 +78,35 @@ function reasonIn(body: string): string {
 interface Response {
   readonly status: number;
   readonly text: string;
+  readonly retryAfter: string;
 }
 
-const headers = { "content-type": "application/json" };
+/** OpenTelemetry's variable keeps an API key out of the topology. Its form is `name=value,name=value`, with URL encoding. */
+function requestHeaders(): Record<string, string> {
+  const pairs = [...(process.env.OTEL_EXPORTER_OTLP_HEADERS ?? "").matchAll(/([^,=\s]+)\s*=([^,]*)/g)];
+  const own = pairs.map(([, name = "", value = ""]) => [name.toLowerCase(), decode(value.trim())]);
+  return { ...Object.fromEntries(own), "content-type": "application/json" };
+}
 
 async function postByProxy(url: string, body: string, signal: AbortSignal): Promise<Response> {
   const { externalFetch } = await import("../network/external-fetch.ts");
-  const response = await externalFetch(url, { method: "POST", headers, body, signal });
-  return { status: response.status, text: await response.text() };
+  const response = await externalFetch(url, { method: "POST", headers: requestHeaders(), body, signal });
+  return {
+    status: response.status,
+    text: await response.text(),
+    retryAfter: response.headers.get("retry-after") ?? "",
+  };
 }
 
 /** `fetch` would cost a busy edge several times as much. */
 function postDirectly(url: string, body: string, signal: AbortSignal): Promise<Response> {
   if (url.startsWith("https:")) tls ??= new TlsAgent({ keepAlive: true, secureContext: systemTrustStore() });
   const bytes = Buffer.from(body);
-  const options = { method: "POST", headers: { ...headers, "content-length": bytes.length }, signal };
+  const options = {
+    method: "POST",
+    headers: { ...requestHeaders(), "content-length": bytes.length },
+    signal,
+  };
   return new Promise((resolve, reject) => {
     const request = url.startsWith("https:")
       ? requestTls(url, { ...options, agent: tls })
@@ -89,7 +116,15 @@ function postDirectly(url: string, body: string, signal: AbortSignal): Promise<R
       response.on("data", (chunk: Buffer) => {
         if (text.length < responseCharsMax) text += chunk.toString("latin1", 0, responseCharsMax);
       });
-      response.on("error", reject).once("end", () => resolve({ status: response.statusCode ?? 500, text }));
+      response
+        .on("error", reject)
+        .once("end", () =>
+          resolve({
+            status: response.statusCode ?? 500,
+            text,
+            retryAfter: response.headers["retry-after"] ?? "",
+          }),
+        );
     });
     request.on("error", reject);
     request.end(bytes);

@@ -165,7 +165,10 @@ export function removeNetwork(record: NetworkRecord): void {
   const problems: string[] = [];
   const remove = (...args: string[]) => {
     const told = tryTool("ip", args);
-    if (told.kind === "failed" && !/No such file|Cannot find device|does not exist/.test(told.because))
+    if (
+      told.kind === "failed" &&
+      !/No such (file|device)|Cannot find device|does not exist/.test(told.because)
+    )
       problems.push(told.because);
   };
   remove("link", "del", record.link);
