@@ -107,7 +107,14 @@ lines.unshift(
 );
 const sum = sumOf(all);
 const retried = lines.filter((line) => line.startsWith("RETRIED ")).length;
-if (countsFile) writeFileSync(countsFile, `${JSON.stringify({ ...sum, retried })}\n`);
+const failedTests = failed.flatMap(([name, { failing, problems }]) =>
+  [...failing, ...problems].map((one) => `${name}: ${one}`),
+);
+if (countsFile)
+  writeFileSync(
+    countsFile,
+    `${JSON.stringify({ ...sum, retried, ...(failedTests.length > 0 && { failedTests }) })}\n`,
+  );
 const closing = { ...sum, duration_ms: Math.round(performance.now() - startedAt) };
 const word: Readonly<Record<string, string>> = { passed: "pass", failed: "fail" };
 for (const [name, count] of Object.entries(closing)) lines.push(`ℹ ${word[name] ?? name} ${count}`);

@@ -1,7 +1,7 @@
 /** Runs the stages of a release in order, and records every attempt and the files on which each stage has passed. */
 import { createHash } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
-import { availableParallelism, cpus, totalmem } from "node:os";
+import { availableParallelism, cpus, loadavg, totalmem } from "node:os";
 import { replaceFile } from "../../src/host/files/atomic-file.ts";
 
 export interface Stage {
@@ -32,6 +32,8 @@ interface Attempt {
   readonly hardware: string;
   readonly outcome: "passed" | "failed" | "interrupted";
   readonly seconds?: number;
+  /** The last minute's load average at the start, and the last five minutes' at the end. */
+  readonly load?: { readonly before: number; readonly during: number };
   readonly results?: object | undefined;
 }
 
@@ -87,6 +89,7 @@ export class Progress {
     // The stage overwrites the reports of an earlier pass, and this process may be killed meanwhile.
     this.#record(stage, { attempts: [...earlier, { ...attempt, outcome: "interrupted" }] });
     const startedAt = performance.now();
+    const [before = 0] = loadavg();
     let outcome: Attempt["outcome"] = "passed";
     try {
       stage.run();
@@ -97,7 +100,16 @@ export class Progress {
     const seconds = Math.round((performance.now() - startedAt) / 1000);
     this.#record(stage, {
       ...(outcome === "passed" && { inputsHash: this.#inputsHash(stage) }),
-      attempts: [...earlier, { ...attempt, outcome, seconds, results: stage.results?.() }],
+      attempts: [
+        ...earlier,
+        {
+          ...attempt,
+          outcome,
+          seconds,
+          load: { before, during: loadavg()[1] ?? 0 },
+          results: stage.results?.(),
+        },
+      ],
     });
     return outcome === "passed";
   }

@@ -1,5 +1,6 @@
 /** What a release must pass, and the artifacts that it builds. */
 import { execFileSync } from "node:child_process";
+import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { version } from "../../src/core/model/version.ts";
@@ -47,8 +48,10 @@ export function releaseStages(directory: string): readonly Stage[] {
   const chaos = (name: string, summary: string, ...args: readonly string[]): Stage => {
     const logs = ["--logs", join(directory, name)];
     const installed = ["--installed", "--power", "--drivers", ...packagedDrivers];
+    // Each stage of each release has its own faults, and a retry repeats them.
+    const seed = 1 + createHash("sha256").update(`${version} ${name}`).digest().readUIntBE(0, 3);
     const stage = reporting(
-      summarizeChaos,
+      (report: Parameters<typeof summarizeChaos>[0]) => ({ seed, ...summarizeChaos(report) }),
       name,
       summary,
       "holdfast",
@@ -57,6 +60,7 @@ export function releaseStages(directory: string): readonly Stage[] {
       ...installed,
       ...args,
       ...logs,
+      `--seed=${seed}`,
     );
     return { ...stage, dependsOn: (path) => guards.test(path) };
   };
@@ -64,10 +68,13 @@ export function releaseStages(directory: string): readonly Stage[] {
     once(select(root, "full", [folder]).files, tests(name, summary, "test:full", folder));
   const shards = shardsOf(remainder(root), 12).map((files, index, { length }) => {
     const part = `${index + 1}/${length}`;
-    return once(
+    const stage = once(
       files,
       tests(`full-${index + 1}`, `part ${part} of the full tier`, "test:full", "--shard", part),
     );
+    // The simulator's seeds and mutants are the evidence for the guards.
+    const provesGuards = files.some((file) => /\/sim\/(swarm|mutants|liveness)\./.test(file));
+    return { ...stage, dependsOn: (path: string) => provesGuards && guards.test(path) };
   });
   const upgrade = ["upgrade", "--from", lastRelease, "--store", "etcd"];
   return [
