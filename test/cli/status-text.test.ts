@@ -13,7 +13,26 @@ const situations: readonly (readonly [title: string, level: string, view: Status
   ["healthy", "OK", whole],
   ["a standby does not stream", "WARNING", { ...whole, dataStores: [store] }],
   ["a region is lost", "WARNING", { ...lost, services: [shop] }],
-  ["no primary", "CRITICAL", { ...lost, dataStores: [{ ...leaderless, unledMs: 90_000 }] }],
+  [
+    "no primary",
+    "CRITICAL",
+    {
+      ...lost,
+      dataStores: [
+        {
+          ...leaderless,
+          unledMs: 90_000,
+          members: led.members.map((one) => ({
+            ...one,
+            role: "standby",
+            state: "standby",
+            streaming: false,
+            sealed: true,
+          })),
+        },
+      ],
+    },
+  ],
   [
     "the agent has lost the control store",
     "UNKNOWN",

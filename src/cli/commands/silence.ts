@@ -1,5 +1,6 @@
 /** `holdfast incident silence`: stop notifications during planned work, or list the silences. */
 import type { Command } from "commander";
+import { suggestNames } from "../../core/config/decoding/scalar.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import {
   describeScope,
@@ -7,6 +8,7 @@ import {
   type SilenceScope,
   silenceMaxMs,
 } from "../../core/model/review/silence.ts";
+import { conditionCodes } from "../../core/review/conditions/codes.ts";
 import { conditionsOf } from "../../core/review/conditions.ts";
 import { covers } from "../../core/review/silences.ts";
 import { userName } from "../../host/accounts.ts";
@@ -49,6 +51,13 @@ export function register(program: Command): void {
       if (!off && reason.trim() === "") return reportError("give the reason with --reason TEXT", exit.usage);
       const connection = connect(options);
       const view = await connection.ask((client) => client.status());
+      // A later agent, a hook, a singleton or a replicated table has further codes.
+      const codes = [...conditionCodes, ...conditionsOf(view).map((condition) => condition.code)];
+      if (!off && code !== undefined && !codes.includes(code) && !/^(hook|singleton)-| /.test(code))
+        return reportError(
+          `no problem has the code ${code}; ${suggestNames(code, codes, "code")}`,
+          exit.usage,
+        );
       const body = {
         ...scope,
         forMs: options.for ?? 0,

@@ -16,6 +16,7 @@ import type { AlertView, StatusView } from "../model/status.ts";
 import type { WallMs } from "../model/time.ts";
 import { type Cause, causesOf } from "./causes.ts";
 import { isUnmeasured } from "./changes.ts";
+import { entryOf, pagesGuide, pagingCodes } from "./conditions/codes.ts";
 import { conditionsOf } from "./conditions.ts";
 import { primaryMoves } from "./happened.ts";
 import { operatorActionText, summarizeSituation } from "./situation.ts";
@@ -116,6 +117,7 @@ export function notificationOf(
       ...shortList(decisions.map(withAdvice)),
       ...shortList(causesOf(activeConditions).map(lineOf)),
       ...shortList(over),
+      guideLine(causesOf(activeConditions)),
     ]
       .filter((line) => line !== "")
       .map(withoutColonChain),
@@ -127,6 +129,13 @@ export function notificationOf(
     ...(alert > 1 && { alert }),
     ...(about === "worse" && verdictOf(view, conditionsOf(view)).served === "yes" && { isServed: true }),
   };
+}
+
+function guideLine(causes: readonly Cause[]): string {
+  const codes = causes.flatMap(({ code, severity }) =>
+    severity === "error" && pagingCodes.includes(entryOf(code)) ? entryOf(code) : [],
+  );
+  return codes.length === 0 ? "" : `What to do: ${pagesGuide}#${[...new Set(codes)].join(", #")}`;
 }
 
 /** A lost region has dozens of effects, which are only counted. */
