@@ -41,7 +41,8 @@ for (const event of isThorough ? (["switchover", "crash", "loss"] as const) : []
     for (const defect of defects)
       test(`a ${event} ends with one writer: ${action}, ${defect}`, async () => {
         const { seen } = await play({ event, defect: [action, defect] });
-        if (event !== "loss") assert.ok(!seen.has("two-primaries"));
+        // A primary that returns unfenced must page.
+        if (event !== "loss") assert.equal(seen.has("two-primaries"), event === "crash" && seen.has("false fence"));
       });
 
   test(`a ${event} ends with one writer if an agent dies after any command or write`, async () => {

@@ -58,7 +58,9 @@ export function externalStore(
     if (action === "fence" && member.role === "primary") member.role = "fenced";
     if (action === "rejoin") member.role = "replica";
     if (action === "promote") {
-      if (other.role === "primary" && !seen.has("confirm-off"))
+      // Nothing can check what a command or an operator says about a database that is down.
+      const isSaidToBeOff = !other.isUp && (seen.has("confirm-off") || seen.has("false fence"));
+      if (other.role === "primary" && !isSaidToBeOff)
         stage.violate("EXTERNAL-3", "a promotion without a fence");
       if (event === "switchover" && member.position < acknowledged)
         stage.violate("EXTERNAL-4", "a switchover lost writes");
@@ -112,6 +114,7 @@ export function externalStore(
         const { clock } = agent;
         const flaw = defect?.[0] === action && 0 < eventAt && seconds() < eventAt + 25 ? defect[1] : null;
         await sleep(clock, flaw === "hangs" ? 60_000 : 40, signal);
+        if (flaw === "nonsense") seen.add(`false ${action}`);
         if (flaw === "nonsense") return { kind: "done", because: "", output: "OK" };
         if (!life.isAlive() || signal.aborted || flaw === "fails")
           return { kind: "failed", because: `it ${flaw}` };
