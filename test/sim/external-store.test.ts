@@ -42,7 +42,8 @@ for (const event of isThorough ? (["switchover", "crash", "loss"] as const) : []
       test(`a ${event} ends with one writer: ${action}, ${defect}`, async () => {
         const { seen } = await play({ event, defect: [action, defect] });
         // A primary that returns unfenced must page.
-        if (event !== "loss") assert.equal(seen.has("two-primaries"), event === "crash" && seen.has("false fence"));
+        if (event !== "loss")
+          assert.equal(seen.has("two-primaries"), event === "crash" && seen.has("false fence"));
       });
 
   test(`a ${event} ends with one writer if an agent dies after any command or write`, async () => {

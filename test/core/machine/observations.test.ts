@@ -107,3 +107,12 @@ test("both the listed and the unlisted targets of another agent count", () => {
   assert.deepEqual(servedFrom("s7"), ["west", "central"]);
   assert.deepEqual(servedFrom("s8"), ["west", "central", "east"]);
 });
+
+test("without a data store, the next agent publishes what the lost publisher has left undone", () => {
+  const agent = startAgent("central", plainShape, topologyWith(1));
+  const publishes = (commands: readonly Command[]) => commands.some(({ kind }) => kind === "publish");
+  agent.tell({ kind: "record-changed", key: "agent/west", revision: 5, record: agentRecord("west") });
+  assert.equal(publishes(agent.tell({ kind: "store-loaded" })), false);
+  agent.wait(10_000);
+  assert.equal(publishes(agent.tell({ kind: "woken" })), true);
+});
