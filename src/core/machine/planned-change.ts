@@ -2,6 +2,7 @@
 
 import { decideSwitchover, type SwitchoverDecision } from "../decide/switchover.ts";
 import { majoritySees } from "../decide/usability.ts";
+import { delayedFromMs, isReadyToServe } from "../model/database/time-to-serve.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { RegionName } from "../model/id.ts";
 import type { LeaseRecord, RequestRecord } from "../model/record.ts";
@@ -19,7 +20,7 @@ import { catchUpProgressAt } from "./progress/progress.ts";
 import { reachabilityOf } from "./reachability.ts";
 import { confirmedReports, rankingFacts, reachableReports } from "./reports.ts";
 import { writeRequest } from "./requests.ts";
-import type { ObservedRequest } from "./state.ts";
+import type { ObservedRequest, PlannedChange } from "./state.ts";
 
 /** A standby receives this much WAL within a few milliseconds. */
 const lagMaxBytes = 16 * 1024 * 1024;
@@ -48,6 +49,21 @@ export function evaluateSwitchover(
     position: inspection?.position ?? 0,
     lagMaxBytes,
   });
+}
+
+/** WAL that was written during the preparation may have left the target behind. Writes are not held until its report tells. */
+export function awaitsTargetReport(
+  context: TransitionContext,
+  draft: DataStoreDraft,
+  change: PlannedChange,
+): boolean {
+  const report = reachableReports(context, draft).get(change.to);
+  if (!report || change.inPlace || change.isUrgent || draft.lease?.record.handover) return false;
+  const isCurrent = (draft.local.inspection?.position ?? 0) - report.position <= lagMaxBytes;
+  const until = (change.log.at(-1)?.at ?? context.at) + delayedFromMs;
+  if ((isCurrent && isReadyToServe(report)) || until <= context.at) return false;
+  scheduleWakeUp(draft, until);
+  return true;
 }
 
 /** The target region of the request, or null if any region will do. */

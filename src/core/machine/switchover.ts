@@ -32,7 +32,7 @@ import { awaitsCheckpoint, isPreparing, sendGateMode } from "./fencing.ts";
 import { writeLease } from "./lease-write.ts";
 import { countSwitchover, movesToRecord } from "./moves/history.ts";
 import { dueSwitchover } from "./moves/moves.ts";
-import { awaitReadiness, evaluateSwitchover, wantedRegion } from "./planned-change.ts";
+import { awaitReadiness, awaitsTargetReport, evaluateSwitchover, wantedRegion } from "./planned-change.ts";
 import { reportOf } from "./reports.ts";
 import { refuseStaleApprovals, writeRequest } from "./requests.ts";
 import { advanceRestart, recordRestartOutcome } from "./restart.ts";
@@ -258,7 +258,7 @@ function runStep(context: TransitionContext, draft: DataStoreDraft, record: Leas
         30_000,
       );
     case "announce":
-      if (draft.write) return;
+      if (draft.write || (isFirst && awaitsTargetReport(context, draft, change))) return;
       logStep(context, draft, step, "started");
       return writeLease(context, draft, "announce", {
         ...record,
