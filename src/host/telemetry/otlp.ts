@@ -116,15 +116,13 @@ function postDirectly(url: string, body: string, signal: AbortSignal): Promise<R
       response.on("data", (chunk: Buffer) => {
         if (text.length < responseCharsMax) text += chunk.toString("latin1", 0, responseCharsMax);
       });
-      response
-        .on("error", reject)
-        .once("end", () =>
-          resolve({
-            status: response.statusCode ?? 500,
-            text,
-            retryAfter: response.headers["retry-after"] ?? "",
-          }),
-        );
+      response.on("error", reject).once("end", () =>
+        resolve({
+          status: response.statusCode ?? 500,
+          text,
+          retryAfter: response.headers["retry-after"] ?? "",
+        }),
+      );
     });
     request.on("error", reject);
     request.end(bytes);

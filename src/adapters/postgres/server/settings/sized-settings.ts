@@ -1,8 +1,8 @@
 /** Defaults that are sized for the host's memory. User settings and an adopted cluster's settings override them. */
 
 import type { Member, Topology } from "../../../../core/model/topology.ts";
-import { type ServerConfig, type Settings, userSettingsOf } from "./settings.ts";
 import { usableMemoryBytes } from "../../../../host/memory.ts";
+import { type ServerConfig, type Settings, userSettingsOf } from "./settings.ts";
 
 const mebibyte = 1024 ** 2;
 
