@@ -303,6 +303,7 @@ const service = z.looseObject({
     )
     .optional()
     .describe("regions in which the service does not respond, and the agents that report it"),
+  canWait: z.boolean().optional().describe("its tier and RTO let an outage wait until morning"),
   unled: z.array(text).optional().describe("the service's data stores for which this agent knows no primary"),
 });
 

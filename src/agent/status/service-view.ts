@@ -14,6 +14,9 @@ import {
 import { majorityOf } from "../../core/model/voters.ts";
 import { placementViews } from "./placement-view.ts";
 
+const lowestTier = 9;
+const dayMs = 86_400_000;
+
 /** `regions`: as in the status, with what each region sees. */
 export function viewServices(
   state: AgentState,
@@ -57,6 +60,7 @@ export function viewServices(
         down.length === service.endpoints.length &&
         down.every(({ seenBy }) => seenBy.length === watchers.length),
       down,
+      ...(service.tier === lowestTier && dayMs <= service.objectives.rtoMs && { canWait: true }),
       ...(unled.length > 0 && { unled }),
       ...(placement && { placement }),
     };

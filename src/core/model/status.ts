@@ -430,6 +430,8 @@ export interface ServiceView {
   readonly order: LevelOrder | null;
   /** The target regions, in the order of the failover plan. */
   readonly targets: readonly RegionName[];
+  /** Present if the service has the lowest tier and an RTO of a day or more, so that its outage does not page. */
+  readonly canWait?: boolean;
   /** Whether the service is down in every region. */
   readonly isDown?: boolean;
   /** The regions where the service is down, each with the agents that observe that. */

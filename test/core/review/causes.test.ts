@@ -85,6 +85,14 @@ test("a service without targets is down once a routing table exists", () => {
   assert.deepEqual(conditionsOf(view({ services, routing: null })), []);
 });
 
+test("a service that is down everywhere pages, unless its objectives let it wait", () => {
+  const urgenciesOf = (canWait: boolean) =>
+    conditionsOf(view({ services: [service("recs", ["east"], { isDown: true, canWait })] })).map(
+      (one) => alertJson(one).urgency,
+    );
+  assert.deepEqual([false, true].map(urgenciesOf), [["page"], ["look"]]);
+});
+
 test("services that went down together are grouped into one change, and other changes are kept", () => {
   const change = (at: number, key: string, kind: "began" | "ended" = "began") =>
     ({ at, kind, key, urgency: "look", text: key }) as const;

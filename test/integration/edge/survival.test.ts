@@ -64,10 +64,16 @@ async function runThrough(injectFault: (west: OriginProcess) => void): Promise<L
   const route = service([target("west", west.port), target("central", central.port)]);
   await edge.apply(signed(table(1, { services: { orders: route } })));
   const load = startLoad(edge.http, 16);
-  await until(() => load.total() > 300, "the load flows");
-  injectFault(west);
-  const atFault = load.total();
-  await until(() => load.total() > atFault + 1000, "the load flows on", 10_000);
+  try {
+    await until(() => load.total() > 300, "the load flows");
+    injectFault(west);
+    const atFault = load.total();
+    await until(() => load.total() > atFault + 1000, "the load flows on", 10_000);
+  } catch (error) {
+    // The clients would otherwise keep the test process alive.
+    await load.stop();
+    throw error;
+  }
   return await load.stop();
 }
 

@@ -11,7 +11,7 @@ import { unlessPlanned } from "./condition.ts";
 export function outcomeConditions(view: StatusView): readonly Diagnostic[] {
   const { subjects = [], unmeasured = [] } = view.outcomes ?? {};
   return [
-    ...subjects.flatMap(ofFailures),
+    ...subjects.flatMap((subject) => ofFailures(subject, view)),
     ...subjects.flatMap(({ name, burns }) => burns.map((burn) => ofBurn(name, burn))),
     ...unmeasured.flatMap((edge) => ofUnmeasured(edge, view)),
   ];
@@ -31,7 +31,7 @@ const wording = {
 } as const;
 
 /** Returns one diagnostic for all regions: `service-errors` or `sql-errors` at first, then `service-failing` or `sql-failing`. */
-function ofFailures(subject: SubjectOutcomes): readonly Diagnostic[] {
+function ofFailures(subject: SubjectOutcomes, { services }: StatusView): readonly Diagnostic[] {
   const { kind, name, regions } = subject;
   const all = regions.flatMap(({ region, waiting, failing }) =>
     failing ? { region, waiting, ...failing } : [],
@@ -50,7 +50,8 @@ function ofFailures(subject: SubjectOutcomes): readonly Diagnostic[] {
     return [diagnostic(`${prefix}-errors`, name, "warning", text, "", { isPassing: true })];
   }
   const lastedMs = Math.max(...all.map(({ forMs }) => forMs));
-  const severity = all.some(({ level }) => level === "outage") ? "error" : "warning";
+  const canWait = kind === "http" && services.some((service) => service.name === name && service.canWait);
+  const severity = !canWait && all.some(({ level }) => level === "outage") ? "error" : "warning";
   const text = `${describeSubject(subject)} ${hasErrors ? "are failing" : "get no response"} in ${where}: ${figures} after ${describeSpan(lastedMs)}`;
   return [diagnostic(`${prefix}-failing`, name, severity, text, advice, { lastedMs })];
 }

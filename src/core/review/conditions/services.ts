@@ -35,7 +35,7 @@ export function serviceConditions(view: StatusView): readonly Diagnostic[] {
         diagnostic(
           "service-down",
           name,
-          "error",
+          service.canWait ? "warning" : "error",
           `${name} ${failsEverywhere(1)}`,
           down.length > 0 && down.every(({ region }) => isSilent(view, region))
             ? "bring back its regions: their agents are silent too"
