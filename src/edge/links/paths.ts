@@ -66,10 +66,10 @@ export class Paths {
     return this.#unresponsiveSince.get(region);
   }
 
-  /** Whether the region has been unresponsive for `silentAfterMs`, and no relay reaches it. */
-  isSilent(region: string): boolean {
+  /** Whether the region has been unresponsive for `forMs`, and no relay reaches it. */
+  isSilent(region: string, forMs = silentAfterMs): boolean {
     const since = this.unresponsiveSince(region);
-    return since !== undefined && since + silentAfterMs <= monotonicNow() && !this.hasRelayTo(region);
+    return since !== undefined && since + forMs <= monotonicNow() && !this.hasRelayTo(region);
   }
 
   /** The path for a new connection to `host:port`. */

@@ -92,8 +92,8 @@ export class GateDialer {
     return region !== this.#region || !(loopback.test(gate.host) || this.isInProcess(gate));
   }
 
-  isSilent(region: RegionName): boolean {
-    return this.#paths?.isSilent(region) ?? false;
+  isSilent(region: RegionName, forMs?: SpanMs): boolean {
+    return this.#paths?.isSilent(region, forMs) ?? false;
   }
 
   isEncryptedTo(gate: Address, region: RegionName): boolean {

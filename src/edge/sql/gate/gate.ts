@@ -42,8 +42,9 @@ import { PrePromotionLogins } from "./pre-promotion-logins.ts";
 import { ProbeResponder } from "./probe-responder.ts";
 import { SessionGroup } from "./session-group.ts";
 
-/** How often the gate looks for sessions to report. Distant readers are reported every other time. */
-const reportEveryMs = 1000;
+/** How often the gate looks for idle sessions to report. */
+const reportEveryMs = 250;
+const roundsPerDistantReport = 8;
 
 /** How long read-only sessions have to move off a member that is being promoted. Writes wait meanwhile. */
 const readerDrainTimeoutMs: SpanMs = 400;
@@ -165,7 +166,7 @@ export class MemberGate implements GateControl {
     let rounds = 0;
     this.#reportTimer = setInterval(() => {
       for (const group of [this.writers, this.#readers]) void group.idleReports.reportDue();
-      if (++rounds % 2 === 0) this.#reportDistantReaders();
+      if (++rounds % roundsPerDistantReport === 0) this.#reportDistantReaders();
     }, reportEveryMs).unref();
     this.#boundAddress = await listen(this.#server, this.config.listen, `the gate of ${this.config.member}`);
     return this.#boundAddress;

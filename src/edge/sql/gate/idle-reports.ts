@@ -2,7 +2,7 @@
  * Schedules the state reports of a gate's sessions, so that a change of primary finds little left to do.
  *
  * - IDLEREPORT-1. A session is reported soon after it has become idle, so that it survives a failover. A report costs PostgreSQL some
- *   milliseconds, so they run one at a time, and for at most half of the time.
+ *   milliseconds, so they run one at a time, and on average for at most half of the time.
  * - IDLEREPORT-2. Before a switchover, only the sessions that are likely to speak during the pause log in at the next primary (PRELOGIN-1).
  * - IDLEREPORT-3. Beyond those, sessions that have long been idle give up their backends, so that the pause does not include the exit of
  *   thousands of processes.
@@ -19,6 +19,8 @@ const reportAfterMs: SpanMs = 1500;
 /** From a preparation until its drain, which a checkpoint may delay, sessions are reported this soon. */
 const eagerReportAfterMs: SpanMs = 200;
 const roundPauseMs: SpanMs = 50;
+/** After a quiet time, reports may run without pauses for this long. */
+const burstMs: SpanMs = 5000;
 const eagerForMs: SpanMs = 30_000;
 /** A report that takes longer is waiting for a lock, and does not hold up the next one. */
 const reportWithinMs: SpanMs = 200;
@@ -45,6 +47,7 @@ interface ReportedGroup {
 export class IdleReports {
   readonly #group: ReportedGroup;
   #isReporting = false;
+  #nextReportAt: InstantMs = 0;
   #eagerUntil: InstantMs = 0;
 
   constructor(group: ReportedGroup) {
@@ -101,7 +104,10 @@ export class IdleReports {
     const startedAt = monotonicNow();
     session.reporter?.report();
     await this.#untilReported(session);
-    if (!this.#isEager) await pause(monotonicNow() - startedAt);
+    if (this.#isEager) return;
+    const now = monotonicNow();
+    this.#nextReportAt = Math.max(this.#nextReportAt, startedAt - burstMs) + 2 * (now - startedAt);
+    if (now < this.#nextReportAt) await pause(this.#nextReportAt - now);
   }
 
   get #isEager(): boolean {
@@ -110,7 +116,13 @@ export class IdleReports {
 
   #isDue(session: GateSession): boolean {
     if (session.reporter?.isReportCurrent !== false || !session.isIdle) return false;
-    return session.startedAt + (this.#isEager ? eagerReportAfterMs : reportAfterMs) <= monotonicNow();
+    // A session that was idle before its last transaction probably stays idle after it. A new one has no history.
+    const gapMs = session.startedAt - session.previousStartedAt;
+    const isRarelyUsed = Number.isFinite(gapMs) && steadyUseMs < gapMs;
+    return (
+      session.startedAt + (this.#isEager || isRarelyUsed ? eagerReportAfterMs : reportAfterMs) <=
+      monotonicNow()
+    );
   }
 
   #untilReported({ reporter }: GateSession): Promise<void> {

@@ -168,11 +168,27 @@ export class SessionMover {
     return this.#link.established === null || this.#isTracked || this.#recorder.isReportCurrent;
   }
 
+  /** The connection to the primary, if the session would survive its loss only as long as it sends nothing. */
+  get #safeWhileIdleAt(): GateTarget | null {
+    if (!this.#recorder.isReportCurrent || this.#isTracked || this.#mayLoseCommits(null)) return null;
+    const target = this.#link.established;
+    return target?.replica === null ? target : null;
+  }
+
+  /** SESSIONMOVE-5. The primary's region has just missed a probe. Within a second it responds, or is in doubt. */
+  get awaitsVerdictOnPrimary(): boolean {
+    const target = this.#safeWhileIdleAt;
+    return (
+      target !== null &&
+      this.#listener.config.gates.isSilent(target.region, 0) &&
+      !this.#listener.isPrimaryInDoubt
+    );
+  }
+
   /** SESSIONMOVE-5. Call it before the client's next bytes are recorded. */
   avoidDoubtfulPrimary(): void {
-    if (!this.#recorder.isReportCurrent || this.#isTracked || !this.#listener.isPrimaryInDoubt) return;
-    const target = this.#link.established;
-    if (target?.replica === null && !this.#mayLoseCommits(null))
+    const target = this.#safeWhileIdleAt;
+    if (target !== null && this.#listener.isPrimaryInDoubt)
       this.moveIdle(target.epoch, null, { close: leave });
   }
 

@@ -25,6 +25,7 @@ import {
 import { parseStateReport } from "../state-report.ts";
 import type { CloseCause } from "./close-reasons.ts";
 import { ContinuityLink, type LinkedSession } from "./continuity-link.ts";
+import { DeferredInput } from "./deferred-input.ts";
 import { GateLink, type GateLinkOwner } from "./gate-link.ts";
 import type { GateTarget, RetryLoop } from "./link-phase.ts";
 import type { CancelTarget, SessionListener } from "./session-listener.ts";
@@ -45,6 +46,10 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   /** The error that the client gets instead of a session, or null if the client is accepted. */
   readonly #refusal: Buffer | null;
   readonly #recorder = new SessionRecorder();
+  readonly #input = new DeferredInput(
+    () => this.#mover.awaitsVerdictOnPrimary,
+    (bytes) => this.#forwardInput(bytes),
+  );
   /** The client's startup packet or cancel request. */
   startup: Buffer = Buffer.alloc(0);
   #isCancel = false;
@@ -107,6 +112,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   /** Handles a cancel request for this session, and returns where its statement is. */
   cancel(): CancelTarget {
+    this.#input.flush();
     if (this.isMoving) {
       this.#cancelWaiting();
       return { kind: "waiting" };
@@ -192,6 +198,10 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   fromClient(bytes: Buffer): void {
+    this.#input.add(bytes);
+  }
+
+  #forwardInput(bytes: Buffer): void {
     if (this.#link.isClosed || this.#isCancel) return;
     const { isParked } = this;
     if (isParked && isTerminate(bytes)) {
@@ -220,6 +230,7 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
   }
 
   ended(): void {
+    this.#input.flush();
     this.#recorder.clientClosed();
     const { established } = this.#link;
     if (established !== null && !this.isRecovering) {
