@@ -47,6 +47,7 @@ for (let run = 0; run < runs; run++)
       signal,
     });
     results.push(await measure(running, sessions).finally(() => running.close()));
+    console.error(JSON.stringify(results.at(-1)));
   }
 console.table(results);
 writeResults(values.json, { results });
