@@ -12,13 +12,15 @@ sql_at() {
 sql() { sql_at "$HOLDFAST_MEMBER_HOST" "$HOLDFAST_MEMBER_PORT" "$1"; }
 field() { printf '%s\n' "$result" | sed -n "s/^ *$1: //p"; }
 fail() { echo "$1" >&2; exit 1; }
+is_unreachable() { printf '%s\n' "$result" | grep -qE '^ERROR (1053|2002|2003|2005|2006|2013) '; }
 
 case $HOLDFAST_ACTION in
 status)
   if ! result=$(sql 'SELECT @@read_only AS locked, @@gtid_current_pos AS gtid; SHOW SLAVE STATUS' 2>&1); then
     # A server that refuses the login or has no free connection is not down. Output other than JSON casts no vote.
-    case $result in *1040* | *1045* | *1129* | *1130* | *1227*) echo "$result"; exit 0 ;; esac
-    fail "$result"
+    ! is_unreachable || fail "$result"
+    echo "$result"
+    exit 0
   fi
   role=fenced
   [ -z "$(field Master_Host)" ] || role=replica
@@ -31,10 +33,14 @@ fence)
   if ! result=$(sql 'SET SESSION lock_wait_timeout = 5; SET GLOBAL read_only = ON' 2>&1); then
     [ -x "$directory/power-off" ] || fail "$result"
     # Only for a server that cannot be reached, not for one that is busy.
-    case $result in *'ERROR 20'*) "$directory/power-off" ;; *) fail "$result" ;; esac
+    is_unreachable || fail "$result"
+    "$directory/power-off"
   fi
   ;;
 promote)
+  # With GTIDs, a start after both threads have stopped would discard the relay log.
+  result=$(sql 'SHOW SLAVE STATUS')
+  [ "$(field Slave_SQL_Running)" != No ] || [ "$(field Slave_IO_Running)" = No ] || sql 'START SLAVE SQL_THREAD'
   result=$(sql 'STOP SLAVE IO_THREAD; SHOW SLAVE STATUS')
   received=$(field Gtid_IO_Pos)
   if [ -n "$received" ]; then

@@ -12,13 +12,15 @@ follow() { sql "ALTER SYSTEM SET primary_conninfo = '$1'; SELECT pg_reload_conf(
 case $HOLDFAST_ACTION in
 status)
   # A server that refuses the login or has no free connection is not down. Output other than JSON casts no vote.
-  sql "SELECT json_build_object(
+  query="SELECT json_build_object(
     'role', CASE WHEN NOT pg_is_in_recovery() THEN 'primary'
       WHEN current_setting('primary_conninfo') = '' THEN 'fenced' ELSE 'replica' END,
     'position', CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END - '0/0',
     'lagSeconds', (SELECT CASE WHEN latest_end_lsn <= flushed_lsn THEN 0
       ELSE abs(extract(epoch FROM now() - pg_last_xact_replay_timestamp())) END
-      FROM pg_stat_wal_receiver WHERE status = 'streaming'))" 2>&1 ||
+      FROM pg_stat_wal_receiver WHERE status = 'streaming'))"
+  # The first try drops warnings, and the second one shows the error.
+  sql "$query" 2> /dev/null || PGCONNECT_TIMEOUT=2 sql "$query" 2>&1 ||
     pg_isready -q -t 1 -h "$HOLDFAST_MEMBER_HOST" -p "$HOLDFAST_MEMBER_PORT"
   ;;
 fence)

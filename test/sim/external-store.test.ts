@@ -29,6 +29,8 @@ const needs: readonly (readonly [ExternalCase, readonly string[]])[] = [
   [{ event: "crash" }, []],
   [{ event: "loss", lagSeconds: 6 }, ["allow-data-loss", "confirm-off"]],
   [{ event: "crash", lagSeconds: null }, ["allow-data-loss"]],
+  [{ event: "switchover", isManual: true }, []],
+  [{ event: "loss", isManual: true }, ["approve", "confirm-off"]],
   [{ event: "crash", mode: "approve" }, ["approve"]],
 ];
 for (const [given, expected] of needs.slice(0, isThorough ? undefined : 3))

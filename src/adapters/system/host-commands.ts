@@ -165,12 +165,13 @@ function run(
     };
     child.on("error", (error) => finish("failed", `the command could not start: ${error.message}`));
     const closed = new Promise((onClose) => child.once("close", onClose));
-    child.on("exit", async (code, exitSignal) => {
+    const onExit = async (code: number | null, exitSignal: NodeJS.Signals | null) => {
       const isKilled = signal.aborted;
       await Promise.race([closed, pause(lateOutputMs)]);
       if (isKilled) finish("failed", "the command timed out, and was killed");
       else if (code === 0) finish("done", "exit code 0");
       else finish("failed", exitSignal === null ? `exit code ${code}` : `killed by ${exitSignal}`);
-    });
+    };
+    child.on("exit", (code, exitSignal) => void onExit(code, exitSignal));
   });
 }

@@ -45,17 +45,22 @@ async function runPhase(run: Run, change: Change): Promise<Result> {
     case "drain":
       await sleep(ports.clock, drainMs, signal);
       return done();
-    case "fence":
-      if ((isConfirmedOff || (kind === "failover" && change.problem)) && (await isPrimary(from)))
+    case "fence": {
+      const isBack = (isConfirmedOff || (kind === "failover" && change.problem)) && (await isPrimary(from));
+      if (isBack && !change.isRedirected && !(await isPrimary(to)))
         return { kind: "returned", because: `the primary in ${from} responds again` };
-      return isConfirmedOff
+      return isConfirmedOff && !isBack
         ? done(`an operator confirmed that the database in ${from} is off`)
         : fence(run, from);
+    }
     case "catch-up":
       return isConfirmedOff ? { kind: "unproven", because: `${from} is off` } : catchUp(run, change);
     case "promote": {
       // What made the fence fail may make this command fail too, and must not stop a working primary.
       if (from === to && (await isPrimary(to))) return done();
+      for (const { region } of from === to ? store.members : [])
+        if (region !== to && (await isPrimary(region)))
+          return failed(`${region} reports that it is a primary`);
       const problem = await commands.change("promote", to, signal);
       if (problem) return (await isPrimary(to)) && change.problem ? done(problem) : failed(problem);
       const status = await awaitStatus(run, to, store.commandTimeoutMs, ({ role }) => role === "primary");
@@ -79,15 +84,19 @@ async function fence({ commands, signal }: Run, region: RegionName): Promise<Res
 
 async function catchUp(run: Run, { from, to }: Change): Promise<Result> {
   const { store, commands, signal } = run;
-  const old = await commands.status(from, signal);
+  const [old, first] = await Promise.all([commands.status(from, signal), commands.status(to, signal)]);
+  // The positions of two primaries cannot be compared.
+  const adopted = { kind: "adopted", because: `${to} was promoted outside Holdfast` } as const;
+  if (first.role === "primary") return adopted;
   if (!old.hasPosition) return { kind: "unproven", because: `${from} reports no position after its fence` };
   const hasAll = ({ role, position }: Status) =>
-    (role === "primary" && old.role === "replica") ||
+    role === "primary" ||
     (typeof position === "number" && typeof old.position === "number"
       ? old.position <= position
       : position === old.position);
   const withinMs = Math.min(store.commandTimeoutMs, Math.max(catchUpMinMs, 2 * store.rpoMs));
-  const status = await awaitStatus(run, to, withinMs, hasAll);
+  const status = hasAll(first) ? first : await awaitStatus(run, to, withinMs, hasAll);
+  if (status.role === "primary") return adopted;
   return hasAll(status)
     ? done(`${to} has reached position ${old.position}`)
     : failed(
@@ -107,9 +116,13 @@ async function repair(run: Run, region: RegionName, { needs, problem }: Repair):
   const follows = ({ role, lagMs }: Status) => role === "replica" && lagMs !== null;
   // An operator may have repaired the member meanwhile.
   if (problem && follows(await awaitStatus(run, region, rejoinPauseMs, follows, store.checkEveryMs))) {
-    // A replica of a fenced member has no lag either.
+    // A replica of a fenced member has no lag either, but stays at its position.
     const all = await Promise.all(store.members.map((member) => commands.status(member.region, signal)));
-    if (all.every(({ role }) => role !== "fenced")) return done();
+    const own = await commands.status(region, signal);
+    if (
+      all.every(({ role, position }) => role !== "fenced" || (own.lagMs === 0 && own.position !== position))
+    )
+      return done();
     await sleep(ports.clock, rejoinPauseMs, signal);
   }
   if (!store.commands.rejoin) return failed("the topology has no rejoin command");

@@ -53,6 +53,8 @@ export interface Change {
   readonly rolledBackBecause?: string;
   /** No agent beside the old primary has seen it fail, so it may still be taking writes. */
   readonly mayBeCutOff?: boolean;
+  /** `from` is the target of a change that was stuck. No client has written there, so there is nothing to catch up with. */
+  readonly isRedirected?: boolean;
   readonly isConfirmedOff?: boolean;
   readonly acceptsLoss?: boolean;
   readonly isCaughtUp?: boolean;

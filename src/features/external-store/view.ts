@@ -96,11 +96,16 @@ function stopOf(evidence: Evidence): Stop | null {
       advice: 'check the members in "holdfast status"',
     };
   if (change?.problem) {
+    const other = [
+      ...primariesOf(evidence),
+      writer,
+      ...evidence.store.members.map(({ region }) => region),
+    ].find((region) => region !== change.to && responds(observed(evidence, region)));
     const advice = {
       drain: "",
       fence: `make sure that the database in ${change.from} is off, then run: holdfast approve ${name} --confirm-off ${change.from}`,
-      "catch-up": `to keep those writes, run "holdfast switchover ${name} --to ${writer}". To accept their loss: ${forced}`,
-      promote: `fix the command, which the agents keep retrying${change.to === writer ? "" : `, or go back: holdfast switchover ${name} --to ${writer}`}`,
+      "catch-up": `to keep those writes, start that database, and run "holdfast switchover ${name} --to ${writer}". To accept their loss: ${forced}`,
+      promote: `fix the command, which the agents keep retrying${other ? `, or run: holdfast switchover ${name} --to ${other}` : ""}`,
     };
     return { text: change.problem, advice: advice[change.phase] };
   }

@@ -35,7 +35,11 @@ export async function listenOnAll(server: Server, address: Address, backlog?: nu
   server.close = (callback) => {
     server.close = close;
     const drained = Promise.all(extras.map((extra) => new Promise((resolve) => extra.close(resolve))));
-    return close((error) => void drained.then(() => callback?.(error)));
+    const finish = async (error?: Error) => {
+      await drained;
+      callback?.(error);
+    };
+    return close((error) => void finish(error));
   };
   try {
     for (const [index, extra] of extras.entries()) {

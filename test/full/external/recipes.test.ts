@@ -60,7 +60,7 @@ function teamOf({ machines, home }: Installation, engine: Engine) {
       ),
     async rowsIn(region: string) {
       const pool = openPool(url(region, port));
-      return new Set(await pool.ids("select id from orders").finally(pool.end));
+      return new Set(await pool.ids("select id from orders").finally(() => void pool.end()));
     },
   };
 }

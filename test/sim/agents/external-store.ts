@@ -19,6 +19,8 @@ export interface ExternalCase {
   /** Lasts for 25 s from the event. */
   readonly defect?: readonly [(typeof actions)[number], (typeof defects)[number]];
   readonly lagSeconds?: number | null;
+  /** A DBA has promoted the replica by hand, and written to it. */
+  readonly isManual?: boolean;
   readonly mode?: "approve";
   /** Receives the operator's requests, and the codes of all problems. */
   readonly seen?: Set<string>;
@@ -43,7 +45,7 @@ const targets = Object.fromEntries(store.members.map(({ region, address }) => [r
 
 export function externalStore(
   stage: Stage,
-  { event, defect, lagSeconds = 0, mode, seen = new Set() }: ExternalCase,
+  { event, defect, lagSeconds = 0, mode, isManual, seen = new Set() }: ExternalCase,
 ): Scenario {
   const west = { role: "primary", isUp: true, position: 0 };
   const central = { role: "replica", isUp: true, position: 0 };
@@ -69,7 +71,11 @@ export function externalStore(
     return {
       kind: "done",
       because: "",
-      output: JSON.stringify({ ...member, lagSeconds: other.isUp ? lagSeconds : null }),
+      output: JSON.stringify({
+        ...member,
+        position: String(member.position),
+        lagSeconds: other.isUp ? lagSeconds : null,
+      }),
     };
   };
 
@@ -82,7 +88,11 @@ export function externalStore(
       if (one.role === "replica" && one.isUp && other.isUp) one.position = other.position;
     if (west.isUp && west.role === "primary" && central.role === "replica") acknowledged = ++west.position;
     const route = stage.read<{ table: RoutingTable }>("routing")?.table.stores[store.name];
-    if (central.role === "primary" && tcpRouteTarget({ targets }, route, () => false)?.host === "west")
+    if (
+      !isManual &&
+      central.role === "primary" &&
+      tcpRouteTarget({ targets }, route, () => false)?.host === "west"
+    )
       stage.violate("EXTERNAL-5", "the stored table leads to the old primary");
   };
 
@@ -132,6 +142,7 @@ export function externalStore(
         if (!primary || members[1]?.role !== "standby" || seconds() < 12) return;
         eventAt = seconds();
         west.isUp = event === "switchover";
+        if (isManual) [west.role, central.role, central.position] = ["fenced", "primary", west.position + 5];
       }
       for (const { code } of external?.problems ?? []) seen.add(code);
       const advice = external?.problems.find(({ code }) => code === "writes-stopped")?.advice ?? "";

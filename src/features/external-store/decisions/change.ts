@@ -6,11 +6,11 @@
  * EXTERNAL-4. A planned change promotes only a replica that has reached the fenced primary's position. Otherwise it rolls back.
  */
 import { externalMemberName } from "../../../core/model/database/external.ts";
-import type { HostName } from "../../../core/model/id.ts";
+import type { HostName, RegionName } from "../../../core/model/id.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import { emptyTimeline, type IncidentRecord } from "../../../core/review/incident.ts";
 import type { Change, Outcome, Phase, Repair, WriterRecord } from "../record.ts";
-import type { Evidence } from "./verdict.ts";
+import { type Evidence, failoverOf, primariesOf } from "./verdict.ts";
 
 export interface Context extends Evidence {
   readonly self: HostName;
@@ -18,8 +18,11 @@ export interface Context extends Evidence {
 }
 
 export interface Result {
-  /** `unproven`: the old primary's position is unreadable. `returned`: it is the primary again, and was not fenced. */
-  readonly kind: "done" | "failed" | "unproven" | "returned";
+  /**
+   * `unproven`: the old primary's position is unreadable. `returned`: it is the primary again, and was not fenced.
+   * `adopted`: the target is a primary already.
+   */
+  readonly kind: "done" | "failed" | "unproven" | "returned" | "adopted";
   readonly because: string;
 }
 
@@ -51,7 +54,8 @@ export function begin(
 
 export function afterPhase(context: Context, before: Change, { kind, because }: Result): WriterRecord {
   const { record, able, self, wall } = context;
-  const outcome = kind === "done" ? "succeeded" : kind === "unproven" ? "unknown" : "failed";
+  const outcome =
+    kind === "done" ? "succeeded" : kind === "unproven" || kind === "adopted" ? "unknown" : "failed";
   const step = {
     at: Math.max(0, Math.round(wall - before.impactAt)),
     name: before.phase,
@@ -68,20 +72,27 @@ export function afterPhase(context: Context, before: Change, { kind, because }: 
     ...record,
     change: { ...change, phase, problem: "", ...more },
   });
-  const rollBack = () => enter("promote", { to: change.from, rolledBackBecause: because });
+  const rollBack = () =>
+    primariesOf(context).join() === change.to && kind !== "returned"
+      ? retry()
+      : enter("promote", { to: change.from, rolledBackBecause: because });
   // The next host may have the network path or the credentials that this one lacks.
   const by = able[(able.indexOf(self) + 1) % able.length] ?? self;
   const retry = (problem = because) => ({ ...record, change: { ...change, problem, by } });
-  const isReturn = change.to === record.writer;
   switch (change.phase) {
     case "drain":
       return enter("fence");
     case "fence":
-      if (kind === "done") return enter(isReturn ? "promote" : "catch-up");
-      return isReturn || (change.kind === "failover" && kind !== "returned") ? retry() : rollBack();
+      if (kind === "done")
+        return change.isRedirected
+          ? enter("promote")
+          : enter("catch-up", { to: targetAfterFence(context, change) });
+      return change.isRedirected || (change.kind === "failover" && kind !== "returned")
+        ? retry()
+        : rollBack();
     case "catch-up": {
       if (kind === "done") return enter("promote", { isCaughtUp: true });
-      if (change.acceptsLoss) return enter("promote");
+      if (change.acceptsLoss || kind === "adopted") return enter("promote");
       if (kind === "failed" || change.kind !== "failover") return rollBack();
       const wasFencedLate = change.steps.some((one) => one.name === "fence" && one.outcome === "failed");
       return change.mayBeCutOff && wasFencedLate && !change.isConfirmedOff
@@ -95,6 +106,14 @@ export function afterPhase(context: Context, before: Change, { kind, because }: 
   }
 }
 
+/** A fence may take long, and the chosen replica may have failed meanwhile. */
+function targetAfterFence(context: Context, { kind, to, acceptsLoss }: Change): RegionName {
+  const failover = failoverOf(context);
+  return kind !== "failover" || failover.needs === "repair" || (failover.needs === "loss" && !acceptsLoss)
+    ? to
+    : failover.to;
+}
+
 /** A rollback also begins an epoch, so that earlier votes and approvals expire. */
 function finish(context: Context, change: Change): WriterRecord {
   const { store, record } = context;
@@ -102,7 +121,7 @@ function finish(context: Context, change: Change): WriterRecord {
   const [epoch, hasMoved] = [record.epoch + 1, to !== record.writer];
   const stale = store.members.flatMap(({ region }): [string, Repair][] => {
     if (region === to || !(hasMoved || region === from || record.stale[region])) return [];
-    const needs = region === from && change.isConfirmedOff ? "fence" : "rejoin";
+    const needs = (region === from && change.isConfirmedOff) || change.isRedirected ? "fence" : "rejoin";
     return [[region, record.stale[region] ?? { needs, problem: "" }]];
   });
   return {
@@ -135,7 +154,7 @@ function incidentOf({ store, record, self }: Context, change: Change): IncidentR
     dataStore: store.name,
     epochBefore: record.epoch,
     epoch: record.epoch + 1,
-    from: externalMemberName(store.name, change.from),
+    from: externalMemberName(store.name, record.writer ?? change.from),
     to: externalMemberName(store.name, change.to),
     writtenBy: self,
     impactAt,

@@ -50,26 +50,31 @@ function plannedChange(
   const { store, record } = context;
   const successors = successorsOf(context);
   const to = request.toRegion ?? (kind === "failback" ? store.members[0] : successors[0])?.region;
+  const origin = { requests: [request.id], because: `${request.by} requested it` };
   const start = (from: RegionName, target: RegionName, phase: Change["phase"]) =>
-    begin(context, {
-      kind,
-      from,
-      to: target,
-      phase,
-      requests: [request.id],
-      because: `${request.by} requested it`,
-    });
+    begin(context, { ...origin, kind, from, to: target, phase });
   if (record.change) {
     const { change } = record;
-    if (to === writer && to !== change.to && change.problem !== "" && change.phase !== "fence")
-      return start(change.to, to, "fence");
+    if (to && request.toRegion && to !== change.to && change.problem !== "" && change.phase !== "fence")
+      return (
+        whyNoRedirection(context, change, to) ??
+        begin(context, {
+          ...origin,
+          kind: change.kind,
+          from: change.to,
+          to,
+          phase: "fence",
+          isRedirected: true,
+        })
+      );
     return to === change.to || (kind === change.kind && request.toRegion === null)
       ? { ...record, change: { ...change, requests: [...change.requests, request.id] } }
       : `a ${change.kind} to ${change.to} is in progress`;
   }
   if (to === undefined) return 'no replica is ready: "holdfast status" shows why';
   const [old, target] = [observed(context, writer), observed(context, to)];
-  if (!responds(old)) return `the status of the primary in ${writer} is unknown: ${old.problem}`;
+  if (!responds(old))
+    return `the status of the primary in ${writer} is unknown (${old.problem}): "holdfast status" shows what a failover needs`;
   const primaries = primariesOf(context);
   // The team has moved the primary with its own tools.
   if (to !== writer && primaries.join() === to) return start(writer, to, "fence");
@@ -82,6 +87,20 @@ function plannedChange(
   if (!old.hasPosition || !target.hasPosition)
     return "the status command prints no position, so nothing would prove that the replica has every write";
   return start(writer, to, "drain");
+}
+
+function whyNoRedirection(context: Context, change: Change, to: RegionName): string | null {
+  const { writer } = context.record;
+  const target = observed(context, to);
+  if (!responds(target)) return `the status of ${to} is unknown (${target.problem})`;
+  if (to === writer || target.role === "primary") return null;
+  if (change.phase !== "promote" || responds(observed(context, writer)))
+    return `go back to ${writer} first, which has every write`;
+  if (to === change.from) return null;
+  const risk = successorsOf(context).find(({ region }) => region === to)?.risk;
+  return risk === undefined
+    ? `${to} has no replica that follows ${writer}`
+    : (!change.acceptsLoss && risk) || null;
 }
 
 function approval(context: Context, writer: RegionName, { id, kind, confirmOff }: RequestRecord): Answer {

@@ -110,8 +110,9 @@ export function successorsOf(evidence: Evidence): readonly Successor[] {
       .map(({ lastLagMs }) => lastLagMs[region] ?? Number.MAX_VALUE);
     return lags.length === 0 ? Number.MAX_VALUE : Math.max(...lags);
   };
+  // A switchover waits for the replica, so only a failover gains from a smaller lag.
   const rank = (region: RegionName) =>
-    Math.max(store.rpoMs, lagOf(region)) + Number(drained.includes(region));
+    Math.max(isDown(evidence) ? 0 : store.rpoMs, lagOf(region)) + Number(drained.includes(region));
   const riskOf = (region: RegionName, lagMs: SpanMs) =>
     lagMs === Number.MAX_VALUE
       ? `the lag of ${region} is unknown`
@@ -135,6 +136,8 @@ export function failoverOf(
   const { mode, record } = evidence;
   const [best] = successorsOf(evidence);
   const rival = primariesOf(evidence).find((region) => region !== record.writer);
+  if (rival && primariesOf(evidence).length === 1 && !record.stale[rival])
+    return { needs: "approval", to: rival, because: `${rival} was promoted outside Holdfast` };
   if (rival) return { needs: "repair", because: `${rival} reports that it is a primary` };
   if (!best) return { needs: "repair", because: "no replica is ready" };
   if (best.risk) return { needs: "loss", to: best.region, because: best.risk };
