@@ -46,7 +46,7 @@ for (let run = 0; run < runs; run++)
       reportProgress: console.error,
       signal,
     });
-    results.push(await measure(running, sessions).finally(() => running.close()));
+    try { results.push(await measure(running, sessions)); } finally { await running.close(); }
     console.error(JSON.stringify(results.at(-1)));
   }
 console.table(results);

@@ -4,7 +4,7 @@ import type { ExternalStore } from "../../core/model/database/external.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { HostCommands } from "../../ports/host-commands.ts";
-import type { Observation, WriterRecord } from "./record.ts";
+import type { Observation, WriterRecord } from "./decisions/record.ts";
 
 export type Status = Observation & { readonly position?: string | number | null | undefined };
 export type Commands = ReturnType<typeof openCommands>;

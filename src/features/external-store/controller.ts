@@ -29,7 +29,7 @@ import {
   type WriterRecord,
   writerKey,
   writerOf,
-} from "./record.ts";
+} from "./decisions/record.ts";
 import { viewExternalStore } from "./view.ts";
 
 interface Options {

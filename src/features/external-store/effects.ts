@@ -11,7 +11,7 @@ import { storeTimeoutMs, writeUntilKnown } from "../../runtime/writes.ts";
 import type { Commands, Status } from "./commands.ts";
 import type { Result } from "./decisions/change.ts";
 import type { Effect } from "./decisions/next.ts";
-import type { Change, Repair } from "./record.ts";
+import type { Change, Repair } from "./decisions/record.ts";
 
 interface Run {
   readonly ports: Ports;

@@ -11,7 +11,7 @@ import {
   observed,
   primariesOf,
 } from "./decisions/verdict.ts";
-import { responds } from "./record.ts";
+import { responds } from "./decisions/record.ts";
 
 /** Why writes are not served. Without advice, the agents resume them. */
 interface Stop {
@@ -112,7 +112,7 @@ function stopOf(evidence: Evidence): Stop | null {
   if (change) return change.kind === "failover" ? { text: progressText(evidence), advice: "" } : null;
   if (!isDown(evidence)) return null;
   const { needs, because } = failoverOf(evidence);
-  const text = `the primary in ${writer} is down, and ${because}`;
+  const text = `the primary in ${writer} is down${needs === "nothing" ? "" : `, and ${because}`}`;
   if (needs === "approval") return { text, advice: `holdfast approve ${name}`, asks: needs };
   const resume = responds(observed(evidence, writer))
     ? `run "holdfast switchover ${name} --to ${primariesOf(evidence)[0] ?? writer}"`

@@ -3,7 +3,7 @@ import type { ExternalStore } from "../../../src/core/model/database/external.ts
 import type { RoutingTable } from "../../../src/core/model/routing.ts";
 import type { RequestBody } from "../../../src/core/model/status.ts";
 import { tcpRouteTarget } from "../../../src/core/traffic/tcp-route.ts";
-import { type WriterRecord, writerKey } from "../../../src/features/external-store/record.ts";
+import { type WriterRecord, writerKey } from "../../../src/features/external-store/decisions/record.ts";
 import type { CommandOutcome } from "../../../src/ports/host-commands.ts";
 import { sleep } from "../../../src/runtime/waiting.ts";
 import { baseTopology, type Scenario, type Stage } from "./crash-run.ts";

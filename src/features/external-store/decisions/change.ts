@@ -9,7 +9,7 @@ import { externalMemberName } from "../../../core/model/database/external.ts";
 import type { HostName, RegionName } from "../../../core/model/id.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import { emptyTimeline, type IncidentRecord } from "../../../core/review/incident.ts";
-import type { Change, Outcome, Phase, Repair, WriterRecord } from "../record.ts";
+import type { Change, Outcome, Phase, Repair, WriterRecord } from "./record.ts";
 import { type Evidence, failoverOf, primariesOf } from "./verdict.ts";
 
 export interface Context extends Evidence {

@@ -4,6 +4,7 @@
  * EXTERNAL-5. No fence begins before the control store has a routing table that holds clients. A region that returns later
  *     can therefore read no table that opens the way to the old primary.
  * EXTERNAL-6. A former primary is fenced again whenever it reports that it is a primary, until it is a replica.
+ * EXTERNAL-7. An edge that starts with a stored table holds the database's clients until an agent has confirmed that table.
  */
 import type { Task } from "../../../core/model/decision.ts";
 import type { HostName, RegionName } from "../../../core/model/id.ts";
@@ -11,7 +12,7 @@ import type { RequestRecord } from "../../../core/model/record.ts";
 import type { StoreRoute } from "../../../core/model/routing.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { IncidentRecord } from "../../../core/review/incident.ts";
-import { type Change, type Outcome, type Repair, responds, type WriterRecord, writerOf } from "../record.ts";
+import { type Change, type Outcome, type Repair, responds, type WriterRecord, writerOf } from "./record.ts";
 import { afterPhase, type Context, type Result } from "./change.ts";
 import { answerRequest, automaticFailover } from "./requests.ts";
 import { observed, primariesOf } from "./verdict.ts";
@@ -72,6 +73,7 @@ function wantedTasks(facts: Facts): ReadonlyMap<string, Effect> {
   if (self !== coordinator) return wanted;
   if (incident) wanted.set(incident.id, { kind: "file", incident });
   for (const [region, repair] of change ? [] : Object.entries(stale)) {
+    // EXTERNAL-6
     const needs = observed(facts, region).role === "primary" ? "fence" : repair.needs;
     wanted.set(`${epoch} ${needs} ${region}`, { kind: "repair", region, repair: { ...repair, needs } });
   }

@@ -11,7 +11,7 @@ import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { InstantMs, SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { PolicyMode } from "../../../core/model/topology.ts";
 import { isVoteQuorum, type VotersByRegion } from "../../../core/model/voters.ts";
-import { type HostReport, type Observation, responds, type WriterRecord } from "../record.ts";
+import { type HostReport, type Observation, responds, type WriterRecord } from "./record.ts";
 
 export interface Evidence {
   readonly store: ExternalStore;
@@ -73,6 +73,7 @@ export function hasMajority(
   return isVoteQuorum(voters, (host) => reports.some((report) => report.host === host && agrees(report)));
 }
 
+/** EXTERNAL-1. */
 export const isDown = (evidence: Evidence) => hasMajority(evidence, (report) => report.isDown);
 
 const rolesByWeight = ["primary", "replica", "fenced", "unknown", "down"] as const;
@@ -127,7 +128,7 @@ export function successorsOf(evidence: Evidence): readonly Successor[] {
     .map((region) => ({ region, risk: lagOf(region) <= store.rpoMs ? "" : riskOf(region, lagOf(region)) }));
 }
 
-/** Who would take over in a failover, and what that needs. */
+/** Who would take over in a failover, and what that needs (EXTERNAL-2). */
 export function failoverOf(
   evidence: Evidence,
 ):

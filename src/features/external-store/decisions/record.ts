@@ -1,9 +1,9 @@
 /** The records of an external data store: one says which region writes, and each host has one for what it observes. */
-import type { ExternalWriter } from "../../core/model/database/external.ts";
-import type { Epoch, HostName, RegionName, StoreName } from "../../core/model/id.ts";
-import type { RequestRecord } from "../../core/model/record.ts";
-import type { SpanMs, WallMs } from "../../core/model/time.ts";
-import type { IncidentRecord, IncidentStep } from "../../core/review/incident.ts";
+import type { ExternalWriter } from "../../../core/model/database/external.ts";
+import type { Epoch, HostName, RegionName, StoreName } from "../../../core/model/id.ts";
+import type { RequestRecord } from "../../../core/model/record.ts";
+import type { SpanMs, WallMs } from "../../../core/model/time.ts";
+import type { IncidentRecord, IncidentStep } from "../../../core/review/incident.ts";
 
 export const writerKey = (store: StoreName) => `external/${store}`;
 export const reportKey = (store: StoreName, host: HostName) => `external-report/${store}/${host}`;
