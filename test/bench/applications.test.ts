@@ -1,8 +1,8 @@
-/** The verdicts of `bench/applications.ts`. */
+/** The verdicts of `bench/applications/main.ts`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { checkWrites, type Fault, judge } from "../../bench/applications-parts/judge.ts";
-import type { Sent } from "../../bench/applications-parts/user.ts";
+import { checkWrites, type Fault, judge } from "../../bench/applications/judge.ts";
+import type { Sent } from "../../bench/applications/user.ts";
 
 const sent = (more: Partial<Sent>): Sent => ({
   method: "POST",

@@ -1,10 +1,10 @@
-/** The figures that bench/peers.ts computes from client acknowledgements. */
+/** The figures that bench/peers/main.ts computes from client acknowledgements. */
 import assert from "node:assert/strict";
 import test from "node:test";
-import { normalAfterMs } from "../../bench/peers-parts/busy.ts";
-import { type Evidence, type Figures, figuresOf } from "../../bench/peers-parts/figures.ts";
-import { judgeTargets, medianGap, summarize } from "../../bench/peers-parts/summary.ts";
-import type { Acknowledgement } from "../../bench/peers-parts/writer-record.ts";
+import { normalAfterMs } from "../../bench/peers/busy.ts";
+import { type Evidence, type Figures, figuresOf } from "../../bench/peers/figures.ts";
+import { judgeTargets, medianGap, summarize } from "../../bench/peers/summary.ts";
+import type { Acknowledgement } from "../../bench/peers/writer-record.ts";
 
 const old = { member: "pg-west", epoch: 1 };
 const next = { member: "pg-central", epoch: 2 };

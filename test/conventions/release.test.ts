@@ -83,7 +83,9 @@ test("after a new commit, only the release stages that depend on its changed fil
   };
   for (const path of ["src/edge/levels.ts", "docs/benchmarks/figures.md", "new/file"])
     assert.deepEqual(repeatedBy(path), ["checks", "fast", "artifacts"]);
-  const simulated = stages.filter(({ files }) => files?.some((one) => /\/sim\/(swarm|mutants|liveness)\./.test(one)));
+  const simulated = stages.filter(({ files }) =>
+    files?.some((one) => /\/sim\/(swarm|mutants|liveness)\./.test(one)),
+  );
   const shards = simulated.map(({ name }) => name).filter((name) => name.startsWith("full-"));
   assert.notEqual(shards.length, 0);
   for (const path of ["src/core/lease/lease.ts", "src/fencer/main.ts", "src/edge/sql/gate/gate.ts"])

@@ -1,4 +1,4 @@
-/** Worlds at real distances whose primary's host stalls, for `bench/stalling-hosts.ts` and the tests of the fitted lease. */
+/** Worlds at real distances whose primary's host stalls, for `bench/stalling-hosts/main.ts` and the tests of the fitted lease. */
 import assert from "node:assert/strict";
 import { Random } from "../../src/core/model/primitives/random.ts";
 import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";

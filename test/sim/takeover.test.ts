@@ -1,7 +1,7 @@
 /** The successor that the status predicts is the one that takes over in a simulated failover. `npm run bench -- predictions` runs many more seeds. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { compare } from "../../bench/prediction-parts/compare.ts";
+import { compare } from "../../bench/predictions/compare.ts";
 import { isThorough } from "../thorough.ts";
 
 /** Seeds whose prediction was once wrong. */

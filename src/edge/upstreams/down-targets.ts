@@ -41,7 +41,8 @@ export class DownTargets {
   }
 
   #probeLater(): void {
-    if (0 < this.#downSince.size && this.#timer === null) this.#timer = setTimeout(() => this.#probe(), probeEveryMs).unref();
+    if (0 < this.#downSince.size && this.#timer === null)
+      this.#timer = setTimeout(() => this.#probe(), probeEveryMs).unref();
   }
 
   #probe(): void {

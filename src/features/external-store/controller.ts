@@ -19,8 +19,6 @@ import { storeTimeoutMs, writeUntilKnown } from "../../runtime/writes.ts";
 import { type Commands, openCommands } from "./commands.ts";
 import type { Result } from "./decisions/change.ts";
 import { type Effect, type Facts, nextStep } from "./decisions/next.ts";
-import { afterRound, type Evidence, type Watch } from "./decisions/verdict.ts";
-import { perform } from "./effects.ts";
 import {
   decodeRecord,
   type HostReport,
@@ -30,6 +28,8 @@ import {
   writerKey,
   writerOf,
 } from "./decisions/record.ts";
+import { afterRound, type Evidence, type Watch } from "./decisions/verdict.ts";
+import { perform } from "./effects.ts";
 import { viewExternalStore } from "./view.ts";
 
 interface Options {

@@ -3,6 +3,7 @@ import type { ExternalMember, ExternalView } from "../../core/model/database/ext
 import { forcedFailoverCommand } from "../../core/model/pending-decision.ts";
 import { describeNames, describeSpan } from "../../core/model/primitives/describe.ts";
 import type { DataStoreView, MemberView, TakeoverView } from "../../core/model/status.ts";
+import { responds } from "./decisions/record.ts";
 import {
   type Evidence,
   failoverOf,
@@ -11,7 +12,6 @@ import {
   observed,
   primariesOf,
 } from "./decisions/verdict.ts";
-import { responds } from "./decisions/record.ts";
 
 /** Why writes are not served. Without advice, the agents resume them. */
 interface Stop {

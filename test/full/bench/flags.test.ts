@@ -6,9 +6,7 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 
 const folder = new URL("../../../bench/", import.meta.url);
-const benches = readdirSync(folder)
-  .filter((file) => file.endsWith(".ts"))
-  .map((file) => file.replace(/\.ts$/, ""));
+const benches = readdirSync(folder).filter((name) => name !== "shared" && name !== "packages");
 
 function bench(...words: readonly string[]) {
   const file = fileURLToPath(new URL("../scripts/bench.ts", folder));

@@ -34,7 +34,7 @@ import { applyPieces, pieceFile, writePieces } from "./standby-files.ts";
 import { collectStatistics } from "./statistics.ts";
 import { userCodeQuery, userCodeRisk } from "./user-code.ts";
 
-/** The part of the pause that a rehearsal cannot measure: the stop, the standbys' links, the start and the promotion (`bench/major-upgrade.ts`). */
+/** The part of the pause that a rehearsal cannot measure: the stop, the standbys' links, the start and the promotion (`bench/major-upgrade/main.ts`). */
 const cutoverMs = 4000;
 
 export class PostgresUpgrade implements MajorUpgrade {

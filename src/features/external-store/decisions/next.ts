@@ -12,8 +12,8 @@ import type { RequestRecord } from "../../../core/model/record.ts";
 import type { StoreRoute } from "../../../core/model/routing.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { IncidentRecord } from "../../../core/review/incident.ts";
-import { type Change, type Outcome, type Repair, responds, type WriterRecord, writerOf } from "./record.ts";
 import { afterPhase, type Context, type Result } from "./change.ts";
+import { type Change, type Outcome, type Repair, responds, type WriterRecord, writerOf } from "./record.ts";
 import { answerRequest, automaticFailover } from "./requests.ts";
 import { observed, primariesOf } from "./verdict.ts";
 

@@ -3,8 +3,8 @@ import type { RegionName } from "../../../core/model/id.ts";
 import { forcedFailoverCommand } from "../../../core/model/pending-decision.ts";
 import { describeNames } from "../../../core/model/primitives/describe.ts";
 import type { RequestRecord } from "../../../core/model/record.ts";
-import { type Change, responds, type WriterRecord } from "./record.ts";
 import { begin, type Context, withOutcomes } from "./change.ts";
+import { type Change, responds, type WriterRecord } from "./record.ts";
 import { failoverOf, isDown, observed, primariesOf, successorsOf } from "./verdict.ts";
 
 /** The next record, the reason for a refusal, or null to wait. */

@@ -1,0 +1,100 @@
+/**
+ * `npm run bench -- footprint`: the memory and CPU use of an idle region, compared with Patroni's leader.
+ *
+ * Our programs are compiled first, as users install them (`--program src/cli/cli.ts`: the sources, about 10 MB more per process).
+ * `--beside FILE` measures the compiled command line of another version too.
+ *
+ * Memory is the proportional set size (pages that processes share are divided among them); CPU use is a share of one core, PostgreSQL
+ * and etcd not counted. It measures the primary's region with the embedded store and the default profile with its shortest leases,
+ * which cost most: agents begin after an hour without delays (`--profile balanced`: as on a new host). Patroni needs root and its
+ * packages (`scripts/install-test-parts.sh --peers`).
+ */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { patroni } from "../peers/patroni.ts";
+import { compiled } from "../shared/compiled.ts";
+import { benchFlags, numberFlag } from "../shared/flags.ts";
+import { processorSeconds } from "../shared/processor.ts";
+import { writeResults } from "../shared/results.ts";
+import { startIdleSystem } from "./holdfast.ts";
+
+const values = benchFlags(import.meta.url, {
+  stores: { type: "string", default: "1,10" },
+  seconds: { type: "string", default: "60" },
+  settle: { type: "string", default: "20" },
+  program: { type: "string" },
+  beside: { type: "string" },
+  profile: { type: "string" },
+  "without-patroni": { type: "boolean", default: false },
+  json: { type: "string" },
+});
+const seconds = numberFlag("seconds", values.seconds);
+const settle = numberFlag("settle", values.settle);
+const program = values.program ?? compiled("src/cli/cli.js");
+
+interface Row {
+  readonly system: string;
+  readonly process: string;
+  readonly "memory MB": number;
+  readonly "core %": number;
+  /** A stall of the machine lengthens fitted leases or moves primaries, and both lower the cost. */
+  readonly leases?: string;
+}
+
+async function measure(system: string, processes: Readonly<Record<string, number>>): Promise<Row[]> {
+  await sleep(settle * 1000);
+  const before = new Map(Object.entries(processes).map(([name, pid]) => [name, processorSeconds(pid)]));
+  await sleep(seconds * 1000);
+  const rows = Object.entries(processes).map(([name, pid]) => ({
+    system,
+    process: name,
+    "memory MB": Number(memoryMb(pid).toFixed(1)),
+    "core %": Number(((100 * (processorSeconds(pid) - (before.get(name) as number))) / seconds).toFixed(2)),
+  }));
+  if (rows.length === 1) return rows;
+  const sum = (of: "memory MB" | "core %") => Number(rows.reduce((all, row) => all + row[of], 0).toFixed(2));
+  return [...rows, { system, process: "together", "memory MB": sum("memory MB"), "core %": sum("core %") }];
+}
+
+function memoryMb(pid: number): number {
+  return Number(/^Pss:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8"))?.[1]) / 1024;
+}
+
+const rows: Row[] = [];
+const programs = { holdfast: program, ...(values.beside !== undefined && { beside: values.beside }) };
+for (const stores of values.stores.split(",").map((text) => numberFlag("stores", text)))
+  for (const [which, file] of Object.entries(programs)) {
+    const folder = mkdtempSync(join(tmpdir(), "holdfast-footprint-"));
+    try {
+      const system = await startIdleSystem(folder, { stores, program: file, profile: values.profile });
+      try {
+        const name = `${which}, ${stores} data ${stores === 1 ? "store" : "stores"}`;
+        const measured = await measure(name, system.processes);
+        const leases = await system.leases();
+        console.error(`${name}: ${measured.at(-1)?.["core %"]} % of a core, leases: ${leases}`);
+        rows.push(...measured.map((row) => ({ ...row, leases })));
+      } finally {
+        await system.close();
+      }
+    } finally {
+      rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
+    }
+  }
+if (!values["without-patroni"]) {
+  const signal = new AbortController().signal;
+  const system = await patroni({ pace: "default", mode: "synchronous" }).start({
+    reportProgress: (text) => console.error(text),
+    signal,
+  });
+  try {
+    const [first] = system.regions;
+    const [leader] = system.managers(first?.name ?? "");
+    if (leader !== undefined) rows.push(...(await measure("patroni, default", { leader })));
+  } finally {
+    await system.close();
+  }
+}
+console.table(rows);
+writeResults(values.json, { seconds, rows });
