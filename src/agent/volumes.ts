@@ -2,7 +2,7 @@
  * Keeps a host from starting without a volume that holds its state. An empty mount point looks like a new host, which would clone the
  * database onto the root disk. So the file `volumes.json`, in the configuration directory, remembers what was mounted.
  */
-import { existsSync, realpathSync } from "node:fs";
+import { existsSync, realpathSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
@@ -11,11 +11,13 @@ import { replaceFile } from "../host/files/atomic-file.ts";
 import { jsonIn, textIn } from "../host/files/best-effort.ts";
 import { membersIn, walCopiesIn } from "./units.ts";
 
-/** A file that only the agent writes -> the mount point of its volume. */
-type Volumes = Readonly<Record<string, string>>;
+/** A file that only the agent writes -> the mount point of its volume, and the inode of its directory. */
+type Volumes = Readonly<Record<string, { readonly point: string; readonly inode: number }>>;
 
 export const volumesFile = (configDir: string) => join(configDir, "volumes.json");
 const readVolumes = (configDir: string) => jsonIn<Volumes>(volumesFile(configDir)) ?? {};
+
+const inodeOf = (file: string) => (existsSync(file) ? statSync(dirname(file)).ino : 0);
 
 function mountPoints(): readonly string[] {
   return textIn("/proc/self/mountinfo")
@@ -48,22 +50,23 @@ export function recordVolumes(
       while (!existsSync(path)) path = dirname(path);
       path = realpathSync(path);
       while (path !== "/" && !mounted.includes(path)) path = dirname(path);
-      return path === "/" ? [] : [[file, path]];
+      return path === "/" ? [] : [[file, { point: path, inode: inodeOf(file) }]];
     }),
   );
   if (!isDeepStrictEqual(volumes, readVolumes(configDir)))
     replaceFile(volumesFile(configDir), `${JSON.stringify(volumes, null, 2)}\n`, 0o644);
 }
 
-/** Returns null if each volume is mounted, even as a new disk, or if an operator has moved its files to another one. */
+/** Returns null if each volume is mounted, even as a new disk, or its very files are there. An old copy below the mount point does not count. */
 export function missingVolumeProblem(configDir: string, mounted = mountPoints()): string | null {
   const [, volume] =
     Object.entries(readVolumes(configDir)).find(
-      ([file, point]) => !existsSync(file) && !mounted.includes(point),
+      ([file, { point, inode }]) =>
+        !mounted.includes(point) && (!existsSync(file) || (inode !== 0 && inodeOf(file) !== inode)),
     ) ?? [];
   return volume === undefined
     ? null
-    : `the volume at ${volume} is not mounted: mount it, or a new disk in its place; to continue on the disk below it, delete ${volumesFile(configDir)}`;
+    : `the volume at ${volume.point} is not mounted: mount it, or a new disk in its place; to continue on the disk below it, delete ${volumesFile(configDir)}`;
 }
 
 export async function awaitVolumes(configDir: string): Promise<void> {

@@ -13,7 +13,7 @@ import { requireHost } from "../host-options.ts";
 import { effectiveTopology } from "../topology/effective-topology.ts";
 import { firewallRules } from "../topology/firewall.ts";
 import { recordedRegion, recordedStateDir } from "../topology/host-directories.ts";
-import { networkOptions } from "../topology/host-network.ts";
+import { loadHostNetwork, networkOptions } from "../topology/host-network.ts";
 import { defaultFile, fileFor, requireTopology } from "../topology/topology-file.ts";
 
 interface Options {
@@ -41,17 +41,27 @@ export function register(program: Command): void {
     .addOption(networkOptions.peerNetworks())
     .action(async (given: string, { host: named, clients = [], operators = [] }: Options) => {
       const file = fileFor(given);
+      loadHostNetwork(dirname(resolve(file)));
       const stateDir = recordedStateDir(dirname(resolve(file)));
       const { topology } = stateDir ? effectiveTopology(file, stateDir) : requireTopology(file);
       const host = named ?? recordedRegion(file) ?? fail("name the host with --host", exit.usage);
       requireHost(topology, host, file);
       const hosts = [...(await peerAddresses(topology)), ...peerNetworks()];
       const listeners = listenersOf(topology, host, possibleEtcdMember(topology, host));
+      const shared = listeners.find((one) =>
+        listeners.some(({ port, audience }) => port === one.port && audience !== one.audience),
+      );
+      if (shared)
+        fail(
+          `the rules match ports, and port ${shared.port} of ${host} has listeners for different audiences: give each its own port`,
+          exit.refused,
+        );
       process.stdout.write(firewallRules(listeners, { hosts, clients, operators }));
     });
 }
 
 function parseNetworks(text: string, before: readonly string[] = []): readonly string[] {
+  if (text.trim() === "") throw new InvalidArgumentError("Name at least one network, or omit the option.");
   try {
     return [...before, ...parsePeerNetworks(text)];
   } catch {

@@ -64,10 +64,13 @@ export function startClocks(
       timeout: (ms, ...signals) => clock.timeout(ms, ...signals),
     },
     counted,
-    areUnanimous: () => others().every((time) => Math.abs(time - clock.wall()) <= clockToleranceMs),
+    // Two clocks that cause no warning may be on opposite sides of the agreed time.
+    areUnanimous: () => others().every((time) => Math.abs(time - clock.wall()) <= 2 * clockToleranceMs),
     problems() {
       const [host, aheadMs] = [state().self, clock.wall() - wall()];
       if (Math.abs(aheadMs) <= clockToleranceMs) return [];
+      const agreeing = others().filter((time) => Math.abs(time - wall()) <= clockToleranceMs);
+      const isTie = 2 * agreeing.length <= others().length + 1;
       // Rounded, because the record is rewritten whenever the text changes.
       const span = describeSpan(Math.round(Math.abs(aheadMs) / 10_000) * 10_000);
       return [
@@ -75,8 +78,8 @@ export function startClocks(
           code: "clock-differs",
           subject: host,
           severity: "warning",
-          text: `the clock of ${host} is ${span} ${aheadMs < 0 ? "behind" : "ahead of"} the other hosts`,
-          advice: `check the time service there ("timedatectl"); certificates and the times of commits depend on it`,
+          text: `the clock of ${host} is ${span} ${aheadMs < 0 ? "behind" : "ahead of"} ${isTie ? "another one, and either may be wrong" : "the other hosts"}`,
+          advice: `check the time service ${isTie ? "on every host" : "there"} ("timedatectl"); certificates and the times of commits depend on it`,
         },
       ];
     },

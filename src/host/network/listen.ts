@@ -43,6 +43,8 @@ export async function listenOnAll(server: Server, address: Address, backlog?: nu
   };
   try {
     for (const [index, extra] of extras.entries()) {
+      // Node counts the connections of each address separately.
+      extra.maxConnections = server.maxConnections;
       await once(extra.listen({ host: others[index], port, backlog }), "listening");
       extra.on("error", (error) => server.emit("error", error));
     }

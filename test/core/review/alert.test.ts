@@ -160,12 +160,14 @@ test("a notification states the customer impact, and does not count an unrespons
     "writes to orders went to east, which is silent",
     "No action is needed yet: check again in a minute",
     "east is silent: look",
+    "What to do: docs/guide/pages.md#region-silent",
   ]);
   assert.deepEqual(noticeWith(false), [
     "shop: east is silent; customers are served",
     "writes to orders are served by east",
     "No action is needed before morning",
     "east is silent: look",
+    "What to do: docs/guide/pages.md#region-silent",
   ]);
   const text = "writes to bills are not served";
   const stopped = alerting("writes-stopped/bills", "page", text);
@@ -294,6 +296,7 @@ test("a lost region with forty services is reported in one line", () => {
     }).due[0]?.notice.lines.slice(2);
   assert.deepEqual(linesFor([silent, ...down]), [
     "east is lost: its agent is silent: look (40 more problems result from it)",
+    "What to do: docs/guide/pages.md#region-silent",
   ]);
   assert.deepEqual(linesFor(down), [
     "40 problems in east, although its agent is alive: s0 is down in east, and 39 more",
