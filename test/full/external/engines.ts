@@ -26,6 +26,8 @@ export interface Engine {
   /** Starts the server so that it would take writes. */
   readonly startWritable: string;
   readonly kill: string;
+  /** What an operator runs if a crashed primary cannot rejoin as it is. `$EAST` is the new primary's address. */
+  readonly copyAnew?: string;
 }
 
 export const port = 3306;
@@ -81,6 +83,8 @@ const postgresql: Engine = {
     psql -h 127.0.0.1 -p ${port} -U postgres -c 'create user app' -c 'create database shop owner app'
     psql -h 127.0.0.1 -p ${port} -U app shop -c 'create table orders (id int primary key)'`,
   createReplica: `${bin}/pg_basebackup -N -c fast -R -h $WEST -p ${port} -U postgres -D data; ${startPostgres}`,
+  copyAnew: `${bin}/pg_ctl -D data stop; rm -r data
+    ${bin}/pg_basebackup -N -c fast -R -h $EAST -p ${port} -U postgres -D data; ${startPostgres}`,
   startWritable: `rm -f data/postmaster.pid; ${startPostgres}`,
   kill: `${bin}/pg_ctl -D data -m immediate stop`,
 };

@@ -31,7 +31,7 @@ function teamOf({ machines, home }: Installation, engine: Engine) {
   }
   const shell = (region: string, script: string) => {
     const user = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"];
-    const env = { PATH: process.env.PATH, WEST: machines.address("west") };
+    const env = { PATH: process.env.PATH, WEST: machines.address("west"), EAST: machines.address("east") };
     return promisify(execFile)(
       "env",
       [...machines.prefix(region), "unshare", "--ipc", ...user, "sh", "-ec", script],
@@ -174,13 +174,20 @@ for (const engine of engines)
         rmSync(team.unreachable);
         assert.deepEqual(await team.rowsIn("west"), before);
         machines.heal();
-        await untilProtected("east");
+        await site.until(
+          "east",
+          "west is fenced",
+          ({ members: [west], external }) =>
+            west?.streaming || JSON.stringify(external).includes("has not rejoined"),
+        );
       });
       const rows = await team.rowsIn("east");
       assert.deepEqual(
         [...written, ...(await team.rowsIn("west"))].filter((id) => !rows.has(id)),
         [],
       );
+      if (engine.copyAnew) await team.shell("west", engine.copyAnew);
+      await untilProtected("east");
     });
 
     await t.test("the death of only the database leads to a failover", async (step) => {
