@@ -2,6 +2,7 @@
 
 import { assumptionsFor, type Fault, recoveryFrom } from "../../core/config/analysis/recovery.ts";
 import { hostIn } from "../../core/model/address.ts";
+import { externalFailoverMs } from "../../core/model/database/external.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { livenessOf } from "../../core/model/liveness.ts";
 import { describeNames } from "../../core/model/primitives/describe.ts";
@@ -17,7 +18,7 @@ import {
   type StatusView,
 } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import type { DataStore, Topology } from "../../core/model/topology.ts";
+import type { Topology } from "../../core/model/topology.ts";
 import { shortage } from "../../core/model/traffic/capacity.ts";
 import { majorityOf, votingRegions } from "../../core/model/voters.ts";
 import type { StaticEstimates } from "../../core/review/assumptions.ts";
@@ -121,7 +122,8 @@ function ofStore(
   }
   if (takeover === undefined) return [];
   const copies = memberAndWalCopyViews(store);
-  const wanted = topology.dataStores.find((one) => one.name === name) as DataStore;
+  const wanted = topology.dataStores.find((one) => one.name === name);
+  if (!wanted) return ofExternalStore(topology, store, lost);
   // Only other regions protect against the loss of one. Where commits survive a zone, all standbys there do.
   const protects = (copy: MemberView) =>
     copy.region !== primary.region && (wanted.survive !== undefined || durable.standbys.includes(copy.name));
@@ -162,6 +164,30 @@ function ofStore(
           text: `${atBest}${name} continues in ${primary.region} alone, without a standby elsewhere`,
         },
       ];
+}
+
+function ofExternalStore(
+  { externalStores }: Topology,
+  { name, primary, takeover, members }: DataStoreView,
+  lost: readonly RegionName[],
+): readonly Effect[] {
+  const replicas = members.filter(({ streaming }) => streaming);
+  const hasReplica = replicas.some(({ region }) => !lost.includes(region));
+  if (!lost.includes(primary?.region ?? ""))
+    return hasReplica || replicas.length === 0
+      ? []
+      : [{ severity: "worse", text: `${name} continues in ${primary?.region} without a replica` }];
+  if (!hasReplica) return [{ severity: "down", text: `writes to ${name} stop: no replica is left` }];
+  if (takeover?.needs !== "nothing")
+    return [
+      {
+        severity: "down",
+        text: `writes to ${name} stop: ${takeover?.text}`,
+        needsApproval: takeover?.needs === "approval",
+      },
+    ];
+  const withinMs = externalFailoverMs(externalStores, name) ?? 0;
+  return [{ severity: "pause", text: `writes to ${name} pause: ${takeover.text}`, withinMs }];
 }
 
 function ofServices(

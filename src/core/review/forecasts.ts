@@ -178,7 +178,10 @@ export function hostAndZoneLossesOf(
 }
 
 /** Forecasts a crash and a switchover of the primary while its region stays up. */
-export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView): readonly GradedForecast[] {
+export function changesOf(
+  facts: ForecastFacts,
+  { name, primary, external }: DataStoreView,
+): readonly GradedForecast[] {
   const crashes = crashesIn(facts.incidents, facts.topology);
   const moves = plannedMovesIn(facts.incidents);
   const toForecast = (key: string, what: string, { medianMs, of }: Pause, proof: Proof) => ({
@@ -189,7 +192,17 @@ export function changesOf(facts: ForecastFacts, { name, primary }: DataStoreView
   const crash = pauseOf(crashes, name, facts.topology) ?? { medianMs: facts.computed.crashMs, of: 0 };
   const move = pauseOf(moves, name, facts.topology);
   return [
-    toForecast("crash", `PostgreSQL of ${name} crashes now`, crash, drillProof(facts, "database", crashes)),
+    // An external database's crash is detected like the loss of its region, and no drill can cause one.
+    ...(external
+      ? []
+      : [
+          toForecast(
+            "crash",
+            `PostgreSQL of ${name} crashes now`,
+            crash,
+            drillProof(facts, "database", crashes),
+          ),
+        ]),
     // A switchover's duration can only be measured, not estimated.
     ...(move
       ? [

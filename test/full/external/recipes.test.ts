@@ -129,6 +129,11 @@ for (const engine of engines)
       );
     await untilProtected("west");
     t.diagnostic((await site.run("east", "status")).stdout);
+    for (const command of ["readiness", "plan leave west"]) {
+      const { stdout, stderr } = await site.try("east", ...command.split(" "));
+      assert.match(stdout, /crm/, stderr);
+      t.diagnostic(stdout);
+    }
 
     for (const [command, region] of [
       ["switchover", "east"],

@@ -2,6 +2,7 @@
 
 import { writersOf } from "../../model/database/active-active.ts";
 import type { ExternalStore } from "../../model/database/external.ts";
+import { detectionMs } from "../../model/database/external.ts";
 import { bySeverity, type Diagnostic, type Severity } from "../../model/diagnostic.ts";
 import { hostOf, hostsIn, hostsOf } from "../../model/hosts.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
@@ -130,7 +131,7 @@ function externalObjectives(
   { name, objectives: { rtoMs, rpoMs } }: Service,
 ): readonly Diagnostic[] {
   const subject = `Service/${name}`;
-  const detectMs = 1.5 * store.downAfterMs + store.checkEveryMs;
+  const detectMs = detectionMs(store);
   const told = `the loss of ${store.name} is detected within ${describeSpan(detectMs)}, and then your fence and promote commands run`;
   const recovery =
     rtoMs < detectMs

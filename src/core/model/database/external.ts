@@ -58,3 +58,17 @@ export const externalPromiseText =
 export function externalMemberName(store: StoreName, region: RegionName): MemberName {
   return `${store}-${region}`;
 }
+
+/** The longest failover in which the fence and the promotion succeed at their first try. Null for any other data store. */
+export function externalFailoverMs(
+  stores: readonly ExternalStore[] | undefined,
+  name: StoreName,
+): SpanMs | null {
+  const store = stores?.find((one) => one.name === name);
+  return store ? detectionMs(store) + 2 * store.commandTimeoutMs : null;
+}
+
+/** The last check may begin just before `downAfter` has passed, and time out. */
+export function detectionMs({ downAfterMs, checkEveryMs }: ExternalStore): SpanMs {
+  return 1.5 * downAfterMs + checkEveryMs;
+}
