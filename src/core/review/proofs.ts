@@ -10,7 +10,7 @@ import { type DrillRecord, isSimulated } from "../model/review/drill.ts";
 import type { Forecast } from "../model/review/readiness.ts";
 import { hasMultiHostRegion } from "../model/survival.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
-import { regionOf, type Topology } from "../model/topology.ts";
+import { allStoresOf, type Topology } from "../model/topology.ts";
 import type { DemandRecord } from "../model/traffic/demand.ts";
 import type { DailyUsage } from "./demand.ts";
 import { drillCommand, drillCoverageOf, drillValidityMs } from "./failures.ts";
@@ -91,7 +91,9 @@ function canLosePrimary({ mode, dataStores }: Topology, kind: string): boolean {
 /** Returns the proof that the data store can fail over in this installation. Simulations do not count. */
 export function failoverProof(facts: ProofFacts, name: StoreName, lost: readonly RegionName[]): Proof {
   const store = facts.topology.dataStores.find((one) => one.name === name);
-  const isLost = (member: string | null) => lost.includes((store && member && regionOf(store, member)) || "");
+  const { members = [] } = allStoresOf(facts.topology).find((one) => one.name === name) ?? {};
+  const isLost = (member: string | null) =>
+    members.some((one) => one.name === member && lost.includes(one.region));
   const left = facts.incidents.filter((one) => one.dataStore === name && isLost(one.from) && !isLost(one.to));
   const at = Math.max(0, ...left.map(({ impactAt }) => impactAt));
   if (!isOld(facts, at)) return { at, lacks: [] };
