@@ -272,7 +272,7 @@ void test("a seed that is interrupted or finds the disk full is never started, a
     const c = await lab.open("pg-c");
     const full = await c.rejoin({ upstream, onProgress: () => undefined }, within(30_000));
     assert.equal(full.kind, "failed");
-    assert.match((full as { because: string }).because, /no space left.*free space/i);
+    assert.match((full as { because: string }).because, /a clone needs \d+ MiB.* has 12 MiB free/);
     assert.equal((await c.inspect(500)).state, "absent");
   } finally {
     if (isMounted) execFileSync("umount", ["-l", mount]);
@@ -313,7 +313,8 @@ void test("two members promoted from the same position to the same timeline are 
   assert.equal(back.how, "seeded");
   assert.equal(back.divergence?.forkedAt, position);
   // Its canary row of epoch 2, in two databases.
-  assert.equal(back.divergence?.transactions.length, 2);
+  // One of them is the test commit of the promotion.
+  assert.equal(back.divergence?.transactions.length, 3);
   const kept = JSON.parse(readFileSync(join(back.divergence?.keptIn as string, "transactions.json"), "utf8"));
   assert.deepEqual(kept.transactions, back.divergence?.transactions);
   assert.ok(
