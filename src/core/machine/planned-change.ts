@@ -16,9 +16,9 @@ import {
   type TransitionContext,
 } from "./context.ts";
 import { regionsInMaintenance } from "./drains.ts";
-import { catchUpProgressAt } from "./progress/progress.ts";
+import { catchUpProgressAt, negligibleBytes } from "./progress/progress.ts";
 import { reachabilityOf } from "./reachability.ts";
-import { confirmedReports, rankingFacts, reachableReports } from "./reports.ts";
+import { confirmedReports, lastHeartbeatAt, rankingFacts, reachableReports } from "./reports.ts";
 import { writeRequest } from "./requests.ts";
 import type { ObservedRequest, PlannedChange } from "./state.ts";
 
@@ -59,8 +59,11 @@ export function awaitsTargetReport(
 ): boolean {
   const report = reachableReports(context, draft).get(change.to);
   if (!report || change.inPlace || change.isUrgent || draft.lease?.record.handover) return false;
-  const isCurrent = (draft.local.inspection?.position ?? 0) - report.position <= lagMaxBytes;
-  const until = (change.log.at(-1)?.at ?? context.at) + delayedFromMs;
+  const preparedAt = change.log.at(-1)?.at ?? context.at;
+  const unreportedBytes = (draft.local.inspection?.position ?? 0) - report.position;
+  const isNew = preparedAt <= lastHeartbeatAt(context, draft, change.to);
+  const isCurrent = unreportedBytes <= (isNew ? lagMaxBytes : negligibleBytes);
+  const until = preparedAt + delayedFromMs;
   if ((isCurrent && isReadyToServe(report)) || until <= context.at) return false;
   scheduleWakeUp(draft, until);
   return true;

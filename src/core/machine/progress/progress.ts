@@ -22,7 +22,7 @@ export function isLimitedByProgress({ kind }: MemberOp): boolean {
 /** Far longer than a query or a slow disk delays one record. */
 const replayStalledAfterMs: SpanMs = 15_000;
 /** Even replay that waits for the disk needs under a second for this. */
-const negligibleBytes = 256 * 1024;
+export const negligibleBytes = 256 * 1024;
 /** The number of waiting requests whose progress is tracked. */
 const waitsMax = 8;
 
