@@ -187,7 +187,7 @@ class WalCopyDatabase implements Database {
 
   /** Streams on the warm connection if the new timeline continues the copy's WAL (WALCOPY-5). Returns false otherwise. */
   async #followWarm(upstream: Upstream, fork: TimelineFork, signal: AbortSignal): Promise<boolean> {
-    const warm = this.#warm.take(upstream);
+    const warm = this.#warm.take(upstream) ?? (await this.#connect(upstream, signal));
     if (!warm) return false;
     await this.#stopReceiving();
     const state = this.#state;
@@ -213,6 +213,18 @@ class WalCopyDatabase implements Database {
     });
     if (!hasMatched) await this.#stopReceiving();
     return hasMatched;
+  }
+
+  /** A primary that has restarted has no warm connection. One login is still much quicker than a comparison of histories. */
+  async #connect({ address, epoch }: Upstream, signal: AbortSignal): Promise<WarmUpstream | undefined> {
+    try {
+      const warm = await WarmUpstream.open(this.#targetOf(address, epoch), signal);
+      await warm.roundTrip();
+      return warm;
+    } catch {
+      // The comparison reports the cause.
+      return undefined;
+    }
   }
 
   async #attach(upstream: Upstream, signal: AbortSignal): Promise<Attachment> {

@@ -20,15 +20,16 @@ const cases = [
   [
     "has the same WAL as the promoted standby streams on the connection that it opened in advance",
     "level",
-    { isWarm: true, resumes: true },
+    { logins: 0, resumes: true },
   ],
   [
     "gave the promoted standby its last WAL streams on the connection that it opened in advance",
     "fetched",
-    { isWarm: true, resumes: true },
+    { logins: 0, resumes: true },
   ],
-  ["has WAL beyond the promotion compares histories first", "ahead", { isWarm: false, resumes: true }],
-  ["has other WAL before the promotion starts over", "different", { isWarm: false, resumes: false }],
+  ["has no connection to the next primary logs in only once", "cold", { logins: 1, resumes: true }],
+  ["has WAL beyond the promotion compares histories first", "ahead", { logins: 3, resumes: true }],
+  ["has other WAL before the promotion starts over", "different", { logins: 3, resumes: false }],
 ] as const;
 
 for (const [title, kind, expected] of cases)
@@ -51,13 +52,13 @@ for (const [title, kind, expected] of cases)
       secrets,
       trust: new LiveTrust(null),
       neededFrom: () => null,
-      members: () => [lab.member("pg-a"), { ...lab.member("pg-b"), address }],
+      members: () => (kind === "cold" ? [] : [lab.member("pg-a"), { ...lab.member("pg-b"), address }]),
       note: () => undefined,
     });
     await using _closing = { [Symbol.asyncDispose]: () => copy.close() };
     ok(await copy.rejoin({ upstream: lab.upstream("pg-a", 1), onProgress: () => undefined }, within(30_000)));
     const { incarnation } = await copy.inspect(100);
-    while (!isIdentified) await pause(10);
+    while (kind !== "cold" && !isIdentified) await pause(10);
 
     const isBehind = kind === "fetched" || kind === "ahead";
     if (isBehind) ok(await b.seal({ basis }, within(5000)));
@@ -85,7 +86,7 @@ for (const [title, kind, expected] of cases)
     after.close();
 
     const seen = await copy.inspect(100);
-    const outcome = { isWarm: link.connections === connections, resumes: seen.incarnation === incarnation };
+    const outcome = { logins: link.connections - connections, resumes: seen.incarnation === incarnation };
     assert.deepEqual(outcome, expected);
     assert.deepEqual([seen.epoch, seen.timeline, seen.sealedBasis], [2, fork.timeline, 0]);
 
