@@ -72,7 +72,7 @@ test(`what a command has reported as done survives a power cut (seed ${seed})`, 
       console.error(`${host}:\n${log.replace(/^.*"caller".*\n/gm, "").slice(-5000)}`);
   });
   const cutDuring = async (words: string, withinMs: number) => {
-    const afterMs = Math.round(chance.between(0.2, 1) * withinMs);
+    const afterMs = chance.between(withinMs / 5, withinMs);
     console.log(`${words.slice(0, 18)}: cut after ${afterMs} ms`);
     const running = holdfast(words);
     await Promise.race([running, sleep(afterMs)]);
