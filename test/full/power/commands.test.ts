@@ -147,7 +147,12 @@ test(`what a command has reported as done survives a power cut (seed ${seed})`, 
   });
 
   const lead = async (region: string) => {
-    if ((await checkRows()).primary?.region !== region) await succeed(`switchover --to ${region} ${client}`);
+    await checkRows();
+    // After a boot, the primary may move once more, away from an edge that starts late.
+    await within(120, async () => {
+      if ((await untilSettled()).primary?.region !== region)
+        await succeed(`switchover --to ${region} ${client}`);
+    });
   };
   const member = "west/state/pg-east.holdfast/member.json";
   const markDamaged = () => {
