@@ -8,7 +8,7 @@ import type { Socket } from "node:net";
 import type { SpanMs } from "../../../core/model/time.ts";
 
 /** Backends are kept for longer than a drain and the stop after it usually take. */
-const retentionMs: SpanMs = 1000;
+const retentionMs: SpanMs = 5000;
 
 export class AbandonedBackends {
   readonly #sockets = new Set<Socket>();

@@ -185,9 +185,12 @@ export class GateSession implements ReportedSession, RespondingSession {
     const withinMs = Math.min(lingerMs, deadline - monotonicNow());
     if (withinMs <= 0) return this.destroy();
     this.#client.socket.write(finalError);
+    const isMoving = this.#reporter?.mayBeMoving;
     this.#markClosed();
     closeGracefully(this.#client.socket, withinMs);
-    if (this.#server !== null) reset(this.#server);
+    if (this.#server === null) return;
+    if (isMoving) this.#owner.moved(this.#server);
+    else reset(this.#server);
   }
 
   #finalError(): Buffer | null {

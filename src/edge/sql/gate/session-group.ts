@@ -314,7 +314,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
   }
 
   moved(server: Socket): void {
-    if (this.isDraining && !this.isForReaders) this.#abandoned.keep(server);
+    if (!this.mayLogIn() && !this.isForReaders) this.#abandoned.keep(server);
     else server.destroy();
   }
 

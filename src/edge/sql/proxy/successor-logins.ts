@@ -9,6 +9,8 @@ import { idleLoginsMax } from "../handover/pre-promotion-login.ts";
 
 /** A login takes 15 ms of a core on the host that is about to be promoted. */
 const loginEveryMs: SpanMs = 30;
+/** The successor's own agent stops naming it with its claim, so the logins must outlast a promotion. */
+const keepLoginsMs: SpanMs = 5000;
 
 interface Session {
   /** Whether its client waits for a response, or has a transaction open. */
@@ -44,9 +46,15 @@ export class SuccessorLogins {
     if (successor && successor.replaces !== epoch) return;
     if (before?.member === successor?.member) return;
     this.stop();
-    if (before) for (const session of this.#sessions) this.#prepare.get(session)?.(null);
+    const closeLogins = () => {
+      for (const session of this.#sessions) this.#prepare.get(session)?.(null);
+    };
+    if (!successor) {
+      this.#timer = setTimeout(closeLogins, keepLoginsMs).unref();
+      return;
+    }
+    closeLogins();
     this.#successor = successor;
-    if (!successor) return;
     const left = new Set(this.#sessions);
     let logins = 0;
     const logInNext = () => {

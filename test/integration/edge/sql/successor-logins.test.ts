@@ -28,6 +28,8 @@ test("PRELOGIN-4: sessions log in at the standby before an expected failover and
   await untilLogins(2);
   const early = await world.sessionsAtStandby();
   await world.untilReceived();
+  // As the successor's agent does when it has claimed the lease.
+  await world.expectFailover(false);
   const inserts: Promise<unknown>[] = [];
   await world.failOver({ onKilled: () => inserts.push(writer.query("insert into orders values (2)")) });
   await world.addStandby();
