@@ -9,7 +9,6 @@
 import { join } from "node:path";
 import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
-import { anySignal } from "../../../host/any-signal.ts";
 import { openWalSource } from "../replication/local-timeline.ts";
 import { readRecordEnd } from "../replication/wal-files.ts";
 import { readRecords } from "../replication/wal-reader.ts";
@@ -66,6 +65,7 @@ interface QuiescenceRow {
   /** Whether every connected standby has flushed all WAL; null if none is connected. */
   readonly is_at_rest: boolean | null;
   readonly is_flushed: boolean;
+  readonly processes: number;
   /** Whether WAL archiving or a replication slot requires a normal shutdown. */
   readonly is_waited_for: boolean;
 }
@@ -81,6 +81,7 @@ const quiescenceQuery: PreparedQuery = {
     wal.inserted::text as position,
     (select bool_and(state = 'streaming' and flush_lsn = wal.inserted) from pg_stat_replication) as is_at_rest,
     wal.inserted <= pg_current_wal_flush_lsn() as is_flushed,
+    (select count(*)::int from pg_stat_get_backend_idset()) as processes,
     current_setting('archive_mode') <> 'off' or exists (select from pg_replication_slots where slot_name <> '${archiveSlot}') as is_waited_for
   from (select pg_current_wal_insert_lsn() as inserted) as wal`,
 };
@@ -99,6 +100,9 @@ const flush: PreparedQuery = {
  * writes for longer, such as a vacuum, will not stop soon.
  */
 const quiesceTimeoutMs: SpanMs = 100;
+/** The more processes a normal shutdown must wait for, the longer it pays to wait instead. */
+const quiescePerProcessMs: SpanMs = 1;
+const queryTimeoutMs: SpanMs = 500;
 
 const prepareTimeoutMs: SpanMs = 1000;
 
@@ -157,19 +161,21 @@ async function awaitQuiescence(
   monitoringQuery: MonitoringQuery,
   signal: AbortSignal,
 ): Promise<QuiescedWal | null> {
-  const timeout = AbortSignal.timeout(quiesceTimeoutMs);
+  const startedAt = performance.now();
   const quiesced = await until<QuiescedWal | "none">(
     async () => {
-      const [row] = await monitoringQuery<QuiescenceRow>(quiescenceQuery, quiesceTimeoutMs);
+      const [row] = await monitoringQuery<QuiescenceRow>(quiescenceQuery, queryTimeoutMs);
       if (row === undefined) return "none";
       const { is_waited_for: needsShutdown, is_at_rest: isReplicated } = row;
       if (needsShutdown || isReplicated === null) return "none";
       if (isReplicated) return { timeline: row.timeline, position: parseLsn(row.position) };
-      if (!row.is_flushed) await monitoringQuery(flush, quiesceTimeoutMs);
+      if (startedAt + quiesceTimeoutMs + row.processes * quiescePerProcessMs < performance.now())
+        return "none";
+      if (!row.is_flushed) await monitoringQuery(flush, queryTimeoutMs);
       return undefined;
     },
     2,
-    anySignal([signal, timeout]),
+    signal,
   ).catch(() => "none" as const);
   signal.throwIfAborted();
   return quiesced === "none" ? null : quiesced;
