@@ -28,10 +28,14 @@ test("PRELOGIN-4: sessions log in at the standby before an expected failover and
   await untilLogins(2);
   const early = await world.sessionsAtStandby();
   await world.untilReceived();
-  // As the successor's agent does when it has claimed the lease.
-  await world.expectFailover(false);
   const inserts: Promise<unknown>[] = [];
-  await world.failOver({ onKilled: () => inserts.push(writer.query("insert into orders values (2)")) });
+  await world.failOver({
+    onKilled: () => {
+      inserts.push(writer.query("insert into orders values (2)"));
+      // As the successor's agent does when it has claimed the lease.
+      return world.expectFailover(false);
+    },
+  });
   await world.addStandby();
   await Promise.all(inserts);
 
