@@ -44,6 +44,7 @@ import { type DataStore, membersAndWalCopy, type Topology } from "../model/topol
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import type { VersionInfo } from "../model/version.ts";
+import type { CatchUp } from "../observe/catch-up.ts";
 import type { ReplayRate } from "../observe/replay.ts";
 import type { StorageWatch } from "../observe/storage.ts";
 import type { Observation, Window } from "../observe/window.ts";
@@ -346,8 +347,8 @@ export interface HolderState {
   readonly restart?: { readonly step: string; readonly since: InstantMs };
   /** When the holder last wrote a reason for waiting into a request. */
   readonly waitReportedAt?: InstantMs;
-  /** The least WAL that standbys have had left to replay during each wait for them, and when (TIMELIMIT-1). */
-  readonly catchUp?: Readonly<Record<string, { readonly walBytes: number; readonly at: InstantMs }>>;
+  /** The progress of the standbys' replay during each wait for them (TIMELIMIT-1). */
+  readonly catchUp?: Readonly<Record<string, CatchUp>>;
   readonly gateOpen: boolean;
   /** The primary's WAL positions, oldest first, each with the earliest time of its writes. Recorded only with an RPO. */
   readonly walSamples: WalSamples;

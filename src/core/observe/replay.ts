@@ -5,8 +5,10 @@ import type { MemberInspection, WalBacklog } from "../model/inspection.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
 export interface ReplayRate {
-  /** The rate at which the last long backlog was replayed. */
+  /** The rate at which the last long backlog was replayed, or a higher one at which the member has kept pace since. */
   readonly usualBytesPerMs: number;
+  /** The last backlog of the running standby, and when it was at that position first. */
+  readonly lastSeen?: (WalBacklog & { readonly at: InstantMs }) | undefined;
   /** The backlog at the last inspection, if there was one. */
   readonly backlog?: WalBacklog | undefined;
   /** When the replay last advanced, or the backlog appeared. */
@@ -30,9 +32,24 @@ export function observeReplay(
 ): ReplayRate | undefined {
   // A missed inspection says nothing about the backlog.
   if (!backlog && (!before?.backlog || state === "hung")) return before;
-  const { usualBytesPerMs = assumedReplayBytesPerMs, backlog: previous } = before ?? {};
+  const previous = before?.backlog;
+  const seen = state === "standby" ? before?.lastSeen : undefined;
+  const usualBytesPerMs = Math.max(
+    before?.usualBytesPerMs ?? assumedReplayBytesPerMs,
+    provenRate(seen, backlog, at),
+  );
+  const lastSeen =
+    backlog && state === "standby"
+      ? { ...backlog, at: backlog.replayed === seen?.replayed ? seen.at : at }
+      : seen;
   const leftBytes = backlog ? backlog.end - backlog.replayed : 0;
-  const unmeasured = { usualBytesPerMs, backlog, advancedAt: at, leftMs: leftBytes / usualBytesPerMs };
+  const unmeasured = {
+    usualBytesPerMs,
+    lastSeen,
+    backlog,
+    advancedAt: at,
+    leftMs: leftBytes / usualBytesPerMs,
+  };
   // A failover removes what blocks the replay, so blocked time does not count.
   if (!before || !backlog || !previous || replay?.heldBy) return unmeasured;
   const advancedBytes = backlog.replayed - previous.replayed;
@@ -56,11 +73,19 @@ export function observeReplay(
   const bytesPerMs = Math.max(bytes, replayedMinBytes) / ms;
   return {
     usualBytesPerMs: representativeFromMs <= ms ? bytesPerMs : usualBytesPerMs,
+    lastSeen,
     backlog,
     advancedAt: at,
     window: { bytes, ms },
     leftMs: Math.min(leftBytes / bytesPerMs, leftMaxMs),
   };
+}
+
+/** The least rate of a standby that has finished the backlog `seen`, or 0. It may have been idle for a part of the time. */
+function provenRate(seen: ReplayRate["lastSeen"], backlog: WalBacklog | undefined, at: InstantMs): number {
+  if (!seen || at <= seen.at) return 0;
+  const replayed = backlog?.replayed ?? seen.end;
+  return replayed < seen.end ? 0 : (replayed - seen.replayed) / (at - seen.at);
 }
 
 /** When the current backlog was last seen to advance, or -Infinity. */

@@ -52,3 +52,14 @@ test("only large differences between estimates change a ranking", () => {
   const classes = [0, 2900, 3100, 5900, 60_000].map((ms) => delayClass({ timeToServe: { ms, walBytes: 1 } }));
   assert.deepEqual(classes, [0, 0, 1, 1, 5]);
 });
+
+test("one slow record does not set the rate of a standby that keeps pace afterwards", () => {
+  for (const backlogEveryMs of [100, 500]) {
+    const leftMs = leftAfter(10_000, (at) => {
+      if (at <= 4000) return backlog(at < 4000 ? 0 : 20_000, 100_000);
+      const replayed = (at - 4000) * 20_000;
+      return at % backlogEveryMs === 0 ? backlog(replayed, replayed + 1e6) : {};
+    });
+    assert.equal(leftMs, 50);
+  }
+});

@@ -7,6 +7,7 @@
 import { isReadyToServe, type TimeToServe } from "../../model/database/time-to-serve.ts";
 import type { MemberReport } from "../../model/record.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
+import { observeCatchUp } from "../../observe/catch-up.ts";
 import { replayAdvancedAt } from "../../observe/replay.ts";
 import type { MemberOp } from "../command.ts";
 import { type DataStoreDraft, patchHolderState, type TransitionContext } from "../context.ts";
@@ -54,7 +55,7 @@ export function isReplayUnmeasured(local: LocalMemberState): boolean {
 }
 
 /**
- * When the backlog of these standbys last reached a new low during the holder's wait with this name, or -Infinity. Replay
+ * When these standbys last gained on their backlog during the holder's wait with this name, or -Infinity. Replay
  * that only keeps pace with the primary is no progress.
  */
 export function catchUpProgressAt(
@@ -66,10 +67,10 @@ export function catchUpProgressAt(
   const walBytes = standbys
     .filter((report) => !isReadyToServe(report))
     .reduce((sum, report) => sum + (report?.timeToServe?.walBytes ?? 0), 0);
-  const { [wait]: lowest, ...others } = draft.holderState?.catchUp ?? {};
-  if (walBytes === 0 || (lowest && lowest.walBytes <= walBytes))
-    return lowest?.at ?? Number.NEGATIVE_INFINITY;
+  const { [wait]: before, ...others } = draft.holderState?.catchUp ?? {};
+  if (walBytes === 0) return before?.progressAt ?? Number.NEGATIVE_INFINITY;
+  const latest = observeCatchUp(before, walBytes, context.at);
   const recent = Object.fromEntries(Object.entries(others).slice(1 - waitsMax));
-  patchHolderState(draft, { catchUp: { ...recent, [wait]: { walBytes, at: context.at } } });
-  return context.at;
+  if (latest !== before) patchHolderState(draft, { catchUp: { ...recent, [wait]: latest } });
+  return latest.progressAt;
 }
