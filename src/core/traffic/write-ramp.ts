@@ -15,6 +15,8 @@ export interface WriteRamp {
   readonly since: InstantMs;
   /** When the limit was last halved, or `since`. Earlier writes do not halve it again. */
   readonly halvedAt: InstantMs;
+  /** From this time on the limit rises whatever the latency, until it is gone. */
+  readonly liftsAt: InstantMs;
   /** The shortest latency of the writes that succeeded meanwhile, or Infinity if none has. */
   readonly fastestMs: SpanMs;
   /** Whether writes go through the region of the primary: see `prefersPrimaryRegion`. */
@@ -25,6 +27,7 @@ export const unlimited: WriteRamp = {
   limit: Number.POSITIVE_INFINITY,
   since: 0,
   halvedAt: 0,
+  liftsAt: Number.NEGATIVE_INFINITY,
   fastestMs: Number.POSITIVE_INFINITY,
   isNew: false,
 };
@@ -36,9 +39,20 @@ const newPrimaryLimit = 4;
 /** Beyond this the bulkhead of each upstream is the limit. */
 const limitMax = 512;
 const doublesEveryMs = 100;
+/** Latency that lasts longer is the new normal, as with a more distant primary. */
+const liftsAfterMs: SpanMs = 30_000;
+/** The limit is lifted in steps, so that the writes that still wait do not arrive at once. */
+const liftDoublesEveryMs: SpanMs = 2000;
 
 export function afterPrimaryFailed(now: InstantMs): WriteRamp {
-  return { ...unlimited, limit: baseLimit, since: now, halvedAt: now, isNew: true };
+  return {
+    ...unlimited,
+    limit: baseLimit,
+    since: now,
+    halvedAt: now,
+    liftsAt: now + liftsAfterMs,
+    isNew: true,
+  };
 }
 
 /**
@@ -46,7 +60,14 @@ export function afterPrimaryFailed(now: InstantMs): WriteRamp {
  * others open at the same time.
  */
 export function afterPrimaryChanged(now: InstantMs): WriteRamp {
-  return { ...unlimited, limit: newPrimaryLimit, since: now, halvedAt: now, isNew: true };
+  return {
+    ...unlimited,
+    limit: newPrimaryLimit,
+    since: now,
+    halvedAt: now,
+    liftsAt: now + liftsAfterMs,
+    isNew: true,
+  };
 }
 
 /** A write that has just ended. */
@@ -55,6 +76,8 @@ export interface WriteSample {
   readonly tookMs: SpanMs;
   /** How long a try may take. */
   readonly timeoutMs: SpanMs;
+  /** The latency of the service's slow writes while there was no limit. */
+  readonly usualMs?: SpanMs;
   /** Writes in flight now. */
   readonly inFlight: number;
 }
@@ -66,21 +89,28 @@ export interface WriteSample {
  */
 export function afterPrimaryBusy(ramp: WriteRamp, { now, tookMs, inFlight }: WriteSample): WriteRamp {
   if (now - tookMs < ramp.halvedAt) return ramp;
-  return { ...ramp, limit: Math.max(baseLimit, Math.floor(inFlight / 2)), halvedAt: now, isNew: false };
+  const liftsAt = Number.isFinite(limitAt(ramp, now)) ? ramp.liftsAt : now + liftsAfterMs;
+  return {
+    ...ramp,
+    liftsAt,
+    limit: Math.max(baseLimit, Math.floor(inFlight / 2)),
+    halvedAt: now,
+    isNew: false,
+  };
 }
 
 /**
- * Raises the limit, unless the write shows queueing: it took a large part of its timeout although others were
- * much faster. Above a quarter of the timeout, the limit grows by only one per round. Above half, the primary
+ * Raises the limit, unless the write shows queueing: it took a large part of its timeout and much longer than
+ * both the usual and the fastest write. Above a quarter of the timeout, the limit grows by only one per round. Above half, the primary
  * counts as busy.
  */
 export function afterWriteSucceeded(ramp: WriteRamp, write: WriteSample): WriteRamp {
   const { limit } = ramp;
-  if (limit === Number.POSITIVE_INFINITY) return ramp;
-  const { tookMs, timeoutMs } = write;
+  if (limitAt(ramp, write.now) === Number.POSITIVE_INFINITY) return unlimited;
+  const { tookMs, timeoutMs, usualMs = 0 } = write;
   const fastestMs = Math.min(ramp.fastestMs, tookMs);
   const next = { ...ramp, fastestMs };
-  const timeoutShare = 2 * fastestMs < tookMs ? tookMs / timeoutMs : 0;
+  const timeoutShare = 2 * Math.max(fastestMs, usualMs) < tookMs ? tookMs / timeoutMs : 0;
   if (timeoutShare > 0.5) return afterPrimaryBusy(next, write);
   const grown = limit + (timeoutShare > 0.25 ? 1 / limit : 1);
   return limitMax < grown ? unlimited : { ...next, limit: grown };
@@ -95,6 +125,10 @@ export function prefersPrimaryRegion({ isNew, limit }: WriteRamp): boolean {
 }
 
 /** Writes that may be in flight now. */
-export function limitAt({ limit, since }: WriteRamp, now: InstantMs): number {
+export function limitAt({ limit, since, liftsAt }: WriteRamp, now: InstantMs): number {
+  if (liftsAt < now) {
+    const lifted = baseLimit * 2 ** ((now - liftsAt) / liftDoublesEveryMs);
+    return limitMax < lifted ? Number.POSITIVE_INFINITY : Math.max(limit, lifted);
+  }
   return Math.max(limit, Math.min(baseLimit, limit * 2 ** Math.max(0, (now - since) / doublesEveryMs)));
 }

@@ -201,8 +201,7 @@ export class Delivery {
     if (isFinal) this.#measurement.responded(status);
     if (current !== null) this.#tries.recordResponse(current, isFinal ? status : null);
     if (current !== null && isFinal) this.countForCanary(current, status);
-    if (current?.isWrite && status < 500 && this.#backend.writes.areLimited)
-      this.#backend.writes.succeeded(current, current.target.activeTries);
+    if (current?.isWrite && status < 500) this.#backend.writes.succeeded(current, current.target.activeTries);
     if (
       this.held !== null &&
       status < 500 &&

@@ -28,7 +28,7 @@ import {
   unavailable,
 } from "./refusals.ts";
 import type { RequestAccounting } from "./request-accounting.ts";
-import { hasStableAlternative, pinnedTarget, targetWithCapacity } from "./target-choice.ts";
+import { hasStableAlternative, pinnedTarget, shedsLoad, targetWithCapacity } from "./target-choice.ts";
 import type { Tries } from "./tries.ts";
 import { checkResponsiveness } from "./unresponsive-region.ts";
 import type { UserRegion } from "./user-region.ts";
@@ -103,6 +103,7 @@ export class Dispatch {
       return safe;
     }
     const hold = serviceHold(this.#scope, this.needsPrimary);
+    if (hold?.onlyPaces && this.#delivery.held?.skipsPacing) return true;
     if (hold !== null) this.hold(hold);
     return hold === null;
   }
@@ -125,7 +126,7 @@ export class Dispatch {
       return;
     }
     const preferred = key === null ? this.picker.avoidBusy(drawn, tried) : drawn;
-    const upstream = targetWithCapacity(preferred, facts);
+    const upstream = targetWithCapacity(preferred, facts, this.#delivery.held?.skipsPacing);
     if (!upstream) {
       this.#handleOverload(degradationAction, preferred);
       return;
@@ -155,6 +156,7 @@ export class Dispatch {
     const isPinned = upstream !== preferred || pinned !== null || this.#afterWrite !== null;
     const isFirst = this.#accounting.tries === 0;
     const target = isFirst ? this.#measurement.begin(upstream, this.picker, key, isPinned) : upstream;
+    if (this.#delivery.held !== null) this.#delivery.held.skipsPacing = false;
     this.#tries.begin(target, this.picker, this.#afterWrite === null);
   }
 
@@ -189,7 +191,10 @@ export class Dispatch {
     // The latency target counts from here, so that a request that was held for a primary still gets its full wait.
     const until = this.#overloadedAt + latencyTargetMs;
     const regions = new Set(this.#tries.tried.map(({ region }) => region));
-    this.hold({ ...holds.fullTargets, until }, [preferred.region, ...regions].join());
+    this.hold(
+      { ...holds.fullTargets, until, onlyPaces: !shedsLoad(this.#scope) },
+      [preferred.region, ...regions].join(),
+    );
   }
 
   /** Applies the region restrictions and the deadline. Returns false if it refused the request. */

@@ -22,6 +22,8 @@ export class HeldRequest implements Waiter {
   readonly places: number;
   lane: string | null = null;
   isPaced = false;
+  /** PACING-1. The request could not wait for its turn, so its next try does not. */
+  skipsPacing = false;
   readonly #scope: ExchangeScope;
   readonly #accounting: RequestAccounting;
   readonly #onResume: (refusal: Problem | null) => void;
@@ -29,6 +31,7 @@ export class HeldRequest implements Waiter {
   #timer: NodeJS.Timeout | null = null;
   #since: InstantMs = 0;
   #isFree = false;
+  #onlyPaces = false;
   #pauses = 0;
 
   /** `onResume` is called after each wait. It gets a refusal if another request has displaced this one from the queue. */
@@ -49,8 +52,13 @@ export class HeldRequest implements Waiter {
   }
 
   /** Begins to wait in `lane`, or returns the refusal if the request has waited for long enough or the queue is full. */
-  wait({ because, kind, until = Number.POSITIVE_INFINITY }: Hold, lane: string): Problem | null {
+  wait(
+    { because, kind, onlyPaces = false, until = Number.POSITIVE_INFINITY }: Hold,
+    lane: string,
+  ): Problem | null {
     const { context, backend } = this.#scope;
+    this.#onlyPaces = onlyPaces && !this.skipsPacing;
+    this.skipsPacing = false;
     const now = monotonicNow();
     this.#isFree = kind === "free";
     const allowedMs = this.#isFree
@@ -77,7 +85,8 @@ export class HeldRequest implements Waiter {
 
   evict(because: string): void {
     this.leave();
-    this.#onResume(unavailable("HOLDFAST_SHED", because));
+    if (this.#onlyPaces) this.#skipPacing();
+    else this.#onResume(unavailable("HOLDFAST_SHED", because));
   }
 
   /** Removes the request from the queue, if it is there; `onResume` is not called. */
@@ -91,7 +100,17 @@ export class HeldRequest implements Waiter {
     if (this.#isFree) this.#accounting.stalledMs += waitedMs;
   }
 
-  #refusal(detail: string): Problem {
+  /** Resumes later, because another request may be in the middle of taking this one's place. */
+  #skipPacing(): void {
+    this.skipsPacing = true;
+    queueMicrotask(() => this.#onResume(null));
+  }
+
+  #refusal(detail: string): Problem | null {
+    if (this.#onlyPaces) {
+      this.#skipPacing();
+      return null;
+    }
     this.#scope.context.counters.holdRefused();
     return unavailable("HOLDFAST_HOLD_ENDED", detail);
   }

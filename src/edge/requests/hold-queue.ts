@@ -18,7 +18,7 @@ export interface Waiter {
   readonly isPaced: boolean;
   /** Removes the request from the queue and examines it, which may add it again. */
   resume(): void;
-  /** Removes the request from the queue and refuses it. */
+  /** Removes the request from the queue, to free its place. */
   evict(because: string): void;
 }
 

@@ -40,6 +40,12 @@ export class HoldQueues {
     return this.#queues.get(backend)?.size ?? 0;
   }
 
+  /** Whether half of the places that the service may use are taken, by whichever service. */
+  isHalfFull(backend: ServiceBackend): boolean {
+    const taken = isAdaptive(backend.route.rules, "holdMaxCount") ? this.#sharedPlaces : this.heldOf(backend);
+    return this.limitOf(backend) <= 2 * taken;
+  }
+
   /** The most requests that this process holds for the service. */
   limitOf({ route: { rules } }: ServiceBackend): number {
     return isAdaptive(rules, "holdMaxCount")

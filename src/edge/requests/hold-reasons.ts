@@ -1,6 +1,8 @@
 /**
  * Why a service's requests are held, and for how long waiting can help. When a reason may have ended, its source wakes the
  * service's queue (`HoldQueues.wake`).
+ *
+ * PACING-1. A hold that only spreads the load refuses no request. One that cannot wait, or wait any longer, is sent.
  */
 import type { InstantMs } from "../../core/model/time.ts";
 import { drainName } from "../../core/model/traffic/drain.ts";
@@ -17,13 +19,15 @@ export interface Hold {
    * - `pause`: only a resend shows that, so the request backs off.
    */
   readonly kind?: "free" | "paced" | "pause";
+  /** PACING-1 */
+  readonly onlyPaces?: boolean;
   /** The request is refused at this time, even if it has hold time left. */
   readonly until?: InstantMs;
 }
 
 export const holds = {
-  stalledCommits: { because: "commits wait for a standby", kind: "free" },
-  writeRamp: { because: "the primary is coming back" },
+  stalledCommits: { because: "commits wait for a standby", kind: "free", onlyPaces: true },
+  writeRamp: { because: "the primary is coming back", onlyPaces: true },
   lostPrimary: { because: "the primary was lost during the request", kind: "pause" },
   failedTargets: { because: "every target failed", kind: "pause" },
   fullTargets: { because: "every target is full" },
@@ -73,5 +77,5 @@ export function waitsForPrimary({ context, backend }: ExchangeScope): boolean {
 function waitsForCommits({ context: { outages, holdQueues }, backend }: ExchangeScope): boolean {
   const { dataStores, rules } = backend.route;
   if (!outages.areCommitsStalled(dataStores)) return false;
-  return 0 < rules.holdMaxMs && holdQueues.heldOf(backend) < holdQueues.limitOf(backend) / 2;
+  return 0 < rules.holdMaxMs && !holdQueues.isHalfFull(backend);
 }

@@ -53,19 +53,29 @@ function readOnlyTarget({ scope: { context, backend }, picker, tried, key }: Cho
 }
 
 /** Returns `preferred`, another instance if that one is full, or null if the request has to wait. */
-export function targetWithCapacity(preferred: Upstream, facts: ChoiceFacts): Upstream | null {
+export function targetWithCapacity(
+  preferred: Upstream,
+  facts: ChoiceFacts,
+  skipsPacing = false,
+): Upstream | null {
   const { scope, picker, user, tried, key } = facts;
   const { priority } = scope.class;
   const { method, path } = scope.request.upstream;
   if (preferred.hasCapacity(priority) || preferred.acceptsLongPoll(requestKindOf(method, path)))
     return preferred;
-  const isBinding = !preferred.isBelowBulkhead || isLimitBinding(facts);
+  const isBinding = !preferred.isBelowBulkhead || (skipsPacing ? shedsLoad(scope) : isLimitBinding(facts));
   if (!isBinding && key !== null) return preferred;
   const sibling = key === null ? picker.chooseIn(preferred.region, tried, priority) : null;
   if (sibling !== null) return sibling;
   const other = picker.chooseWithCapacity(tried, priority, key);
   if (other === null || !(isBinding || user.mayMoveTo(other.region))) return isBinding ? null : preferred;
-  if (isBinding && priority !== "sheddable" && awaitsTurnBesidePrimary(preferred, other, facts)) return null;
+  if (
+    isBinding &&
+    !skipsPacing &&
+    priority !== "sheddable" &&
+    awaitsTurnBesidePrimary(preferred, other, facts)
+  )
+    return null;
   if (!user.hasSession) user.moveTo(other.region);
   return other;
 }
@@ -85,7 +95,7 @@ function awaitsTurnBesidePrimary(full: Upstream, other: Upstream, { scope, arriv
   return backend.hasFailoverBacklog && !shedsLoad(scope) && now < arrival.arrivedAt + spillAfterMs;
 }
 
-function shedsLoad({ context, backend: { route } }: ExchangeScope): boolean {
+export function shedsLoad({ context, backend: { route } }: ExchangeScope): boolean {
   return route.classes?.some(asksForShedding) || route.levels !== undefined || context.hasConcurrencySetting;
 }
 

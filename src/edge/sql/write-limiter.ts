@@ -1,5 +1,7 @@
 /** Counts the HTTP writes of one service that are in flight, and limits them while a primary warms up after a failure or a change. */
+
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import { UsualLatency } from "../../core/traffic/usual-latency.ts";
 import {
   afterPrimaryBusy,
   afterPrimaryChanged,
@@ -26,6 +28,7 @@ export class WriteLimiter {
   #inFlight = 0;
   #changedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #ramp: WriteRamp = unlimited;
+  readonly #usual = new UsualLatency();
 
   primaryChanged(): void {
     this.#changedAt = monotonicNow();
@@ -65,8 +68,16 @@ export class WriteLimiter {
 
   /** `requestsAtTarget` includes reads. Fewer writes would not shorten a queue of reads, and would only fall behind them. */
   succeeded(write: WriteAttempt, requestsAtTarget: number): void {
+    if (!this.areLimited) {
+      this.#usual.add(write.elapsedMs, monotonicNow());
+      return;
+    }
     const timeoutMs = write.timeoutMs * Math.max(1, requestsAtTarget / Math.max(1, this.#inFlight));
-    this.#ramp = afterWriteSucceeded(this.#ramp, { ...this.#sampleOf(write), timeoutMs });
+    this.#ramp = afterWriteSucceeded(this.#ramp, {
+      ...this.#sampleOf(write),
+      timeoutMs,
+      usualMs: this.#usual.ms,
+    });
   }
 
   /** Lowers the limit because the primary is overloaded. Returns false if a concurrent write has already lowered it. */

@@ -1,6 +1,8 @@
 /** After a primary fails or changes, concurrent writes ramp up as fast as it can handle them. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { UsualLatency } from "../../../src/core/traffic/usual-latency.ts";
 import {
   afterPrimaryBusy,
   afterPrimaryChanged,
@@ -69,8 +71,8 @@ test("time alone raises the initial limit, but only to eight", () => {
   const returning = afterPrimaryChanged(5000);
   assert.equal(limitAt(returning, 5050), 4 * Math.SQRT2);
   assert.equal(limitAt(returning, 5100), 8);
-  assert.equal(limitAt(returning, 60_000), 8);
-  assert.equal(limitAt(afterPrimaryFailed(5000), 60_000), 8);
+  assert.equal(limitAt(returning, 30_000), 8);
+  assert.equal(limitAt(afterPrimaryFailed(5000), 30_000), 8);
 });
 
 test("an overloaded primary's limit is half of the writes in flight, from any region, and at least eight", () => {
@@ -86,4 +88,28 @@ test("an overloaded primary's limit is half of the writes in flight, from any re
 test("another failure restarts the ramp, and an earlier clock reading does not lower the limit", () => {
   assert.equal(limitAt(afterPrimaryFailed(9000), 9000), 8);
   assert.equal(limitAt(afterPrimaryChanged(9000), 8000), 4);
+});
+
+test("writes that are as slow as usual raise the limit, although others are fast", () => {
+  const usual = new UsualLatency();
+  for (let now = 0; now < 20_000; now += 25) usual.add(now % 250 === 0 ? 20 : 1200, now);
+  for (let now = 20_000; now < 22_000; now++) usual.add(9000, now);
+  assert.equal(usual.ms, 1200, "a brief stall is not usual");
+  const ramp = afterAll(afterPrimaryFailed(0), [20]);
+  const write = { now: 5000, timeoutMs: 2000, inFlight: 9, usualMs: usual.ms };
+  assert.deepEqual(
+    [1200, 3000].map((tookMs) => afterWriteSucceeded(ramp, { ...write, tookMs }).limit),
+    [10, 8],
+  );
+});
+
+test("after 30 s the limit is lifted in steps whatever the latency, and a busy primary can set a new one", () => {
+  const ramp = afterAll(afterPrimaryFailed(0), [20, 900]);
+  assert.deepEqual(
+    [30_000, 32_000, 34_000, 43_000].map((now) => limitAt(ramp, now)),
+    [8, 16, 32, Number.POSITIVE_INFINITY],
+  );
+  const write = { now: 43_000, tookMs: 900, timeoutMs: 1000, inFlight: 40 };
+  assert.equal(afterWriteSucceeded(ramp, write), unlimited);
+  for (const before of [ramp, unlimited]) assert.equal(limitAt(afterPrimaryBusy(before, write), 44_000), 20);
 });

@@ -82,6 +82,7 @@ test("QUEUE-2, QUEUE-3: a service gives back what it has borrowed, its lowest pr
     }).length;
   assert.equal(admitted(widget, 20, { priority: "sheddable" }), 10);
   assert.equal(admitted(widget, 6, { priority: "critical" }), 6);
+  assert.deepEqual([queues.isHalfFull(orders), queues.isHalfFull(fixed)], [true, false]);
   assert.equal(admitted(orders, 20), 5);
   assert.equal(admitted(fixed, 20, { places: 0 }), 3);
   assert.deepEqual(evicted, [...Array(10).fill("sheddable"), "critical"]);
