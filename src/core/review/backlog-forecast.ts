@@ -38,9 +38,9 @@ export function backlogAfterLoss(
 ): BacklogForecast | null {
   const { topology, demand, now } = facts;
   const peakRps = peakDemand(demand, now);
-  const shareOf = sharesOf(topology.services);
+  const shareOf = sharesOf(topology.services, peakRps);
   const waitingOf = (services: readonly Service[]) =>
-    Math.round((sum(services.map(shareOf)) * peakRps * pauseMs) / 1000);
+    Math.round((Math.min(1, sum(services.map(shareOf))) * peakRps * pauseMs) / 1000);
   const paused = topology.services.filter(
     ({ dataStores, rules }) => 0 < rules.holdMaxMs && dataStores.some((name) => stores.includes(name)),
   );
@@ -86,11 +86,18 @@ function shortfallOf(
   };
 }
 
-/** The peak is measured for all services together. It is divided by their declared demand, or else equally. */
-function sharesOf(services: readonly Service[]): (service: Service) => number {
+/**
+ * The peak is measured for all services together, and divided by their declared demand. Services without one share the rest. Since
+ * a declaration may be generous, each of them counts with at least an equal share.
+ */
+function sharesOf(services: readonly Service[], peakRps: number): (service: Service) => number {
   const declaredRps = sum(services.map(({ demandRps }) => demandRps));
-  const isDeclared = services.every(({ demandRps }) => 0 < demandRps);
-  return ({ demandRps }) => (isDeclared ? demandRps / declaredRps : 1 / services.length);
+  const undeclared = services.filter(({ demandRps }) => demandRps === 0).length;
+  const totalRps = undeclared === 0 ? declaredRps : Math.max(1, declaredRps, peakRps);
+  return ({ demandRps }) =>
+    0 < demandRps
+      ? demandRps / totalRps
+      : Math.max((1 - declaredRps / totalRps) / undeclared, 1 / services.length);
 }
 
 /** A region's capacity is what it declares, or the most that it has served. */

@@ -42,6 +42,8 @@ export function startWarmer({ clock, every, signal }: Runtime, { name, member, f
   let owedMs: SpanMs = 0;
   let reloadedAt: InstantMs = Number.NEGATIVE_INFINITY;
   let samples = 0;
+  /** The data that a whole pass has covered, or that clients have used as the primary. */
+  let warmIncarnation = "";
 
   const isEvicted = async (cache: PageCache, hot: ReadonlyMap<string, Uint8Array>) => {
     if (hurryUntil < clock.now() && clock.now() < reloadedAt + reloadPauseMs) return false;
@@ -54,6 +56,7 @@ export function startWarmer({ clock, every, signal }: Runtime, { name, member, f
 
   const pass = async () => {
     const own = member();
+    if (own?.isPrimary) warmIncarnation = own.incarnation;
     const files = own && (await fetchHot());
     if (!own || !files) return;
     const { cache, incarnation } = own;
@@ -79,6 +82,7 @@ export function startWarmer({ clock, every, signal }: Runtime, { name, member, f
       }
       if (isComplete) loaded.files.set(path, unionOf(hot, loaded.files.get(path)));
     }
+    warmIncarnation = incarnation;
     if (isReload) reloadedAt = clock.now();
   };
 
@@ -120,7 +124,12 @@ export function startWarmer({ clock, every, signal }: Runtime, { name, member, f
       return { isDone: requested.isDone };
     },
     remarks(): readonly MemberDiagnostic[] {
-      if (!progress || progress.diskBytes < coldBytes) return [];
+      if (!progress || progress.diskBytes < coldBytes) {
+        const own = member();
+        if (!own || own.isPrimary || own.incarnation === warmIncarnation) return [];
+        const text = "its cache may be cold: it has not loaded the pages that clients use yet";
+        return [{ key: coldCacheKey, urgency: null, text }];
+      }
       const text = `its cache is still cold: it has loaded ${describeSize(progress.bytes)} of the pages that clients use so far`;
       return [{ key: coldCacheKey, urgency: null, text }];
     },

@@ -198,6 +198,18 @@ test("a region's forecast says how many requests wait at the peak, whether they 
   assert.equal(forecastWith(17_000, 150, { adaptive: [], holdMaxCount: 100 })?.isHeld, false);
 });
 
+test("a service without declared demand leaves the other declarations in force", () => {
+  const waitingWith = (pausedRps: number, otherRps: number) => {
+    const paused = { ...topology.services[0]!, demandRps: pausedRps };
+    const services = [paused, { ...paused, name: "docs", dataStores: [], demandRps: otherRps }];
+    const demand = demandOf(70).map((record) => ({ ...record, holdCapacity: 400 }));
+    const { forecasts } = readiness({ demand, topology: { ...topology, services } });
+    return forecasts.find(({ key }) => key === "region/west")?.backlog?.requests;
+  };
+  assert.deepEqual([waitingWith(210, 0), waitingWith(0, 70), waitingWith(1, 2)], [481, 321, 160]);
+  assert.equal(waitingWith(0, 1000), waitingWith(0, 0), "a paused service keeps an equal share");
+});
+
 test("the slowest measurement of a resolver enters the forecast, and is compared with the TTL and the RTO", () => {
   const regions = { west: ["192.0.2.1"], central: ["192.0.2.2"] };
   const zone = { name: "z", domain: "shop.example", servers: [], regions, names: {}, failingTtlMs: 5000 };

@@ -110,6 +110,20 @@ test("a standby loads 32 MB a second, shows that it is cold, and then only takes
   assert.deepEqual([cachedMib(), counts.loads, east.remarksOn("east")], [400, 450, []]);
 });
 
+test("a standby may be cold until its first pass, also while it cannot fetch the list", async () => {
+  const { runUntil, east, peers } = pair();
+  const { readHotPages } = peers;
+  peers.readHotPages = () => Promise.reject(new Error("unreachable"));
+  for (const at of [1000, 20_000]) {
+    await runUntil(at);
+    assert.equal(east.remarksOn("east")[0]?.key, coldCacheKey);
+  }
+  peers.readHotPages = readHotPages;
+  await runUntil(100_000);
+  assert.deepEqual(east.remarksOn("east"), []);
+  assert.deepEqual(pair({ prewarm: false }).east.remarksOn("east"), []);
+});
+
 test("a standby leaves two thirds of a slow disk's time to replay, until it is promoted", async () => {
   const { runUntil, cachedMib, standby } = pair({ readMs: 100 });
   await runUntil(40_000);
