@@ -31,7 +31,8 @@ export function withPreparationTime(scenario: Scenario): Scenario {
   const faults = scenario.faults.map((one) =>
     one.fault === "request" ? { ...one, for: one.for + slowForMs } : one,
   );
-  return { ...scenario, faults };
+  // The bulk writes, their replay and the rate limits take their share of two cores.
+  return { ...scenario, faults, load: { ordersPerSecond: 10, readsPerSecond: 10 } };
 }
 
 /** Resolves when the checkpoints and the replay are under way. The limits end by themselves. */
