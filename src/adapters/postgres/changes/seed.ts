@@ -1,6 +1,4 @@
 /** Fills a member's data directory with a base backup of its upstream. */
-import { existsSync } from "node:fs";
-import { rm } from "node:fs/promises";
 import type { Upstream } from "../../../ports/database.ts";
 import { type BackupSize, takeBaseBackup } from "../replication/base-backup.ts";
 import { progressReporter } from "../replication/progress.ts";
@@ -24,7 +22,7 @@ import {
   tablespacesOf,
   tablespaceTargets,
 } from "../server/storage/tablespaces.ts";
-import { discardConsentFile, spaceCheckFor } from "./seed-space.ts";
+import { cloneWithinSpace } from "./seed-space.ts";
 
 /** The destination of a base backup. */
 export interface BaseBackupTarget {
@@ -42,40 +40,54 @@ export interface ArchivedBaseBackup {
   copy(target: BaseBackupTarget, signal: AbortSignal): Promise<void>;
 }
 
-export async function seedMember(
+interface SeedRequest {
+  readonly upstream: Upstream;
+  /** Credentials for an upstream that is not a member. */
+  readonly login?: Pick<ReplicationTarget, "user" | "password" | "ssl">;
+  /** System identifier of the upstream's data. */
+  readonly systemId: string;
+  readonly maxBytesPerSecond: number;
+  readonly onProgress: (text: string) => void;
+  /** If omitted, the base backup is taken from the upstream. */
+  readonly archived?: ArchivedBaseBackup;
+  /** Omits WAL from the base backup. The member fetches it when it starts, and is marked unfinished until then. */
+  readonly withoutWal?: boolean;
+}
+
+export function seedMember(
   server: Server,
   file: MemberFile,
-  request: {
-    readonly upstream: Upstream;
-    /** Credentials for an upstream that is not a member. */
-    readonly login?: Pick<ReplicationTarget, "user" | "password" | "ssl">;
-    /** System identifier of the upstream's data. */
-    readonly systemId: string;
-    readonly maxBytesPerSecond: number;
-    readonly onProgress: (text: string) => void;
-    /** If omitted, the base backup is taken from the upstream. */
-    readonly archived?: ArchivedBaseBackup;
-    /** Omits WAL from the base backup. The member fetches it when it starts, and is marked unfinished until then. */
-    readonly withoutWal?: boolean;
-  },
+  request: SeedRequest,
+  signal: AbortSignal,
+): Promise<void> {
+  return cloneWithinSpace(
+    server,
+    (measureSpace) => clone(server, file, request, measureSpace, signal),
+    async () => {
+      request.onProgress("removing the old data before the clone, as an operator has allowed");
+      await server.kill(signal);
+      await file.update({ unfinished: "seed", sealedBasis: 0, sealedPosition: 0 });
+    },
+  );
+}
+
+async function clone(
+  server: Server,
+  file: MemberFile,
+  request: SeedRequest,
+  measureSpace: () => Promise<(size: BackupSize) => void>,
   signal: AbortSignal,
 ): Promise<void> {
   const { conf, account } = server.context;
   const { dataDir } = server;
   const staging = await prepareStaging(file, dataDir, account);
-  if (existsSync(discardConsentFile(server))) {
-    request.onProgress("removing the old data before the clone, as an operator has allowed");
-    await rm(discardConsentFile(server));
-    await server.kill(signal);
-    await file.update({ unfinished: "seed", sealedBasis: 0, sealedPosition: 0 });
-  }
   // An incomplete base backup is removed first, to free space for the new one.
   if (file.state.unfinished !== "") {
     await server.kill(signal);
     await dropSharedMemory(dataDir);
     await dropUnfinished(file, dataDir, staging, request.systemId);
   }
-  const requireSpace = await spaceCheckFor(server);
+  const requireSpace = await measureSpace();
   if (request.archived) requireSpace(request.archived.size);
   await createStagedDirectory(staging, account);
   const incarnation = newIncarnation();

@@ -4,7 +4,7 @@
  *
  * A name that is missing here only leaves a useless file behind. A name that is wrongly listed would delete a user's file.
  */
-import { mkdir, readdir, rm } from "node:fs/promises";
+import { lstat, mkdir, readdir, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { move, moveEach } from "../../../../host/files/durable.ts";
 
@@ -93,6 +93,22 @@ export async function findUserFiles(directory: string, isTop = true): Promise<re
     else if (entry.isDirectory()) found.push(...(await findUserFiles(path, false)));
   }
   return found;
+}
+
+/** The disk space that the removal of a data directory's content frees. Users' files and the targets of links stay. */
+export async function managedBytesIn(directory: string, isTop = true): Promise<number> {
+  let bytes = 0;
+  for (const entry of await listDirectory(directory)) {
+    const path = join(directory, entry.name);
+    if (isTop && !isManagedAtTop(entry.name)) continue;
+    if (entry.isDirectory()) bytes += await managedBytesIn(path, false);
+    else if (isTop || isManagedNested(entry.name)) {
+      // A running server removes files meanwhile.
+      const file = await lstat(path).catch(() => null);
+      if (file?.nlink === 1) bytes += 512 * file.blocks;
+    }
+  }
+  return bytes;
 }
 
 /** Removes an old data or WAL directory. Users' files in it move to the same relative paths under `userFilesTarget`. */
