@@ -18,6 +18,7 @@ import { statusOf } from "../fetch-status.ts";
 import { paintFor } from "../output/paint.ts";
 import { printJson, printResult, progress } from "../output/print.ts";
 import { finish } from "./finish.ts";
+import { loweredLimits } from "./lowered-limits.ts";
 import type { AdoptTarget, FromOptions } from "./options.ts";
 import { copyReportLines } from "./report.ts";
 
@@ -49,7 +50,7 @@ async function begin(target: AdoptTarget, options: FromOptions, others: readonly
   if (phase === "adopted" || phase === "taken" || phase === "fenced")
     return reportError(`${member.name} belongs to ${store.name} already`, exit.refused);
   const found = await inspectRemotePrimary({ member, from, runAs: options.pgUser });
-  const obstacles = [...others, ...found.survey.obstacles];
+  const obstacles = [...others, ...found.survey.obstacles, ...loweredLimits(found.survey, store)];
   const inspection = { ...found, survey: { ...found.survey, obstacles } };
   const isBlocked = 0 < obstacles.length;
   if (options.dryRun || isBlocked) {

@@ -15,6 +15,7 @@ import {
 } from "../../adapters/adapters.ts";
 import type { DataStore, Member, Topology } from "../../core/model/topology.ts";
 import { adoptFrom, readFrom } from "../adopt/from.ts";
+import { loweredLimits } from "../adopt/lowered-limits.ts";
 import { type AdoptTarget, clientAddressOf, type FromOptions } from "../adopt/options.ts";
 import { reportLines } from "../adopt/report.ts";
 import { exit, exitWith, fail, reportError } from "../exit.ts";
@@ -128,7 +129,11 @@ async function run(name: string, options: Options): Promise<void> {
     superuser: options.superuser,
     runAs: options.pgUser,
   });
-  const obstacles = [...(await findObstacles(topology, store, options)), ...found.survey.obstacles];
+  const obstacles = [
+    ...(await findObstacles(topology, store, options)),
+    ...found.survey.obstacles,
+    ...loweredLimits(found.survey, store),
+  ];
   const all = { ...found, survey: { ...found.survey, obstacles } };
   const isBlocked = 0 < obstacles.length;
   if (options.dryRun || isBlocked) {
