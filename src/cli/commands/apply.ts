@@ -2,12 +2,14 @@
 
 import { dirname } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
 import { type Command, Option } from "commander";
 import type { AgentClient } from "../../adapters/client.ts";
 import { membersOnlyIn } from "../../agent/process/local-etcd-member.ts";
 import { compileFor } from "../../agent/process/stored-topology.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { RolloutView, TopologyView, UnmetRequirements } from "../../core/model/rollout.ts";
+import { undigestedOf } from "../../features/rollout/decisions/undigested.ts";
 import { userName } from "../../host/accounts.ts";
 import { poll } from "../../host/poll.ts";
 import {
@@ -157,8 +159,8 @@ async function apply(
     if (!options.json) process.stdout.write(`${text}\n`);
   };
   if (options.json && options.dryRun) process.stdout.write(`${JSON.stringify(plan, null, 2)}\n`);
-  const keepsProfile = before.profile.name === loaded.topology.profile.name;
-  if (keepsProfile && [running, ...views].every(({ digest }) => digest === loaded.topology.digest)) {
+  const keepsUndigested = isDeepStrictEqual(undigestedOf(before), undigestedOf(loaded.topology));
+  if (keepsUndigested && [running, ...views].every(({ digest }) => digest === loaded.topology.digest)) {
     // Until its rollout has ended, the topology can still be rolled back.
     const { rollout } = running;
     if (

@@ -13,6 +13,8 @@ export interface StoredTopology {
    * wrote the record.
    */
   readonly profile?: string | undefined;
+  /** One digit per service for the hold limits that it omits: an explicit default has the same digest. Absent before 0.8.0. */
+  readonly adaptiveHolds?: string | undefined;
   /** Text of the file, deflated, in base64. */
   readonly packed: string;
   /** The writing agent signs all these fields, so that write access to the control store is not enough to configure hosts. */

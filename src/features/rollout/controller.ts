@@ -35,6 +35,7 @@ import {
   watchedIn,
   watchRollout,
 } from "./decisions/progress.ts";
+import { undigestedOf } from "./decisions/undigested.ts";
 import { type ActiveTopology, createTopologyReader, decodeRollout } from "./record.ts";
 import { agentsOf, beginRollout, respondToRollout } from "./requests.ts";
 
@@ -120,7 +121,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
     const { topology, overrides } = options.inForce();
     const wanted = targetTopologyFor(record, region, {
       digest: topology.digest,
-      profile: topology.profile.name,
+      ...undigestedOf(topology),
       overrides,
     });
     if (wanted === null) {

@@ -19,6 +19,7 @@ const stored = z.looseObject({
   number: wholeNumber,
   digest: z.string(),
   profile: z.string().optional(),
+  adaptiveHolds: z.string().optional(),
   packed: z.string(),
   keyId: z.string(),
   signature: z.string(),

@@ -19,6 +19,7 @@ import type { RecordSigner } from "../../ports/secrets.ts";
 import { problem } from "../../runtime/problem.ts";
 import { inOrder, leaseHoldersOf } from "./decisions/order.ts";
 import { type ObservedAgent, problemsOf, watchedIn } from "./decisions/progress.ts";
+import { undigestedOf } from "./decisions/undigested.ts";
 import type { ActiveTopology } from "./record.ts";
 import { packTopology } from "./record.ts";
 
@@ -127,8 +128,8 @@ export function beginRollout(
   const nextNumber = Math.max(last?.next.number ?? 0, number, overrides ?? 0) + 1;
   return {
     schema: 1,
-    next: { ...packTopology(body.text, nextNumber, next.digest, seal), profile: next.profile.name },
-    before: { ...packTopology(text, number, topology.digest, seal), profile: topology.profile.name },
+    next: { ...packTopology(body.text, nextNumber, next.digest, seal), ...undigestedOf(next) },
+    before: { ...packTopology(text, number, topology.digest, seal), ...undigestedOf(topology) },
     by: body.by,
     why: body.why,
     at: clock.wall(),

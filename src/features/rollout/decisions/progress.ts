@@ -48,6 +48,7 @@ export function decideRollout<Next>({
 export interface RunningTopology {
   readonly digest: string;
   readonly profile: string;
+  readonly adaptiveHolds?: string;
   /**
    * Set if the host's file was edited by hand: the number of the last rollout, which the file overrides
    * (ROLLOUT-4).
@@ -64,8 +65,12 @@ export function targetTopologyFor(
   if (ended?.how === "unknown") return null;
   const isReached = ended === null ? regions.slice(0, reached).includes(region) : ended.how === "kept";
   const wanted = isReached ? next : before;
-  const runs = ({ digest, profile = running.profile }: StoredTopology) =>
-    digest === running.digest && profile === running.profile;
+  const runs = ({
+    digest,
+    profile = running.profile,
+    adaptiveHolds = running.adaptiveHolds,
+  }: StoredTopology) =>
+    digest === running.digest && profile === running.profile && adaptiveHolds === running.adaptiveHolds;
   if (runs(wanted)) return null;
   const runsNext = runs(next);
   if (running.overrides !== null && wanted.number <= running.overrides && !runsNext) return null;

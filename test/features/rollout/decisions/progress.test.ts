@@ -1,4 +1,5 @@
 /** How a topology rolls out to all regions, or is rolled back. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AgentRecord, MemberReport } from "../../../../src/core/model/record.ts";
@@ -11,6 +12,7 @@ import {
   targetTopologyFor,
   watchRollout,
 } from "../../../../src/features/rollout/decisions/progress.ts";
+import { undigestedOf } from "../../../../src/features/rollout/decisions/undigested.ts";
 
 const stored = (number: number, digest: string) => ({ number, digest, packed: "", keyId: "", signature: "" });
 const regions = ["east", "north", "west"];
@@ -258,6 +260,18 @@ test("a lease profile change that leaves the digest unchanged is still rolled ou
   assert.deepEqual([wants({ ended }, "balanced"), wants({ ended }, "fitted")], [undefined, "balanced"]);
   const ofOlder = { next: stored(2, "same") };
   assert.deepEqual([wants(ofOlder, "balanced"), wants(ofOlder, "fitted")], [undefined, undefined]);
+});
+
+test("adding or removing a hold limit with its default value is rolled out, although the digest is unchanged", () => {
+  const variants = [[], ["holdMax"], ["holdMaxCount"], ["holdMax", "holdMaxCount"]].map((adaptive) => ({
+    ...stored(1, "same"),
+    ...undigestedOf({ profile: { name: "fitted" }, services: [{ rules: { adaptive } }] } as never),
+  }));
+  for (const before of variants)
+    for (const next of variants) {
+      const wanted = targetTopologyFor({ ...rollout, before, next }, "east", { ...before, overrides: null });
+      assert.equal(wanted, before === next ? null : next);
+    }
 });
 
 test("unresponsive agents, lost endpoints and lost members are rollout problems, but newly added ones are not", () => {

@@ -1,0 +1,10 @@
+/** The differences between topologies that their digests do not show, because earlier versions must compute the same digest. */
+import type { Topology } from "../../../core/model/topology.ts";
+import { isAdaptive } from "../../../core/model/traffic/rules.ts";
+
+export function undigestedOf({ profile, services }: Pick<Topology, "profile" | "services">) {
+  const digits = services.map(
+    ({ rules }) => Number(isAdaptive(rules, "holdMax")) + 2 * Number(isAdaptive(rules, "holdMaxCount")),
+  );
+  return { profile: profile.name, adaptiveHolds: digits.join("") };
+}
