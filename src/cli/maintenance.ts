@@ -25,10 +25,10 @@ import {
   type MaintenanceStep,
   maintenanceNames,
   maintenanceSteps,
-  movedWithinMs,
   whyNoMaintenance,
 } from "../features/plans/decisions/maintenance.ts";
 import { recoveryNeeds, unprotectedIn } from "../features/plans/decisions/protection.ts";
+import { trackStandbys } from "../features/plans/decisions/standby-progress.ts";
 import { userName } from "../host/accounts.ts";
 import { type Connection, nullWhilePending } from "./connect.ts";
 import { describeLagging, order, untilRouted } from "./drains.ts";
@@ -45,6 +45,8 @@ export interface Maintenance {
   /** Whether primaries in other regions may continue without a standby. */
   readonly alone: boolean;
   readonly timeoutMs: number;
+  /** Whether `timeoutMs` counts from the last progress of a standby (TIMELIMIT-1). */
+  readonly followsProgress?: boolean;
   /** The grace period for in-flight requests and connections. */
   readonly graceMs: number;
   /** Returns why the control store needs the region's hosts, or null if it does not. */
@@ -139,7 +141,11 @@ export async function awaitProtection(options: Maintenance): Promise<void> {
       exit.objectivesNotMet,
     );
   // What remains has another cause, such as a second maintenance or too few regions.
-  const briefly = { ...options, timeoutMs: Math.min(options.timeoutMs, publishedWithinMs) };
+  const briefly = {
+    ...options,
+    followsProgress: false,
+    timeoutMs: Math.min(options.timeoutMs, publishedWithinMs),
+  };
   const lasting = await waitForBlockers(briefly, (view) =>
     unprotectedIn(view, region).map(({ because }) => transientBlocker(because)),
   );
@@ -160,6 +166,9 @@ async function afterEarlierRun(options: Maintenance): Promise<StatusView> {
   return await options.connection.ask((client) => client.status());
 }
 
+/** Twice the time after which agents fail a step that makes no progress. */
+const idleRunMaxMs = 1_200_000;
+
 /** Returns a function that waits for a step, and resolves with an error message or "". */
 async function startPlan(options: Maintenance, view: StatusView, request: MaintenanceRequest) {
   const { connection, why } = options;
@@ -177,15 +186,17 @@ async function startPlan(options: Maintenance, view: StatusView, request: Mainte
   }
   return async ({ id, act }: MaintenanceStep) => {
     const report = progress();
-    const until = performance.now() + 2 * movedWithinMs;
-    for (; performance.now() < until; await sleep(everyMs)) {
+    for (let until = performance.now() + idleRunMaxMs; performance.now() < until; await sleep(everyMs)) {
       run = (await nullWhilePending(connection.ask((client) => client.run(run.id)))) ?? run;
       // The run has no step for a primary that has moved meanwhile.
       if ((run.steps.find((step) => step.id === id)?.state ?? "done") === "done") return "";
       if (run.ended)
         return `${run.ended.because}${act.kind === "drain" ? ': see "holdfast traffic routers"' : ""}`;
       const { requests = [] } = (await nullWhilePending(connection.ask((client) => client.status()))) ?? {};
-      report(requests.find(({ kind, status }) => kind === act.kind && status === "pending")?.detail);
+      const moving = requests.filter(({ kind }) => kind === act.kind);
+      if (moving.some(({ status }) => status === "pending" || status === "running"))
+        until = performance.now() + idleRunMaxMs;
+      report(moving.find(({ status }) => status === "pending")?.detail);
     }
     return `the maintenance plan is still running: see "holdfast plan runs ${run.id}"`;
   };
@@ -245,8 +256,10 @@ async function waitForBlockers(
   needsIn: (view: StatusView) => readonly ShutdownBlocker[],
 ) {
   const report = progress(print);
-  for (const until = performance.now() + options.timeoutMs; ; await sleep(everyMs)) {
+  const progressAt = trackStandbys(performance.now());
+  for (let until = performance.now() + options.timeoutMs; ; await sleep(everyMs)) {
     const view = await nullWhilePending(options.connection.ask((client) => client.status()));
+    if (view && options.followsProgress) until = progressAt(view, performance.now()) + options.timeoutMs;
     const needs = view === null ? [transientBlocker("no agent answers")] : needsIn(view);
     if (until < performance.now() || needs.every(({ isPermanent }) => isPermanent)) return needs;
     report(`waiting: ${needs.map(({ because }) => because).join("; ")}`);

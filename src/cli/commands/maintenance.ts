@@ -52,7 +52,7 @@ export function register(program: Command): void {
         "35s",
       ),
     )
-    .action(async (name: string, options: Options) => {
+    .action(async (name: string, options: Options, command: Command) => {
       const {
         begin = false,
         end = false,
@@ -67,7 +67,17 @@ export function register(program: Command): void {
       const view = await connection.ask((client) => client.status());
       const region = scopeView(view, name) ? name : hostScope(view, name);
       const checkQuorum = () => checkStoreQuorum(region, connection, options);
-      const request = { connection, region, why: reason, alone, timeoutMs, graceMs, checkQuorum };
+      const followsProgress = command.getOptionValueSource("timeout") === "default";
+      const request = {
+        connection,
+        followsProgress,
+        region,
+        why: reason,
+        alone,
+        timeoutMs,
+        graceMs,
+        checkQuorum,
+      };
       if (begin) return await beginMaintenance(request);
       await endMaintenance(request, options.keepPrimaries === true);
       await awaitProtection(request);

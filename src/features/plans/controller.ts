@@ -9,6 +9,7 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import { createDueStarts, type DuePlan } from "./after-failover.ts";
 import { type ControllerFacts, decideRun, type StepTask, type StoredRun } from "./decisions/controller.ts";
 import type { Effect } from "./decisions/run.ts";
+import { trackStandbys } from "./decisions/standby-progress.ts";
 import { type EffectParts, localRefusal, performTask } from "./effects.ts";
 import type { Measurements } from "./measurements.ts";
 import { type RecordParts, watchRuns } from "./record.ts";
@@ -42,7 +43,10 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
   const startDue = createDueStarts(runtime, { due: options.due, all: records.all, start: requests.start });
   const effects = { ...options, clock };
   /** `RUN/STEP` -> its state, and when this agent first saw that. */
-  const steps = new Map<string, { readonly as: string; readonly since: InstantMs }>();
+  const steps = new Map<
+    string,
+    { readonly as: string; readonly since: InstantMs; readonly progressAt: ReturnType<typeof trackStandbys> }
+  >();
   /** Before this time, this agent could not have received other agents' heartbeats. */
   let disconnectedUntil = clock.now();
   let isPaused = false;
@@ -62,7 +66,8 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
     const key = `${id}/${step}`;
     const { state: at = "open", by = "", tries = 0 } = progress[step] ?? {};
     const as = `${at} ${by} ${tries}`;
-    if (steps.get(key)?.as !== as) steps.set(key, { as, since: clock.now() });
+    if (steps.get(key)?.as !== as)
+      steps.set(key, { as, since: clock.now(), progressAt: trackStandbys(clock.now()) });
     return clock.now() - (steps.get(key)?.since ?? 0);
   };
 
@@ -110,6 +115,10 @@ export function startRuns(runtime: Runtime, options: RunsOptions): Runs {
           isGone: (by) => isGone(by, lazyView().isStoreLost),
           whyNotHere: (act) => (run ? localRefusal(effects, run, act) : ""),
           seenForMs: (step) => (run ? seenFor(run, step) : 0),
+          stalledForMs(step) {
+            const now = clock.now();
+            return now - (steps.get(`${id}/${step}`)?.progressAt(lazyView(), now) ?? now);
+          },
         };
       }
     },

@@ -13,6 +13,7 @@ import type { Run } from "../../core/model/run.ts";
 import type { DrainBody, LevelBody, RequestBody, StatusView } from "../../core/model/status.ts";
 import { describeNetworkError, wasNeverSent } from "../../host/network/failure.ts";
 import { readResponseText } from "../../host/network/response-text.ts";
+import { StallDetector } from "../../host/stall.ts";
 import { readToken } from "../../host/token.ts";
 import type { AuditNote } from "../../ports/audit.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -54,6 +55,7 @@ export interface EffectParts {
  * receiver recovers.
  */
 const tryForMs = 60_000;
+const stepWithinMs = 600_000;
 const againAfterMs = 1000;
 const stepMs = 2500;
 /** RUN-2: other agents wait more than twice this long before they consider a silent agent lost. */
@@ -118,7 +120,8 @@ export function performTask(
 export async function perform(parts: EffectParts, run: Run, step: PlanStep, key: string): Promise<Effect> {
   const { act } = step;
   const { clock, ordering } = parts;
-  const signal = clock.timeout(step.withinMs ?? 600_000);
+  const isChange = ["switchover", "failback", "approve"].includes(act.kind);
+  const signal = clock.timeout(step.withinMs ?? (isChange ? movedWithinMs : stepWithinMs));
   // The operator who approves a failover is seldom the one who started the plan.
   const approval = run.answers.findLast((given) => given.step === step.id && given.answer === "approve");
   const isMaintenance = run.steps.some((one) => "maintenance" in one.act);
@@ -206,9 +209,12 @@ function change(
     const body = { kind: act.kind, dataStore, ...targetOf(act, view()), ifEpoch, ...attribution };
     const outcome = await ordering.submit(id, body, clock.timeout(stepMs));
     if (outcome.kind === "refused") return outcome.problem.detail;
-    const finished = await retry(clock, followEveryMs, clock.timeout(movedWithinMs, signal), () => {
+    // A request that waits for a standby reports its backlog (TIMELIMIT-1).
+    const stall = new StallDetector(stepWithinMs, () => state().requests[id]?.record.detail ?? "", clock);
+    const finished = await retry(clock, followEveryMs, signal, () => {
       const record = state().requests[id]?.record;
-      return record?.status === "pending" || record?.status === "running" ? undefined : record;
+      if (record && record.status !== "pending") return record.status === "running" ? undefined : record;
+      return stall.isStalled() ? null : undefined;
     });
     if (!finished) return "no agent accepted the request in time";
     const { status, detail: because } = finished;

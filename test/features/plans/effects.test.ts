@@ -6,10 +6,12 @@ import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { PlanStep, StepAction } from "../../../src/core/model/plan.ts";
 import type { Run } from "../../../src/core/model/run.ts";
 import { undeclaredReason } from "../../../src/features/plans/decisions/declared.ts";
+import { trackStandbys } from "../../../src/features/plans/decisions/standby-progress.ts";
 import { describeStep } from "../../../src/features/plans/decisions/step-description.ts";
 import { type EffectParts, perform } from "../../../src/features/plans/effects.ts";
 import { readResponseText } from "../../../src/host/network/response-text.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
+import { virtualClock } from "../virtual-clock.ts";
 import { type Seen, seen } from "./decisions/seen.ts";
 
 const run = {
@@ -123,4 +125,40 @@ test("a run cannot send a file that the topology's plans do not send", async () 
     undeclaredReason;
   const variants = [{}, { tokenFile: "/nonexistent/key" }, { url: "http://127.0.0.1:2/" }];
   assert.deepEqual(await Promise.all(variants.map(isRefused)), [false, true, true]);
+});
+
+test("a switchover step outlasts ten minutes while its request makes progress, unless the plan sets a limit", async () => {
+  const outcomeOf = async (recordAt: (now: number) => object, limit = {}) => {
+    const { clock, runUntil } = virtualClock();
+    const state = () => ({
+      dataStores: { [storeName]: { lease: { record: { epoch: 1 } } } },
+      requests: { id: { record: clock.now() < 700_000 ? recordAt(clock.now()) : { status: "succeeded" } } },
+    });
+    const ordering = { submit: async () => ({ kind: "submitted" }) };
+    const parts = {
+      clock,
+      state,
+      view: () => seen({}),
+      ordering,
+      digest: () => "id",
+    } as unknown as EffectParts;
+    const act = { kind: "switchover", dataStore: storeName, from: "west", toRegion: null } as const;
+    const [effect] = await Promise.all([
+      perform(parts, run, { id: "move", after: [], act, ...limit }, "k"),
+      runUntil(710_000),
+    ]);
+    return effect.kind;
+  };
+  assert.equal(await outcomeOf((now) => ({ status: "pending", detail: `${now}` })), "done");
+  assert.equal(await outcomeOf(() => ({ status: "running" })), "done");
+  assert.equal(await outcomeOf(() => ({ status: "pending", detail: "" })), "failed");
+  assert.equal(await outcomeOf(() => ({ status: "running" }), { withinMs: 5000 }), "failed");
+});
+
+test("a wait for standbys counts from when one last gained on its primary", () => {
+  const progressAt = trackStandbys(0);
+  const times = [9e6, 8e6, 8e6, 9e6, 100].map((lagBytes, now) =>
+    progressAt({ dataStores: [{ members: [{ name: "a", lagBytes }] }] } as never, now),
+  );
+  assert.deepEqual(times, [0, 1, 1, 1, 1]);
 });

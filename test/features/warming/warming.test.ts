@@ -1,46 +1,16 @@
 /** What a standby loads and how fast, and how long a switchover waits for it, on virtual time. */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AgentState } from "../../../src/core/machine/state.ts";
 import { coldCacheKey } from "../../../src/core/model/member-diagnostic.ts";
 import { startWarming, type Warming } from "../../../src/features/warming/controller.ts";
-import { anySignal } from "../../../src/host/any-signal.ts";
-import type { Clock } from "../../../src/ports/clock.ts";
 import { chunkBytes, type PageCache } from "../../../src/ports/page-cache.ts";
 import { sleep } from "../../../src/runtime/waiting.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";
+import { virtualClock } from "../virtual-clock.ts";
 
 const chunksPerMib = 2 ** 20 / chunkBytes;
-
-function virtualClock() {
-  let now = 0;
-  const timers = new Set<{ readonly at: number; readonly run: () => void }>();
-  const clock: Clock = {
-    now: () => now,
-    wall: () => now,
-    after(ms, run) {
-      const timer = { at: now + ms, run };
-      timers.add(timer);
-      return () => void timers.delete(timer);
-    },
-    timeout(ms, ...others) {
-      const controller = new AbortController();
-      clock.after(ms, () => controller.abort());
-      return anySignal([controller.signal, ...others]);
-    },
-  };
-  const runUntil = async (end: number) => {
-    for (;;) {
-      await new Promise(setImmediate);
-      const [next] = [...timers].sort((a, b) => a.at - b.at);
-      now = Math.min(end, next?.at ?? end);
-      if (!next || end < next.at) return;
-      timers.delete(next);
-      next.run();
-    }
-  };
-  return { clock, runUntil };
-}
 
 /** The primary in west uses 400 MiB. The standby in east needs `readMs` for each read from its disk. */
 function pair({ readMs = 5, budgetMib = 1000, prewarm = true, epoch = 1 } = {}) {

@@ -177,7 +177,8 @@ async function awaitOldPrimaryStop(
   standby: ExternalStandby,
   signal: AbortSignal,
 ): Promise<void> {
-  const deadline = performance.now() + stopTimeoutMs;
+  let deadline = performance.now() + stopTimeoutMs;
+  let lastEnd: Lsn = 0;
   let nextInspectionAt = performance.now() + inspectIntervalMs;
   let isAttached = false;
   for (;;) {
@@ -205,6 +206,11 @@ async function awaitOldPrimaryStop(
       }
       if (oldPrimary.kind === "writes" && problem !== "")
         return giveUp(standby, handover, oldPrimary, end, problem);
+      // TIMELIMIT-1. The progress of a shutdown checkpoint is not visible from here, but the standby streams until it ends.
+      const isStopping = oldPrimary.kind === "changes" && isStreaming;
+      if (isStopping || (oldPrimary.kind !== "writes" && lastEnd < end))
+        deadline = performance.now() + stopTimeoutMs;
+      lastEnd = end;
       if (deadline < performance.now()) return giveUp(standby, handover, fenced, end);
       nextInspectionAt = performance.now() + inspectIntervalMs;
     }

@@ -34,7 +34,7 @@ export interface RunFacts extends StoreFacts {
 
 /** While no client waits, an agent has this long to restart. */
 const restartWithinMs: SpanMs = 60_000;
-/** For the checkpoints before the primary stops. Clients are not held yet. */
+/** For attempts to stop the primary. Clients are not held yet. */
 const stopWithinMs: SpanMs = 3_600_000;
 
 export function isSilent({ state, now }: StoreFacts, member: Member, forMs = state.timing.silentMs): boolean {
@@ -137,9 +137,16 @@ function failureOf(facts: RunFacts, lease: LeaseRecord): string {
   if (isStoppedFor(lease, record.id) && leaseSeenAt + record.pauseMaxMs <= facts.now)
     return `the pause reached its limit of ${describeSpan(record.pauseMaxMs)}${facts.archived < lease.durable.position ? ", and the archive still lacked the last WAL" : ""}`;
   if (record.epoch < lease.epoch) return `the primary changed or restarted: ${lease.because}`;
-  return isPausing && !record.stopped && seenAt + stopWithinMs < facts.now
+  return isPausing && !record.stopped && hasStopFailed(facts, seenAt + stopWithinMs)
     ? `${record.primary} did not stop`
     : "";
+}
+
+/** An attempt that began in time fails by itself if its checkpoint stalls (TIMELIMIT-1). Only the primary's agent knows of it. */
+function hasStopFailed({ state, seen: { record }, now }: RunFacts, deadline: number): boolean {
+  const { member, holderState, lease } = state.dataStores[record.dataStore] ?? {};
+  if (member !== record.primary || (lease && isStoppedFor(lease.record, record.id))) return false;
+  return deadline < (holderState?.change?.log[0]?.at ?? now);
 }
 
 function afterResume(record: UpgradeRecord, lease: LeaseRecord, wall: WallMs): UpgradeRecord | undefined {

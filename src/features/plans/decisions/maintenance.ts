@@ -28,8 +28,8 @@ export type MaintenanceStep = PlanStep & { readonly act: MaintenanceAction };
 
 /** A table is published and applied in milliseconds; a control store that elects a leader takes a second or two. */
 export const routedWithinMs = 15_000;
-/** Agents wait for a standby for a minute, and a large primary may write its dirty buffers for several more. */
-export const movedWithinMs = 600_000;
+/** Only a last resort: the agent of the primary ends a switchover that makes no progress (TIMELIMIT-1). */
+export const movedWithinMs = 24 * 3_600_000;
 
 /** No plan of the topology can have these names. */
 export function maintenanceNames(region: string) {
@@ -55,7 +55,7 @@ export function maintenanceSteps(view: StatusView, request: MaintenanceRequest):
       : away.map((dataStore) => failbackTo(view, region, dataStore));
   const steps = [
     { id: "requests", act: drain, withinMs: routedWithinMs },
-    ...moves.map((act) => ({ id: `primary/${act.dataStore}`, act, withinMs: movedWithinMs })),
+    ...moves.map((act) => ({ id: `primary/${act.dataStore}`, act })),
   ];
   return inSequence(steps.map((step) => ({ ...step, otherwise: "stop" as const })));
 }

@@ -42,6 +42,8 @@ export interface RunFacts {
   readonly isUnattainable: (condition: Condition, withinMs: SpanMs) => boolean;
   /** Returns the time since this agent first saw the step in its current state. */
   readonly seenForMs: (step: string) => SpanMs;
+  /** Like `seenForMs`, but counted from the last progress of a standby. */
+  readonly stalledForMs?: (step: string) => SpanMs;
 }
 
 export type RunDecision =
@@ -135,7 +137,8 @@ function measuring(run: Run, step: PlanStep, facts: RunFacts): RunDecision | nul
   if (why === "") return write(run, step, { state: "done", because: "" }, facts);
   // The agent that measures it knows the reason, so it goes first.
   const limitMs = (step.withinMs ?? withinMs) + (isMeasured ? 0 : unclaimedAfterMs);
-  if (isLost || limitMs <= facts.seenForMs(id))
+  const waitedMs = (awaitsStandbys(step) ? facts.stalledForMs?.(id) : undefined) ?? facts.seenForMs(id);
+  if (isLost || limitMs <= waitedMs)
     return promptOperator(
       run,
       step,
@@ -148,6 +151,15 @@ function measuring(run: Run, step: PlanStep, facts: RunFacts): RunDecision | nul
   if (!isMeasured || why === now.waitsFor?.because || quietMs < reportEveryMs) return null;
   const update = { ...now, waitsFor: { because: why, at: facts.wall } };
   return { kind: "write", run: { ...run, progress: { ...run.progress, [id]: update } } };
+}
+
+/** TIMELIMIT-1. A limit that the plan states stays fixed. */
+function awaitsStandbys({ act, withinMs }: PlanStep): boolean {
+  return (
+    withinMs === undefined &&
+    act.kind === "wait" &&
+    ["back", "whole", "copies", "led-elsewhere"].includes(act.for.kind)
+  );
 }
 
 function beginning(run: Run, step: PlanStep, facts: RunFacts): RunDecision | null {
