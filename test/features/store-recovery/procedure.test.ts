@@ -1,6 +1,7 @@
 /** What a dry run of the recovery command decides on a host that knows an earlier recovery. */
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { systemClock } from "../../../src/adapters/adapters.ts";
 import { type RecoveryHost, recover } from "../../../src/cli/recovery/procedure.ts";
@@ -91,4 +92,20 @@ test("a dry run says how far each source of WAL reaches, and names the one that 
     "found near 0/3000",
     "missing far ",
   ]);
+});
+
+test("the guide shows what a dry run prints after the loss of two regions", async () => {
+  const lines: string[] = [];
+  const members = { "pg-west": reportOn("w#1", { position: 0x500_2000 }) };
+  await dryRun({
+    name: "central",
+    topology: topologyOf({ ...plainShape, members: 2, witnesses: 1, hasWalCopy: true }),
+    findSilent: async () => ["west", "east"],
+    findRecovery: async () => null,
+    salvage: async () => ({ [recordKeys.agent("west")]: JSON.stringify(agentRecord("west", { members })) }),
+    print: (verb, text) => void lines.push(`   ${verb.padEnd(8)} ${text}\n`),
+    sources: { positionOf: async () => 0x500_2000, reachOf: async () => null },
+  });
+  const guide = readFileSync(new URL("../../../docs/guide/etcd-recovery.md", import.meta.url), "utf8");
+  assert.ok(guide.includes(`\`\`\`\n${lines.join("")}   \`\`\``), `the guide must show:\n${lines.join("")}`);
 });
