@@ -2,7 +2,7 @@
  * `npm run bench -- stalling-hosts`: needless failovers of the fitted lease, beside those of version 0.6.0, on simulated hosts that stall.
  *
  * Three regions are 70 ms apart. Both versions get the same stalls at the primary's host, and every failover is needless, because
- * each stall ends by itself. Exits 1 if this version has more of them in all.
+ * each stall ends by itself. Exits 1 if this version has more of them in all, or in any scenario in over 2 % of the worlds more.
  * `--only` selects scenarios by a part of their name. Needs the Git history.
  */
 import { loadRelease, version060 } from "../../test/sim/mixed-releases.ts";
@@ -29,4 +29,5 @@ const rows = scenarios.map(([scenario, faultsOf]) => {
 console.table(rows);
 writeResults(values.json, { worlds: seeds.length, rows });
 const excess = rows.reduce((sum, row) => sum + row.now - row["0.6.0"], 0);
-process.exitCode = excess > 0 ? 1 : 0;
+const hasWorseScenario = rows.some((row) => Math.ceil(0.02 * seeds.length) < row.now - row["0.6.0"]);
+process.exitCode = excess > 0 || hasWorseScenario ? 1 : 0;

@@ -18,7 +18,9 @@ test("clients in a healthy majority of regions are served while random faults la
     failures.map(({ seed }) => seed),
     [],
   );
-  for (const { outcome, count, atMost } of excusedRuns(sometimes, runs)) assert.ok(count <= atMost, outcome);
+  // The shares allow more excuses than the fast tier has runs, and its seeds need none.
+  for (const { outcome, count, atMost } of excusedRuns(sometimes, runs))
+    assert.ok(count <= (isThorough ? atMost : 0), outcome);
 });
 
 test("the generated plans cover every topology layout, mode approve and lasting disk faults", () => {

@@ -82,6 +82,10 @@ export function register(program: Command): void {
       ).implies({ profile: "fitted", distance: 70 }),
     )
     .option(
+      "--at-primary <part>",
+      "begin with every kind of fault at the primary's host, even beyond --for: 1/1 for all, or a part such as 2/3",
+    )
+    .option(
       "--large",
       "as in a large database, the faults strike during long checkpoints, while one standby replays slowly",
     )

@@ -5,7 +5,7 @@ import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { seededRandom } from "../../core/model/primitives/random.ts";
 import { linksWithRoundTrip } from "../../lab/net/hub.ts";
 import { exemptionChecks } from "../../lab/scenarios/availability.ts";
-import { drawRound, withPowerFaults, withRewindTime } from "../../lab/scenarios/chaos.ts";
+import { drawRound, faultsAtPrimary, withPowerFaults, withRewindTime } from "../../lab/scenarios/chaos.ts";
 import type { InstallationOptions } from "../../lab/scenarios/lab.ts";
 import { slowDown, withPreparationTime } from "../../lab/scenarios/large-database.ts";
 import type { ScenarioOptions } from "../../lab/scenarios/play.ts";
@@ -31,6 +31,7 @@ interface ChaosOptions {
   readonly zones?: boolean;
   readonly power?: boolean;
   readonly large?: boolean;
+  readonly atPrimary?: string;
   readonly json?: string;
   readonly logs?: string;
 }
@@ -42,12 +43,16 @@ const powerParts = { withClocks: true, disks: { of: "regions", canBeSlow: false,
 export async function chaos(options: ChaosOptions): Promise<void> {
   if (options.drivers && !options.installed) fail("--drivers needs --installed", exit.usage);
   if (options.zones && !options.rpo) fail("--zones needs --rpo, such as --rpo 2s", exit.usage);
+  const [, part = 0, parts = 0] = /^(\d+)\/(\d+)$/.exec(options.atPrimary ?? "1/1")?.map(Number) ?? [];
+  if (part < 1 || parts < part)
+    fail("--at-primary takes a part, such as 2/3, or 1/1 for all faults", exit.usage);
   requireLabTools();
   const noDisks = options.power ? whyNoDisks() : null;
   if (noDisks !== null) fail(`--power cannot run here: ${noDisks}`, exit.unreachable);
   enterOwnNamespaces();
   const { for: forMs = 600_000, seed = 1, rpo = 0, drivers = ["pg-simple", "pg-extended"] } = options;
   const chance = seededRandom(seed, "faults");
+  const due = options.atPrimary ? [...faultsAtPrimary(seededRandom(seed, "primary"), part, parts)] : [];
   const sizeChance = seededRandom(seed, "size");
   const powerChance = seededRandom(seed, "power");
   const installed = options.installed ? asInstalled : undefined;
@@ -77,8 +82,15 @@ export async function chaos(options: ChaosOptions): Promise<void> {
       let hasPassed = false;
       try {
         await soak?.betweenRounds();
-        for (const until = Date.now() + forMs; Date.now() < until; ) {
-          const drawn = drawRound(chance, results.length + 1, topology, links, options.installed);
+        for (const until = Date.now() + forMs; Date.now() < until || 0 < due.length; ) {
+          const drawn = drawRound(
+            chance,
+            results.length + 1,
+            topology,
+            links,
+            options.installed,
+            due.shift(),
+          );
           const scenario = withRewindTime(
             options.power ? withPowerFaults(drawn, powerChance) : drawn,
             largestWalBytes(lab),

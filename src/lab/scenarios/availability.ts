@@ -18,7 +18,7 @@ import { objective, type Verdict } from "./verdict.ts";
 const failoverMs: SpanMs = 7000;
 
 /** Well above the shares that are drawn. With more, a run would show too little. */
-const exemptShareMax = { "no-majority": 0.5, "may-hold-writes": 0.2 } as const;
+const exemptShareMax = { "no-majority": 0.4, "may-hold-writes": 0.2 } as const;
 /** In a shorter run, chance alone can exceed those shares. */
 const boundedFromRounds = 20;
 

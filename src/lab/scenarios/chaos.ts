@@ -42,6 +42,7 @@ const kinds: readonly Kind[] = [
 const places = ["primary", "primary", "standby", "other-standby", "etcd-leader"] as const;
 const processes = ["agent", "edge", "etcd", "fencer", "service", "postgres", "everything"] as const;
 const processesAlone = ["agent", "edge", "etcd", "fencer", "service"] as const;
+const flapping = { down: 2500, up: 3500 };
 const lossesPercent = [5, 20, 50] as const;
 
 /** Share of the rounds with a second fault, which may begin during the first. */
@@ -70,7 +71,7 @@ const hostStartMaxMs = 60_000;
 
 /**
  * The expectations of every round: no lost write (or none older than the RPO), no doubled write, never two writers, and full
- * redundancy afterwards.
+ * redundancy afterwards. `given` is the first fault, if that is not to be drawn.
  */
 export function drawRound(
   chance: () => number,
@@ -78,14 +79,17 @@ export function drawRound(
   topology: Scenario["topology"],
   links: Scenario["links"],
   isInstalled = false,
+  given?: ScenarioFault,
 ): Scenario {
-  const first = drawFault(chance, 0);
+  const first = given ?? drawFault(chance, 0);
   const isLasting = lastingKinds.includes(first.fault) && chance() < lastingShare;
   const drawn = [isLasting ? { ...first, for: lastingMs } : first];
   if (!isLasting && chance() < secondFaultShare) drawn.push(drawBeside(first, chance));
   if (chance() < plannedShare) drawn.push(drawPlanned(chance));
   const hasZones = isInstalled || topology.replication === "zones";
-  const faults = hasZones ? drawn.flatMap((fault) => fitToInstallation(fault, chance)) : drawn;
+  const faults = hasZones
+    ? drawn.flatMap((fault, index) => (given && index === 0 ? fault : fitToInstallation(fault, chance)))
+    : drawn;
   // TLS, edge workers, archives and the relay that adds the distance take their share of two cores.
   const rate = hasZones ? 10 : 30;
   return {
@@ -109,6 +113,38 @@ export function drawRound(
       statusSays: null,
     },
   };
+}
+
+/** One part of the list of every fault that can strike the primary's host. The parts are the same for every seed. */
+export function faultsAtPrimary(chance: () => number, part: number, parts: number): readonly ScenarioFault[] {
+  const common = () => ({ at: "primary", after: 0, for: Math.round(longestMs * (0.5 + chance() / 2)) });
+  const variantsOf = (fault: Kind): readonly ScenarioFault[] => {
+    switch (fault) {
+      case "link":
+        return [{ fault, to: "standby", ...common() }];
+      case "loss":
+        return lossesPercent.map((percent) => ({ fault, percent, ...common() }));
+      case "flap":
+        return [{ fault, ...flapping, ...common() }];
+      case "pause":
+        return processes.filter(runsBesideEveryMember).map((process) => ({ fault, process, ...common() }));
+      case "process-kill":
+        return processesAlone
+          .filter(runsBesideEveryMember)
+          .map((process) => ({ fault, process, ...common() }));
+      case "store-kill":
+      case "etcd-leader-moved":
+        return [];
+      default:
+        return [{ fault, ...common() }];
+    }
+  };
+  return kinds.flatMap(variantsOf).filter((_, index) => index % parts === part - 1);
+}
+
+/** The host of a second zone has neither of these. */
+function runsBesideEveryMember(process: string): boolean {
+  return process !== "etcd" && process !== "service";
 }
 
 /** A host refuses all certificates if its clock is further behind than their backdating of an hour. */
@@ -217,7 +253,7 @@ function drawFault(chance: () => number, afterUpToMs: number): ScenarioFault {
     case "loss":
       return { fault: kind, at, percent: pick(lossesPercent), ...timing };
     case "flap":
-      return { fault: kind, at, down: 2500, up: 3500, ...timing };
+      return { fault: kind, at, ...flapping, ...timing };
     case "pause":
       return { fault: kind, at, process: pick(processes), ...timing };
     case "process-kill":

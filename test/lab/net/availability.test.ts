@@ -87,6 +87,6 @@ test("a run fails if too many of its rounds were exempt", () => {
     exemptionChecks(Array.from({ length: 40 }, (_, round) => (round < count ? { exemption } : {}) as Verdict))
       .filter(({ met }) => !met)
       .map(({ id }) => id);
-  assert.deepEqual([missed("no-majority", 20), missed("no-majority", 21)], [[], ["no-majority"]]);
+  assert.deepEqual([missed("no-majority", 16), missed("no-majority", 17)], [[], ["no-majority"]]);
   assert.deepEqual([missed("may-hold-writes", 8), missed("may-hold-writes", 9)], [[], ["may-hold-writes"]]);
 });

@@ -2,7 +2,12 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { seededRandom } from "../../../src/core/model/primitives/random.ts";
-import { drawRound, withHostStartTime, withRewindTime } from "../../../src/lab/scenarios/chaos.ts";
+import {
+  drawRound,
+  faultsAtPrimary,
+  withHostStartTime,
+  withRewindTime,
+} from "../../../src/lab/scenarios/chaos.ts";
 
 const topology = { profile: "balanced", witness: false, replication: "synchronous", rpo: 1000 } as const;
 const links = { delay: 0, jitter: 0, lossPercent: 0, rateMbit: 0 };
@@ -107,4 +112,15 @@ test("the time that a killed host takes to start is added to the write gap, up t
     [0, 40_000, 60_000],
   );
   assert.equal(addedMs("blackhole", 43_000), 0);
+});
+
+test("three runs with different seeds together strike the primary with each of its 21 faults", () => {
+  const firsts = [1, 2, 3].flatMap((part) => {
+    const chance = seededRandom(part, "faults");
+    return faultsAtPrimary(chance, part, 3).map(
+      (given) => drawRound(chance, 1, topology, links, true, given).faults[0],
+    );
+  });
+  assert.ok(firsts.every((fault) => fault && "at" in fault && fault.at === "primary"));
+  assert.equal(new Set(firsts.map((fault) => JSON.stringify({ ...fault, for: 0 }))).size, 21);
 });

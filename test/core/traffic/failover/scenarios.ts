@@ -229,6 +229,8 @@ export const scenarios: Readonly<Record<string, Expectation>> = {
     latency: (one, usualMs) => usualMs + (isSick(one) ? 200 : 0) + (one.region === "west" ? 0 : 20 * 70),
     check(outcome) {
       stays()(outcome);
+      const seconds = new Set(elsewhere(outcome).map(({ t }) => Math.floor(t)));
+      assert.ok(seconds.size <= 8, `requests were diverted in ${seconds.size} of 30 seconds`);
       assert.ok(elsewhere(outcome).length < 30, `${elsewhere(outcome).length} requests`);
     },
   },
