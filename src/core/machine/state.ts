@@ -44,12 +44,12 @@ import { type DataStore, membersAndWalCopy, type Topology } from "../model/topol
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import type { VersionInfo } from "../model/version.ts";
-import type { CatchUp } from "../observe/catch-up.ts";
 import type { ReplayRate } from "../observe/replay.ts";
 import type { StorageWatch } from "../observe/storage.ts";
 import type { Observation, Window } from "../observe/window.ts";
 import type { IncidentRecord } from "../review/incident.ts";
 import type { MemberOp } from "./command.ts";
+import type { CatchUp } from "./progress/catch-up.ts";
 import { type Timing, timing } from "./timing.ts";
 
 export type Draft<T> = { -readonly [K in keyof T]: T[K] };

@@ -7,11 +7,11 @@
 import { isReadyToServe, type TimeToServe } from "../../model/database/time-to-serve.ts";
 import type { MemberReport } from "../../model/record.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
-import { observeCatchUp } from "../../observe/catch-up.ts";
 import { replayAdvancedAt } from "../../observe/replay.ts";
 import type { MemberOp } from "../command.ts";
 import { type DataStoreDraft, patchHolderState, type TransitionContext } from "../context.ts";
 import type { LocalMemberState } from "../state.ts";
+import { observeCatchUp } from "./catch-up.ts";
 
 const fixedLimits: ReadonlySet<MemberOp["kind"]> = new Set(["end", "freeze", "thaw", "drain", "set-quorum"]);
 

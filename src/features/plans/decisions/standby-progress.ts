@@ -1,7 +1,8 @@
 /** When standbys last gained on their primaries, for the time limit of a wait for them (TIMELIMIT-1). */
+
+import { type CatchUp, observeCatchUp } from "../../../core/machine/progress/catch-up.ts";
 import type { StatusView } from "../../../core/model/status.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
-import { type CatchUp, observeCatchUp } from "../../../core/observe/catch-up.ts";
 
 /** The lag of a standby that keeps up fluctuates below this. */
 const usualLagMaxBytes = 2 ** 20;
