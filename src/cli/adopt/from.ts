@@ -50,7 +50,8 @@ async function begin(target: AdoptTarget, options: FromOptions, others: readonly
   if (phase === "adopted" || phase === "taken" || phase === "fenced")
     return reportError(`${member.name} belongs to ${store.name} already`, exit.refused);
   const found = await inspectRemotePrimary({ member, from, runAs: options.pgUser });
-  const obstacles = [...others, ...found.survey.obstacles, ...loweredLimits(found.survey, store)];
+  const obstacles = [...others, ...found.survey.obstacles];
+  for (const warning of loweredLimits(found.survey, store)) progress()(warning);
   const inspection = { ...found, survey: { ...found.survey, obstacles } };
   const isBlocked = 0 < obstacles.length;
   if (options.dryRun || isBlocked) {

@@ -129,11 +129,8 @@ async function run(name: string, options: Options): Promise<void> {
     superuser: options.superuser,
     runAs: options.pgUser,
   });
-  const obstacles = [
-    ...(await findObstacles(topology, store, options)),
-    ...found.survey.obstacles,
-    ...loweredLimits(found.survey, store),
-  ];
+  const obstacles = [...(await findObstacles(topology, store, options)), ...found.survey.obstacles];
+  for (const warning of loweredLimits(found.survey, store)) progress()(warning);
   const all = { ...found, survey: { ...found.survey, obstacles } };
   const isBlocked = 0 < obstacles.length;
   if (options.dryRun || isBlocked) {
