@@ -1,4 +1,5 @@
-/** Adds Node to a Debian package: from Node's official archive or from conda-forge, both pinned in `packaged-node.json`. */
+/** Adds Node to a package: from Node's official archive or from conda-forge, both pinned in `packaged-node.json`. */
+
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
 import {
@@ -11,7 +12,9 @@ import {
   writeFileSync,
 } from "node:fs";
 import { basename, join } from "node:path";
+import { replaceFile } from "../src/host/files/atomic-file.ts";
 import { findProgram } from "../src/host/find-program.ts";
+import { externalFetch } from "../src/host/network/external-fetch.ts";
 
 interface Pins {
   /** By Debian's name of the architecture. The checksums are those of the release's SHASUMS256.txt. */
@@ -22,7 +25,37 @@ interface Pins {
   >;
 }
 
-const pins = JSON.parse(readFileSync(new URL("packaged-node.json", import.meta.url), "utf8")) as Pins;
+export const pins = JSON.parse(readFileSync(new URL("packaged-node.json", import.meta.url), "utf8")) as Pins;
+
+/** Some 55 MB, at 100 kB/s. */
+const downloadWithinMs = 600_000;
+
+/**
+ * Downloads the archive into `directory`, unless it is there. `mirror` has the layout of Node's download site. Resolves with why
+ * it is unavailable, or null. Rejects, and keeps nothing, if its checksum is not the pinned one.
+ */
+export async function downloadNode(
+  { file, sha256 }: Pins["official"]["amd64"],
+  directory: string,
+  mirror: string,
+): Promise<string | null> {
+  if (existsSync(join(directory, file))) return null;
+  const url = new URL(`${mirror.replace(/\/$/, "")}/${file.split("-")[1]}/${file}`);
+  const shown = url.origin + url.pathname;
+  process.stderr.write(`downloading ${shown}\n`);
+  let content: Uint8Array;
+  try {
+    const response = await externalFetch(url, { signal: AbortSignal.timeout(downloadWithinMs) });
+    content = new Uint8Array(await response.arrayBuffer());
+    if (!response.ok) return `cannot download ${shown}: HTTP status ${response.status}`;
+  } catch (error) {
+    const { cause, message } = error as Error;
+    return `cannot download ${shown}: ${cause instanceof Error ? cause.message : message}`;
+  }
+  requireChecksum(shown, hash("sha256", content), sha256);
+  replaceFile(join(directory, file), content, 0o644);
+  return null;
+}
 
 /** Writes bin/node, its libraries and its licences below `target`. `scratch` is a temporary directory. */
 export type AddNode = (target: string, scratch: string) => void;

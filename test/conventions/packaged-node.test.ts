@@ -1,12 +1,16 @@
 /** The Debian package takes Node only from an archive with the pinned checksum. */
+
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
+import { once } from "node:events";
 import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { addOfficialNode, findNode } from "../../scripts/packaged-node.ts";
+import { addOfficialNode, downloadNode, findNode } from "../../scripts/packaged-node.ts";
 
 test("the archive of the Node version that runs the tests is unpacked only if its checksum matches", (t) => {
   const directory = mkdtempSync(join(tmpdir(), "packaged-node-"));
@@ -30,4 +34,27 @@ test("the archive of the Node version that runs the tests is unpacked only if it
     "bin/node",
     "licenses/nodejs/LICENSE",
   ]);
+});
+
+test("a download is kept only if it is complete and has the pinned checksum, and is not repeated", async (t) => {
+  const directory = mkdtempSync(join(tmpdir(), "packaged-node-"));
+  const pin = { file: "node-v1.2.3-linux-x64.tar.gz", sha256: hash("sha256", "genuine") };
+  const server = createServer(({ url }, response) => {
+    const [, mirror] = url?.endsWith(`/v1.2.3/${pin.file}`) ? url.split("/") : [];
+    if (mirror === "cut") response.write("gen", () => response.destroy());
+    else response.writeHead(mirror === "missing" ? 404 : 200).end(mirror);
+  });
+  t.after(() => {
+    server.close().closeAllConnections();
+    rmSync(directory, { recursive: true });
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const from = (mirror: string) =>
+    downloadNode(pin, directory, `http://127.0.0.1:${(server.address() as AddressInfo).port}/${mirror}/`);
+  await assert.rejects(from("altered"), /SHA-256/);
+  assert.match((await from("missing")) ?? "", /404/);
+  assert.notEqual(await from("cut"), null);
+  assert.deepEqual(globSync("*", { cwd: directory }), []);
+  assert.deepEqual([await from("genuine"), await from("altered")], [null, null]);
+  assert.equal(readFileSync(join(directory, pin.file), "utf8"), "genuine");
 });

@@ -23,7 +23,7 @@ const architecture = process.arch === "arm64" ? "arm64" : "amd64";
 
 function build(folder: string): string {
   mkdirSync(folder);
-  const args = [join(root, "scripts/package.ts"), architecture];
+  const args = [join(root, "scripts/package.ts"), architecture, "--no-download"];
   execFileSync(process.execPath, args, {
     cwd: folder,
     timeout: 250_000,
@@ -97,8 +97,27 @@ test("a host is set up, removed and purged, and its database stays", { skip }, (
   assert.equal(on(`ls -d ${places} 2>/dev/null || true`), "");
 });
 
+test("the archive runs where it is unpacked, and finds PostgreSQL in the path of the RHEL family", {
+  skip,
+}, () => {
+  execFileSync("tar", ["-xzf", globSync(join(home, "first/*.tar.gz"))[0] ?? "", "-C", join(disk, "opt")]);
+  on("ln -s /opt/holdfast/bin/holdfast /usr/bin/ && rm -r /var/lib/holdfast");
+  const major = on("ls /usr/lib/postgresql | tail -1").trim();
+  on(
+    `cp -a /usr/lib/postgresql/${major} /usr/pgsql-${major} && rm -r /usr/lib/postgresql /usr/bin/pg_lsclusters`,
+  );
+  const regions = "--region west=127.0.24.1 --region east=127.0.24.2 --witness north=127.0.24.3 --here west";
+  assert.match(
+    on(`holdfast init --name shop ${regions} --no-start`),
+    /PostgreSQL \S+ in \/usr\/pgsql-\d+\/bin/,
+  );
+  assert.match(on("holdfast units agent --region west"), /^ExecStart=\/opt\/holdfast\/bin\/node /m);
+});
+
 test("the same sources give the same package", { skip }, () => {
   const digest = (path: string) => execFileSync("sha256sum", [path], { encoding: "utf8" }).split(" ")[0];
   const [first = ""] = globSync(join(home, "first/*.deb"));
-  assert.equal(digest(build(join(home, "second"))), digest(first));
+  const second = build(join(home, "second"));
+  for (const suffix of [".deb", ".tar.gz"])
+    assert.equal(digest(second.replace(/\.deb$/, suffix)), digest(first.replace(/\.deb$/, suffix)));
 });

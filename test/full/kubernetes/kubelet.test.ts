@@ -57,7 +57,9 @@ test("edges on plain hosts find the pods of a headless Service", { skip }, () =>
 async function buildImage(checkout: string, cwd: string, tag: string): Promise<void> {
   mkdirSync(cwd, { recursive: true });
   const architecture = process.arch === "x64" ? "amd64" : "arm64";
-  execFileSync(process.execPath, [join(checkout, "scripts/package.ts"), architecture], { cwd });
+  execFileSync(process.execPath, [join(checkout, "scripts/package.ts"), architecture, "--no-download"], {
+    cwd,
+  });
   const script = join(import.meta.dirname, "images.sh");
   assert.equal(await runIsolated(build, ["sh", script, join(checkout, "Containerfile"), cwd, tag]), 0);
 }
