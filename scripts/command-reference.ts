@@ -29,6 +29,8 @@ const exitCodes: Readonly<Record<keyof typeof exit, readonly [means: string, the
     "a backup is damaged, or the audit log was modified",
     "take and test another backup; find out who could write that file",
   ],
+  waiting: ["`holdfast install` is still waiting", "run it again"],
+  changed: ["`holdfast install --detailed-exit-code` has changed the host", "continue"],
   interrupted: ["interrupted by Ctrl-C", ""],
 };
 

@@ -19,7 +19,7 @@ set -eu
 # seaweedfs (an S3 server), age, helm, grpcurl and Valkey come from conda-forge, if micromamba is installed
 # --peers: also what the benchmarks compare Holdfast with
 # --kubernetes: also a Kubernetes node, Gitea and a base image (1.5 GB), for test/full/kubernetes/
-# --lifecycle: also the disk of a host that boots systemd (600 MB), for test/full/lifecycle/
+# --lifecycle: also the disk of a host that boots systemd (600 MB) and Ansible, for test/full/lifecycle/
 # --minio: also MinIO, for the archive tests with HOLDFAST_TEST_S3=minio
 # --drivers: also the SQL drivers of `lab chaos --drivers`
 parts="etcd-server etcd-client postgresql haproxy nginx wrk openssl git systemd man-db iproute2 nftables util-linux perl-base libfaketime"
@@ -45,7 +45,7 @@ for option in "$@"; do
       ;;
     --lifecycle)
       lifecycle=true
-      parts="$parts mmdebstrap dpkg-dev"
+      parts="$parts mmdebstrap dpkg-dev ansible-core"
       ;;
     *)
       echo "usage: $0 [--peers] [--kubernetes] [--lifecycle] [--drivers] [--minio]" >&2
@@ -122,6 +122,14 @@ image_script=$(dirname "$0")/../test/full/lifecycle/image.sh
 if $lifecycle && ! cmp -s "$image_script" /opt/holdfast-hosts/image.sh; then
   bash "$image_script" /opt/holdfast-hosts
   cp "$image_script" /opt/holdfast-hosts/
+fi
+# What Ansible needs on a host. Only its test installs these.
+python=/opt/holdfast-hosts/apt/python
+if $lifecycle && [ ! -d $python ]; then
+  mkdir -p $python.new/partial
+  apt-get install -qq --download-only --no-install-recommends -o Dir::State::status=/opt/holdfast-hosts/disk/var/lib/dpkg/status \
+    -o Dir::Cache::archives=$python.new python3 python3-apt
+  mv $python.new $python
 fi
 $kubernetes || exit 0
 

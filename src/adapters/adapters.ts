@@ -150,6 +150,7 @@ export { HostTrust } from "./system/host-trust.ts";
 export { FileJournal } from "./system/journal.ts";
 export { createLogger } from "./system/logger.ts";
 export { anonymousCredentials, operatorConnector } from "./system/operator.ts";
+export { loadOrMakePasswords } from "./system/secrets.ts";
 export { openSingletons, singletonRefusal } from "./system/singletons.ts";
 export {
   isTlsRequired,

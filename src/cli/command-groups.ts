@@ -31,6 +31,7 @@ export const commands = {
   harden: () => import("./commands/harden.ts"),
   incidents: () => import("./commands/incidents.ts"),
   init: () => import("./commands/init.ts"),
+  install: () => import("./commands/install.ts"),
   invite: () => import("./commands/invite.ts"),
   join: () => import("./commands/join.ts"),
   kit: () => import("./commands/kit.ts"),

@@ -18,6 +18,10 @@ export const exit = {
   objectivesNotMet: 7,
   /** A backup cannot be restored completely, or the audit log was modified. */
   damaged: 8,
+  /** `holdfast install` has run out of time, and continues when it is run again. */
+  waiting: 9,
+  /** `holdfast install --detailed-exit-code` succeeded, and changed the host. */
+  changed: 10,
   /** SIGINT ended the command: 128 + 2, as in shells. */
   interrupted: 130,
 } as const;

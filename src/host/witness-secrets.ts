@@ -23,6 +23,8 @@ export const sealedPasswordsFile = "passwords.sealed";
 export const adminPublicFile = "admin.pub";
 /** Lets one host request its own certificates. */
 export const renewalKeyFile = "renewal.key";
+/** Identifies a host of `holdfast install` to those that join. It never leaves its host. */
+export const identityFile = "host-identity.pem";
 /** Stands in for `etcd-ca.key` as the sign that Holdfast runs etcd. */
 export const managedEtcdFile = "etcd-managed";
 /** Instructs the agent of a witness that has `passwords.key` to delete it. */

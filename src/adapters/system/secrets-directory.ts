@@ -187,6 +187,14 @@ export class SecretsDirectory implements Secrets {
     return revokedIn(revoked).filter(({ serial }) => !known.has(serial));
   }
 
+  /** When a certificate of that host's agent was last revoked, if ever. */
+  revokedAt(host: string): number | undefined {
+    const { revoked, revokedAgents = [] } = this.#stored.rotation;
+    const all = [...revokedAgents, ...revoked, ...this.locallyRevoked];
+    const times = all.flatMap(({ process, at }) => (process === `agent ${host}` ? at : []));
+    return times.length > 0 ? Math.max(...times) : undefined;
+  }
+
   metadata(): readonly SecretMetadata[] {
     const { postgres, rotation, signingKey } = this.#stored;
     const { app_b = "" } = postgres;

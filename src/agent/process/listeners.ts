@@ -12,8 +12,13 @@ export interface Listener extends Address {
   readonly audience: "hosts" | "operators" | "clients" | "public";
 }
 
-/** An agent that has invited a host listens this many ports above its own. */
+/** An agent listens for joining hosts this many ports above its own. */
 export const invitationPortOffset = 2;
+
+export const joinAddressOf = ({ host, port }: Address): Address => ({
+  host,
+  port: port + invitationPortOffset,
+});
 
 export function listenersOf(
   topology: Topology,

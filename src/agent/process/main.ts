@@ -37,6 +37,7 @@ import { recordVolumes } from "../volumes.ts";
 import { AllowList } from "./allow-list.ts";
 import { renewEtcdCertificates } from "./etcd-renewal.ts";
 import { findUnmetRequirements, withLocalData } from "./host-checks/requirements.ts";
+import { admissionOf } from "./join/admission.ts";
 import { startJoinServer } from "./join/join-server.ts";
 import { startKeyUpkeep } from "./keys/upkeep.ts";
 import { LogExport } from "./logs/log-export.ts";
@@ -281,6 +282,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
     get topology() {
       return inForce.topology;
     },
+    admit: (guest) => admissionOf(guest, life.agent.state(), secrets, systemClock.now()),
     featureLevel: () => life.agent.state().featureLevel?.record,
     get topologyText() {
       return inForce.text;

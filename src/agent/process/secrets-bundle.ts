@@ -13,6 +13,7 @@ import {
   deleteKeysMarkerFile,
   edgeFiles,
   hasPasswordsKey,
+  identityFile,
   isRestricted,
   isWitness,
   managedEtcdFile,
@@ -42,7 +43,7 @@ export function readSecretsBundle(secretsDir: string): Readonly<Record<string, s
   const names = readdirSync(secretsDir, { recursive: true, encoding: "utf8" });
   const isOwn = (name: string) =>
     ownOnly.test(name) ||
-    [renewalKeyFile, deleteKeysMarkerFile].includes(name) ||
+    [renewalKeyFile, identityFile, deleteKeysMarkerFile].includes(name) ||
     (ownOfEtcd.test(name) && names.includes("etcd-ca.key")) ||
     name.endsWith(".tmp");
   const wanted = names.filter((name) => !isOwn(name) && statSync(join(secretsDir, name)).isFile());

@@ -79,6 +79,14 @@ export function register(program: Command): void {
       ),
     )
     .action(fetchSecrets);
+  secrets
+    .command("generate")
+    .description("generate each host's secrets file for an unattended installation; it contacts no host")
+    .argument("<file>", "topology file")
+    .requiredOption("--out <dir>", "directory for the files; a later run keeps its keys")
+    .action(async (file: string, { out }: { readonly out: string }) => {
+      await (await import("../unattended/generate.ts")).generateSecrets(file, out);
+    });
 }
 
 /** Any other name is that of a role. */

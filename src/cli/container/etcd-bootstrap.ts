@@ -1,9 +1,5 @@
-/**
- * How a container without etcd data becomes a member, with no operator to say whether the installation is new.
- *
- * BOOTSTRAP-1. Only the first host with a member of etcd creates a cluster, and only while every other such host reports that it has
- *     no data either. Silence is no such report, so a host that has lost its volume never starts a second control store.
- */
+/** How a container without etcd data becomes a member. It decides as `holdfast install` does (INSTALL-1), among the hosts with etcd. */
+
 import { once } from "node:events";
 import { rmSync } from "node:fs";
 import { createServer } from "node:https";
@@ -16,6 +12,7 @@ import { readMembership } from "../../agent/process/recovery/membership.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
+import { decideInstall, type EmptyHost, type Peer } from "../../features/installation/decisions.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { Agent, request } from "../../host/network/undici.ts";
 import { resumeEtcd } from "../setup/etcd-data.ts";
@@ -35,9 +32,8 @@ export interface Bootstrap extends HostDirectories {
   readonly log: (text: string) => void;
 }
 
-type PeerState =
-  | { readonly kind: "empty" | "running" }
-  | { readonly kind: "unreachable"; readonly because: string };
+/** Containers report no topology and no archive: a restore starts in a pod that runs already. */
+const empty: EmptyHost = { kind: "empty", topology: "", traces: [] };
 
 /** Names the host that has no data. It responds in place of its etcd, at the same address and with the same certificates. */
 const emptyHeader = "x-holdfast-empty";
@@ -68,18 +64,20 @@ export async function bootstrapEtcd(host: Bootstrap, signal: AbortSignal): Promi
       // "holdfast server store recover" has created a store here.
       if (hasData(host.stateDir)) return restoreSettings(configDir, own);
       const peers = await Promise.all(others.map((peer) => stateOf(peer, dispatcher)));
-      if (members[0]?.name === own.name && peers.every(({ kind }) => kind === "empty")) {
+      const decision = decideInstall({ self: own.name, founder: members[0]?.name ?? "", own: empty, peers });
+      if (decision.kind === "found") {
         log("all hosts are new: creating the control store");
         return writeFirstMember(configDir, own);
       }
-      if (peers.some(({ kind }) => kind === "running")) {
+      if ("through" in decision) {
         const joining = joinRecovery(host, topology, own.name).then((current) =>
           joinCluster(host, current, own),
         );
         if (await succeeds(joining, log)) return log("joining the control store");
       } else {
-        const silent = peers.flatMap((peer) => (peer.kind === "unreachable" ? peer.because : []));
-        log(`waiting for ${silent.join(", and for ") || `${members[0]?.name} to create the control store`}`);
+        log(
+          `waiting for ${decision.code === "founder" ? `${members[0]?.name} to create the control store` : decision.because}`,
+        );
       }
     }
   } finally {
@@ -140,15 +138,15 @@ async function succeeds(attempt: Promise<unknown>, log: Bootstrap["log"]): Promi
 async function stateOf(
   { name, client }: LocalEtcdMember,
   dispatcher: InstanceType<typeof Agent>,
-): Promise<PeerState> {
+): Promise<Peer> {
   try {
     const { headers, body } = await request(`${client}/version`, {
       dispatcher,
       signal: AbortSignal.timeout(5000),
     });
     await body.dump();
-    return { kind: headers[emptyHeader] === name ? "empty" : "running" };
+    return headers[emptyHeader] === name ? { ...empty, name } : { kind: "admits", wasMember: false, name };
   } catch (error) {
-    return { kind: "unreachable", because: `${name} at ${client} (${(error as Error).message})` };
+    return { kind: "silent", name, because: `${name} at ${client} (${(error as Error).message})` };
   }
 }

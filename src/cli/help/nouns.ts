@@ -6,7 +6,7 @@
 
 /** Heading -> commands that are typed without a noun. */
 export const tasks: Readonly<Record<string, readonly string[]>> = {
-  "Set up": ["demo", "dev", "init", "invite", "join", "adopt", "release", "completion"],
+  "Set up": ["demo", "dev", "init", "invite", "join", "install", "adopt", "release", "completion"],
   Diagnose: ["status", "console", "doctor", "readiness"],
   "Fail over": ["switchover", "failover", "failback", "approve"],
   Operate: ["maintenance", "restart", "reseed", "upgrade", "plan"],

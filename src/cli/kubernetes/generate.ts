@@ -1,7 +1,6 @@
 /** The steps of `holdfast kubernetes`. It writes nothing before all is checked, and never replaces a topology or a secret. */
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { createAdminKey, loadOrMakeSecrets, makeTrust, trustDirectoryOf } from "../../adapters/adapters.ts";
 import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { type StarterRegion, starterText } from "../../core/config/starter.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
@@ -12,7 +11,7 @@ import { readTextIfAny } from "../../host/files/text-file.ts";
 import { packageDirectory } from "../../host/program-file.ts";
 import { hasPasswordsKey } from "../../host/witness-secrets.ts";
 import { exit, reportError } from "../exit.ts";
-import { createEtcdCa } from "../setup/etcd-certificates.ts";
+import { createSecrets } from "../setup/first-secrets.ts";
 import { defaultConfigDir, filesIn } from "../setup/host.ts";
 import { readKit, unpackKit } from "../setup/kit.ts";
 import { printStep } from "../setup/print-step.ts";
@@ -151,15 +150,6 @@ function storeProblems({ store }: Topology, runsEtcd: boolean) {
   return store.endpoints
     .filter((url) => runsEtcd && !url.startsWith("https:"))
     .map((value) => ({ value, text: `etcd in pods uses TLS: write ${value} with https` }));
-}
-
-/** The token comes after the CAs, so that an interrupted run is completed by the next. */
-async function createSecrets(directory: string, topology: Topology, runsEtcd: boolean): Promise<void> {
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
-  createAdminKey(directory);
-  await makeTrust(trustDirectoryOf(directory), topology.name);
-  if (runsEtcd) await createEtcdCa(directory, topology);
-  loadOrMakeSecrets(directory);
 }
 
 const quoted = (path: string) => (/^[\w./@-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`);

@@ -37,11 +37,11 @@ export interface InstalledFiles {
  * the topology can name any.
  */
 const names = {
-  host: /^(audit|etcd|history|invitations|compile-cache|edge\.d|\.cache|plans|singletons|journal\.jsonl.*|(people|names|topology|fencers|runs|delays|elapsed-time|recovery|store-snapshot|freshness-.*)\.json|(audit|people\.json)\.before-.*|etcd\.paused|recovery\.lock|fencer-.*\.(json|sock)|rollback\.allow|run\.(pid|lock)|holdfast\.log)$/,
+  host: /^(audit|etcd|history|invitations|installation|restore-pending|compile-cache|edge\.d|\.cache|plans|singletons|journal\.jsonl.*|(people|names|topology|fencers|runs|delays|elapsed-time|recovery|store-snapshot|freshness-.*)\.json|(audit|people\.json)\.before-.*|etcd\.paused|recovery\.lock|fencer-.*\.(json|sock)|rollback\.allow|run\.(pid|lock)|holdfast\.log)$/,
   edge: /^(tables|evacuate|(names|trust|certificate|(relayed-)?instances)\.json|(own|acme-(https|sql))\.pem)$/,
   router: /^(router\.lock|haproxy\.(cfg|sock)|holdfast\.map|servers\.state)$/,
   secrets:
-    /^(token|holdfast\.(key|pub)|(postgres|rotation)\.json|(acme|renewal)\.key|admin\.pub|etcd-managed|give-up-keys|passwords\.(key|sealed)|etcd-(ca|cert|key)\.(pem|key)|trust)$/,
+    /^(token|holdfast\.(key|pub)|(postgres|rotation)\.json|(acme|renewal)\.key|admin\.pub|host-identity\.pem|etcd-managed|give-up-keys|passwords\.(key|sealed)|etcd-(ca|cert|key)\.(pem|key)|trust)$/,
 } as const;
 
 /** What `replaceFile` leaves beside a file when its process is killed. */

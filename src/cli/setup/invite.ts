@@ -9,7 +9,7 @@ import {
 } from "../../agent/process/join/invitations.ts";
 import { inviterCertificate } from "../../agent/process/join/inviter-certificate.ts";
 import { timeOf } from "../../agent/process/join/join-server.ts";
-import { invitationPortOffset } from "../../agent/process/listeners.ts";
+import { joinAddressOf } from "../../agent/process/listeners.ts";
 import { localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { timing } from "../../core/machine/timing.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
@@ -39,7 +39,7 @@ export async function invite(topology: Topology, region: string, own: string, op
   const { stateDir } = options;
   const agent = hostNamed(topology, own)?.agent;
   if (agent === undefined) throw new Error(`${own} has no agent to respond to the new host`);
-  const listen = { host: agent.host, port: agent.port + invitationPortOffset };
+  const listen = joinAddressOf(agent);
   const secret = makeSecret();
   const pin = pinIn(await inviterCertificate(stateDir, topology.name, own));
   const until = Date.now() + invitationValidityMs;

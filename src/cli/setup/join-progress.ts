@@ -92,7 +92,7 @@ export function awaitedBy(own: string, view: View | null, down: readonly string[
 }
 
 /** A missing heartbeat is not enough: it may only be late, as while etcd adds a member. */
-async function hostsDown(topology: Topology, view: View): Promise<readonly string[]> {
+export async function hostsDown(topology: Topology, view: View): Promise<readonly string[]> {
   const absent = hostsOf(topology).filter(({ name }) => absentAgents(view).includes(name));
   const probes = await Promise.all(absent.map(({ agent }) => probeListener(agent, "tcp", 2000)));
   return absent.filter((_, index) => !probes[index]?.ok).map(({ name }) => name);

@@ -66,13 +66,25 @@ export async function join(text: string | undefined, given: JoinArguments): Prom
   if (token === null) return reportError(wrongToken, exit.usage);
   const unusable = whyUnwritable(given) ?? missingVolumeProblem(given.configDir);
   if (unusable !== null) return reportError(unusable, exit.refused);
-  const { configDir, stateDir } = given;
+  const { configDir } = given;
   const files = filesIn(configDir);
   const isKnown = existsSync(files.topology) && !existsSync(guestFile(configDir));
   if (!isKnown && !token)
     return reportError('this host has not joined yet, and needs a token from "holdfast invite"', exit.usage);
   const host = token && !isKnown ? await acceptInvitation(token, given) : await knownHost(token, given);
+  await bringUp(host, given);
+  if (given.start) await followJoin(host.topology, host.region, given);
+}
+
+/** For a host that has its topology and secrets: adds or replaces its member of etcd, and starts its processes. */
+export async function bringUp(
+  host: KnownHost,
+  given: JoinArguments,
+  chown = chownToServiceUser,
+): Promise<void> {
   const options = withUser(given);
+  const { configDir, stateDir } = given;
+  const files = filesIn(configDir);
   const { topology, region } = host;
   // The state directory was on a disk that was lost.
   if (!existsSync(stateDir)) prepareHost(options);
@@ -83,7 +95,7 @@ export async function join(text: string | undefined, given: JoinArguments): Prom
   const current = await joinRecovery(options, topology, region);
   if (member !== null) await addMember(options, current, member);
   else if (hasManagedEtcd(files.secrets)) await retireSpareMember(options, topology, current, region);
-  chownToServiceUser(options);
+  chown(options);
   await reportUnmet(topology, region, host, member !== null, options);
   if (!options.start) {
     if (member !== null)
@@ -94,19 +106,18 @@ export async function join(text: string | undefined, given: JoinArguments): Prom
     return;
   }
   printStep("started", startHost(topology, region, options));
-  if (member !== null && !(await awaitMember(options, current, member))) {
+  if (member !== null && !(await awaitMember(options, current, member, chown))) {
     const problem = () =>
       `etcd of this host has not responded within ${respondWithinMs / 1000} s: ${describeLastLogError(options, "holdfast-etcd")}`;
     printStep("found", problem());
     await addMember(options, current, member, { isDamaged: true });
     startHost(topology, region, options);
-    if (!(await awaitMember(options, current, member)))
+    if (!(await awaitMember(options, current, member, chown)))
       throw new HoldfastError(
         "HOLDFAST_STORE_UNREACHABLE",
         `${problem()}\nIts data is new, so look for another cause, and run this command again`,
       );
   }
-  await followJoin(topology, region, options);
 }
 
 async function addMember(...args: Parameters<typeof joinCluster>): Promise<void> {
@@ -119,10 +130,11 @@ async function awaitMember(
   host: HostDirectories,
   topology: Topology,
   member: LocalEtcdMember,
+  chown: typeof chownToServiceUser,
 ): Promise<boolean> {
   const text = `etcd of this host is replicating the control store; waiting at most ${voteWithinMs / 1000} s`;
   await whileWaiting(text, promoteLearner(host, topology, member, voteWithinMs));
-  chownToServiceUser(host);
+  chown(host);
   return await whileWaiting(
     "etcd of this host does not respond yet",
     isMemberRunning(host, member, respondWithinMs),
@@ -140,7 +152,7 @@ interface KnownHost extends ExistingInstallation {
  */
 const guestFile = (configDir: string) => pathOf(configDir, "joining");
 
-async function knownHost(token: Token | undefined, given: JoinArguments): Promise<KnownHost> {
+export async function knownHost(token: Token | undefined, given: JoinArguments): Promise<KnownHost> {
   const { configDir, stateDir } = given;
   const files = filesIn(configDir);
   const { topology } = effectiveTopology(files.topology, stateDir);

@@ -191,6 +191,8 @@ export interface Rotation {
   readonly before: Readonly<Partial<Record<StagedName, string>>>;
   /** Revoked certificates of the current CA. */
   readonly revoked: readonly (RevokedCertificate & { readonly at: WallMs })[];
+  /** Revoked agent certificates of retired CAs, which keep their hosts out (INSTALL-4). */
+  readonly revokedAgents?: Rotation["revoked"];
   /** Until when database hosts may request a newly created `passwords.key`. */
   readonly sharesKeyUntil?: WallMs;
 }

@@ -206,7 +206,12 @@ function retire(contents: SecretsContents, name: SecretName, generators: SecretG
   if (isStagedName(name)) {
     const next = { ...rotation, alsoBefore, before: without(rotation.before, name) };
     // The old CA issued all revoked certificates (ROTATE-4), and is no longer trusted.
-    return { ...contents, rotation: name === "authority" ? { ...next, revoked: [] } : next };
+    const revokedAgents = [
+      ...(rotation.revokedAgents ?? []),
+      ...rotation.revoked.filter(({ process: owner }) => owner.startsWith("agent ")),
+    ];
+    const kept = revokedAgents.length > 0 && { revokedAgents };
+    return { ...contents, rotation: name === "authority" ? { ...next, revoked: [], ...kept } : next };
   }
   const role = roleOf(name);
   if (role !== null) {

@@ -106,3 +106,11 @@ test("the first CA is used immediately, and the next is trusted everywhere befor
   assert.deepEqual([used.authority, used.rotation.next], ["new 2", {}]);
   assert.deepEqual(used.rotation.before, { authority: "certificate of new 1" });
 });
+
+test("INSTALL-4: the revocation of an agent outlasts its CA", () => {
+  const revoked = ["agent north", "edge edge-west"].map((process) => ({ serial: "AB", process, at: 5 }));
+  const contents = { ...first, rotation: { ...firstRotation, alsoBefore: ["authority" as const], revoked } };
+  const retired = changeSecrets(contents, { act: "retire", name: "authority" }, {} as never, 1, 9);
+  const { rotation } = retired.kind === "changed" ? retired.contents : assert.fail(retired.because);
+  assert.deepEqual([rotation.revoked, rotation.revokedAgents], [[], revoked.slice(0, 1)]);
+});

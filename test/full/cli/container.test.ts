@@ -46,7 +46,7 @@ spec:
       status().then((view) => isHealthy(view) && primaryOf(view) === primary),
     );
 
-  // BOOTSTRAP-1
+  // INSTALL-1
   let west = containers.start("west");
   containers.start("east");
   await eventually("west waits for north alone", () => /\[west\].*waiting for north/.test(containers.log));

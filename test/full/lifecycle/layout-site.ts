@@ -43,12 +43,19 @@ export class LayoutSite {
     return [...this.#hosts.values()].filter(({ name }) => name.split("-")[0] === region);
   }
 
+  /** Boots a host with a new disk. An earlier one of that name loses its power first. */
+  async create(name: Name): Promise<Host> {
+    await this.#hosts.get(name)?.cutPower();
+    const host = new Host(name, addresses[name]);
+    this.#hosts.set(name, host);
+    await host.boot();
+    return host;
+  }
+
   /** Boots new hosts with the package installed. */
   async provision(names: readonly Name[]): Promise<void> {
     const provision = async (name: Name) => {
-      const host = new Host(name, addresses[name]);
-      this.#hosts.set(name, host);
-      await host.boot();
+      const host = await this.create(name);
       await host.run(`apt-get install -qq ${currentPackage}`);
     };
     await Promise.all(names.map(provision));

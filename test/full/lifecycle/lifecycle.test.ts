@@ -47,6 +47,18 @@ if (words.length === 0 && !released)
     runOnHosts("layout-scenario.ts", ["synchronous", "ipv6-firewall", "home", "witness", "offers"]),
   );
 
+const installations = {
+  "Ansible installs, and recreated hosts rejoin after a rotation": "synchronous ansible rotate recreate",
+  "a kept volume is reused, a revoked host stays out, and empty hosts wait for a restore":
+    "synchronous boot revoke restore keep-volume",
+  "boot scripts install the layout zones": "zones boot recreate-first",
+  "boot scripts install the layout two-regions": "two-regions boot recreate-first",
+  "the guide shows the real output": "synchronous guide",
+};
+if (words.length === 0 && !released)
+  for (const [title, args] of Object.entries(installations))
+    test(`installation: ${title}`, { skip }, () => runOnHosts("install-scenario.ts", args.split(" ")));
+
 async function runOnHosts(scenario: string, args: readonly string[]): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), "lifecycle-"));
   const share = join(directory, "share");
@@ -71,6 +83,8 @@ async function runOnHosts(scenario: string, args: readonly string[]): Promise<vo
 
 function buildPackage(): string {
   const architecture = process.arch === "x64" ? "amd64" : "arm64";
-  execFileSync(process.execPath, [beside("../../../scripts/package.ts"), architecture], { cwd: work });
+  execFileSync(process.execPath, [beside("../../../scripts/package.ts"), architecture, "--no-download"], {
+    cwd: work,
+  });
   return join(work, `holdfast_${version}_${architecture}.deb`);
 }

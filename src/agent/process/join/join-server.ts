@@ -1,8 +1,8 @@
 /**
- * Serves invited hosts while this host has invitations. It also binds the local etcd to its data (MEMBER-1),
+ * Serves joining hosts while this host has invitations or an identity. It also binds the local etcd to its data (MEMBER-1),
  * because hosts must not join a cluster whose member could start empty.
  *
- * A joining host has no certificate yet, so this is a separate TLS listener with a single request type.
+ * A joining host has no certificate of the processes' CA yet, so this is a separate TLS listener.
  */
 
 import { randomBytes } from "node:crypto";
@@ -11,22 +11,28 @@ import type { ServerResponse } from "node:http";
 import { createServer, type Server } from "node:https";
 import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
+import type { TLSSocket } from "node:tls";
 import { queryEtcdEndpoints } from "../../../adapters/adapters.ts";
 import { formatAddress } from "../../../core/config/decoding/units.ts";
 import type { FeatureLevel } from "../../../core/model/formats.ts";
 import { joinRefusal } from "../../../core/model/formats.ts";
 import type { RequirementsByStore } from "../../../core/model/host-requirements.ts";
+import { hostNamed } from "../../../core/model/hosts.ts";
 import type { RegionName } from "../../../core/model/id.ts";
 import type { Address, Topology } from "../../../core/model/topology.ts";
 import { version } from "../../../core/model/version.ts";
+import type { Admission } from "../../../features/installation/decisions.ts";
+import { loadTextIfAny } from "../../../host/files/text-file.ts";
 import { listenOnAll } from "../../../host/network/listen.ts";
-import { isRestricted } from "../../../host/witness-secrets.ts";
+import { identityFile, isRestricted } from "../../../host/witness-secrets.ts";
 import type { Log } from "../../../runtime/log.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import { bindToData, setTiming } from "../etcd-settings.ts";
 import { issueFirstCertificates } from "../keys/issuer.ts";
+import { joinAddressOf } from "../listeners.ts";
 import { hasManagedEtcd, localEtcdMember } from "../local-etcd-member.ts";
 import { readSecretsBundleFor } from "../secrets-bundle.ts";
+import { type Guest, guestOn, identityTls, installServerName } from "./host-identity.ts";
 import {
   claimInvitation,
   findInvitation,
@@ -36,7 +42,16 @@ import {
   readInvitations,
 } from "./invitations.ts";
 import { inviterCertificate } from "./inviter-certificate.ts";
-import { type HostNeeds, type JoinRequest, type JoinResponse, joinRequestSchema } from "./protocol.ts";
+import {
+  type HostNeeds,
+  type InstallationView,
+  type InstallRequest,
+  type InstallResponse,
+  installRequestSchema,
+  type JoinRequest,
+  type JoinResponse,
+  joinRequestSchema,
+} from "./protocol.ts";
 
 export interface InvitingHost {
   /** The current topology, and its source text. */
@@ -46,6 +61,7 @@ export interface InvitingHost {
   readonly stateDir: string;
   readonly secretsDir: string;
   readonly log: Log;
+  readonly admit?: (guest: Guest) => Admission;
   readonly featureLevel?: () => FeatureLevel | undefined;
   readonly requirements?: () => RequirementsByStore;
   /** Estimates the resources that a host of that region needs, if they are known. */
@@ -68,19 +84,35 @@ export function startJoinServer({ every, signal }: Runtime, host: InvitingHost):
   });
   every("listening for invited hosts", pollEveryMs, async () => {
     const [first] = readInvitations(invitationsIn(host.stateDir), Date.now());
-    const wanted = first === undefined ? "" : formatAddress(first.listen);
+    const identity = await loadTextIfAny(join(host.secretsDir, identityFile));
+    const agent = identity === null ? undefined : hostNamed(host.topology, host.region)?.agent;
+    const address = agent ? joinAddressOf(agent) : first?.listen;
+    const wanted = address === undefined ? "" : `${formatAddress(address)} ${identity}`;
     if (wanted === at) return;
     server?.close();
-    server = first === undefined ? null : await listen(host, first.listen);
+    server = address === undefined ? null : await listen(host, address, identity);
     at = wanted;
   });
   signal.addEventListener("abort", () => server?.close().closeAllConnections());
 }
 
-async function listen(host: InvitingHost, address: Address): Promise<Server> {
+async function listen(host: InvitingHost, address: Address, identity: string | null): Promise<Server> {
   const pem = await inviterCertificate(host.stateDir, host.topology.name, host.region);
-  const server = createServer({ key: pem, cert: pem, minVersion: "TLSv1.3" }, (request, response) => {
-    const reply = (status: number, payload: JoinResponse): void => {
+  // An invited host has no client certificate, so `guestOn` checks that.
+  const clients = identity !== null && {
+    ca: identityTls(identity).ca,
+    requestCert: true,
+    rejectUnauthorized: false,
+  };
+  const options = {
+    key: pem,
+    cert: pem,
+    minVersion: "TLSv1.3",
+    handshakeTimeout: 10_000,
+    ...clients,
+  } as const;
+  const server = createServer(options, (request, response) => {
+    const reply = (status: number, payload: JoinResponse | InstallResponse): void => {
       response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(payload));
     };
     if (bytesMax < Number(request.headers["content-length"] ?? Number.POSITIVE_INFINITY)) {
@@ -89,6 +121,13 @@ async function listen(host: InvitingHost, address: Address): Promise<Server> {
     }
     text(request)
       .then(async (body) => {
+        if (request.url === "/install") {
+          const guest = guestOn(request.socket as TLSSocket);
+          return reply(
+            200,
+            await handleInstallRequest(host, guest, installRequestSchema.parse(JSON.parse(body))),
+          );
+        }
         const joinRequest = joinRequestSchema.parse(JSON.parse(body));
         const result = await handleJoinRequest(host, joinRequest);
         if (result.kind !== "seen") return reply(200, result);
@@ -111,6 +150,7 @@ async function listen(host: InvitingHost, address: Address): Promise<Server> {
         });
       });
   });
+  if (identity !== null) server.addContext(installServerName, identityTls(identity));
   Object.assign(server, { headersTimeout: 5000, requestTimeout: 10_000, maxConnections: 16 });
   await new Promise<void>((resolve, reject) => {
     // The listener stays, so that later errors do not crash the agent.
@@ -151,7 +191,7 @@ async function handleJoinRequest(
   host: InvitingHost,
   { secret, guest, step, version: installed, addresses }: JoinRequest,
 ): Promise<JoinResponse> {
-  const { stateDir, secretsDir, region, log } = host;
+  const { stateDir, secretsDir, region } = host;
   const directory = invitationsIn(stateDir);
   const refuse = (because: string): JoinResponse => ({
     kind: "refused",
@@ -171,21 +211,53 @@ async function handleJoinRequest(
       kind: "refused",
       because: "this installation needs Holdfast 0.5.0 or later: install it, then run the same command again",
     };
-  if (step !== "take")
-    return {
-      kind: "seen",
-      region: invitation.region,
-      version,
-      topology: host.topologyText,
-      hasOwnEtcd: hasManagedEtcd(secretsDir),
-      requirements: host.requirements?.(),
-    };
+  if (step !== "take") return viewFor(host, invitation.region);
   if (claimInvitation(directory, secret, guest, now).guest !== guest)
     return refuse("another host has just used this invitation, which can be used only once");
-  log("info", `a host has joined as ${invitation.region}`, {});
-  const bundle = readSecretsBundleFor(host.topology, invitation.region, secretsDir);
-  const certificates = await issueFirstCertificates(host.topology, invitation.region, secretsDir, addresses);
-  return { kind: "welcome", secrets: { ...bundle, ...certificates } };
+  return { kind: "welcome", secrets: await welcome(host, invitation.region, addresses) };
+}
+
+async function handleInstallRequest(
+  host: InvitingHost,
+  guest: Guest | null,
+  { step, version: installed, addresses }: InstallRequest,
+): Promise<InstallResponse> {
+  const admission = guest && host.admit?.(guest);
+  if (!admission)
+    return {
+      kind: "exists",
+      because: `${host.region} does not accept this secrets file: check its dates, and the clocks`,
+    };
+  if (admission.kind !== "admits") return admission;
+  const tooOld = joinRefusal(host.featureLevel?.(), installed);
+  if (tooOld !== null) return { kind: "exists", because: tooOld };
+  const installation = viewFor(host, guest.name);
+  if (step === "take")
+    return { ...admission, installation, secrets: await welcome(host, guest.name, addresses) };
+  const etcdVersion = await clusterVersion(host).catch(() => undefined);
+  return { ...admission, installation: { ...installation, ...(etcdVersion && { etcdVersion }) } };
+}
+
+function viewFor(host: InvitingHost, region: string): InstallationView {
+  return {
+    kind: "seen",
+    region,
+    version,
+    topology: host.topologyText,
+    hasOwnEtcd: hasManagedEtcd(host.secretsDir),
+    requirements: host.requirements?.(),
+  };
+}
+
+/** The secrets of that host's role. */
+async function welcome(
+  { topology, secretsDir, log }: InvitingHost,
+  name: string,
+  addresses?: readonly string[],
+) {
+  log("info", `a host has joined as ${name}`, {});
+  const bundle = readSecretsBundleFor(topology, name, secretsDir);
+  return { ...bundle, ...(await issueFirstCertificates(topology, name, secretsDir, addresses)) };
 }
 
 /** `18:05 UTC`: hosts may have different time zones. */

@@ -1,7 +1,8 @@
-/** The request of an invited host, and the responses to it. */
+/** The requests of a joining host, and the responses to them. */
 
 import { z } from "zod";
 import type { RequirementsByStore } from "../../../core/model/host-requirements.ts";
+import type { PeerReport } from "../../../features/installation/decisions.ts";
 
 /**
  * `look` and `load` do not consume the invitation, so a host can check its requirements first. `load` returns
@@ -45,3 +46,17 @@ export type JoinResponse =
     }
   /** `secrets` maps file names in the secrets directory to their contents. */
   | { readonly kind: "welcome"; readonly secrets: Readonly<Record<string, string>> };
+
+export type InstallationView = Extract<JoinResponse, { kind: "seen" }>;
+
+/** From `holdfast install`, which has a client certificate instead of an invitation. */
+export const installRequestSchema = joinRequestSchema
+  .pick({ version: true, addresses: true })
+  .extend({ step: z.enum(["look", "take"]) });
+export type InstallRequest = z.infer<typeof installRequestSchema>;
+
+/** Only an admitted host gets `installation`, and in the step `take` also `secrets`. */
+export type InstallResponse = PeerReport & {
+  readonly installation?: InstallationView;
+  readonly secrets?: Readonly<Record<string, string>>;
+};

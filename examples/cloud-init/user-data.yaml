@@ -1,0 +1,14 @@
+#cloud-config
+# The same for every host, whose short host name is its name in holdfast.yaml. See docs/guide/unattended-installation.md.
+write_files:
+  # It runs at every boot, so an installation continues after a reboot.
+  - path: /var/lib/cloud/scripts/per-boot/holdfast
+    permissions: "0700"
+    content: |
+      #!/bin/sh -e
+      install -d -m 700 /root/holdfast && cd /root/holdfast
+      # Replace these two lines with your own sources. Keep secrets out of user data, which any process on the host can request.
+      curl -fsS --retry 10 --remote-name-all https://files.example.com/holdfast.deb https://files.example.com/holdfast.yaml
+      vault kv get -field=pem "secret/holdfast/$(hostname -s)" > host.pem
+      command -v holdfast || apt-get install -y -o DPkg::Lock::Timeout=300 ./holdfast.deb
+      holdfast install holdfast.yaml --secrets host.pem --install --wait 24h

@@ -1,0 +1,87 @@
+/** The steps of `holdfast security secrets generate`. It contacts no host, and never replaces a key. */
+import { existsSync } from "node:fs";
+import { join, relative } from "node:path";
+import { createCa, issueLeaf, loadOrMakePasswords } from "../../adapters/adapters.ts";
+import { filesNamedIn } from "../../agent/prepared-edge.ts";
+import { identityTls, identityValidityMs } from "../../agent/process/join/host-identity.ts";
+import { readSecretsBundle } from "../../agent/process/secrets-bundle.ts";
+import type { Topology } from "../../core/model/topology.ts";
+import { votersOf } from "../../core/model/voters.ts";
+import { replaceFile } from "../../host/files/atomic-file.ts";
+import { namesIn } from "../../host/files/best-effort.ts";
+import { makeDirectorySync } from "../../host/files/durable.ts";
+import { readTextFile, readTextIfAny } from "../../host/files/text-file.ts";
+import { certificatesIn } from "../../host/trust/credentials.ts";
+import { agentOf } from "../../host/trust/identity.ts";
+import { isWitness } from "../../host/witness-secrets.ts";
+import { exit, fail } from "../exit.ts";
+import { defaultConfigDir, filesIn } from "../setup/host.ts";
+import { printStep } from "../setup/print-step.ts";
+import { readInstallTopology } from "./input.ts";
+import { readSecretsFile, secretsFileText } from "./secrets-file.ts";
+
+export async function generateSecrets(file: string, directory: string): Promise<void> {
+  const { topology } = readInstallTopology(file, defaultConfigDir);
+  const authority = await loadOrMakeAuthority(directory, topology);
+  const hosts = votersOf(topology).map((name) => {
+    const path = join(directory, `${name}.pem`);
+    const kept = existsSync(path) ? readSecretsFile(path) : null;
+    const isOurs =
+      kept?.host === name &&
+      kept.topology === topology.name &&
+      identityTls(kept.identity).ca === authority.certificate;
+    if (kept && !isOurs)
+      fail(
+        `${path} belongs to another host or installation: move it away, or choose another --out`,
+        exit.refused,
+      );
+    return { name, path, kept };
+  });
+  const initialDir = join(directory, "initial");
+  makeDirectorySync(initialDir, 0o700);
+  loadOrMakePasswords(initialDir);
+  const initial = readSecretsBundle(initialDir);
+  const issue = async (name: string) => {
+    const request = { identity: agentOf(topology.name, name), hosts: [], forMs: identityValidityMs };
+    const { key, certificate } = await issueLeaf(authority, request);
+    return [key, certificate, authority.certificate].map((pem) => `${pem.trim()}\n`).join("");
+  };
+  for (const { name, path, kept } of hosts) {
+    const identity = kept?.identity ?? (await issue(name));
+    const text = secretsFileText({ identity, initial: isWitness(topology, name) ? {} : initial });
+    const isCurrent = text === readTextIfAny(path);
+    if (!isCurrent) replaceFile(path, text);
+    printStep(isCurrent ? "kept" : "written", path);
+  }
+  for (const path of filesNamedIn(topology)) {
+    const name = relative(filesIn(defaultConfigDir).secrets, path);
+    if (!name.startsWith("..") && !(name in initial))
+      printStep(
+        "missing",
+        `the topology names ${path}: save it as ${join(initialDir, name)}, and run this command again`,
+      );
+  }
+}
+
+async function loadOrMakeAuthority(directory: string, { name }: Topology) {
+  const path = join(directory, "installation.key");
+  if (!existsSync(path)) {
+    if (namesIn(directory).some((entry) => entry.endsWith(".pem")))
+      fail(
+        `${path} is missing, and running hosts would refuse files from a new key: get it from your vault, or choose an empty --out for a new installation`,
+        exit.refused,
+      );
+    const { key, certificate } = await createCa(`hosts-${name}`);
+    if (!existsSync(directory)) {
+      makeDirectorySync(directory, 0o700);
+      replaceFile(join(directory, ".gitignore"), "*\n", 0o644);
+    }
+    replaceFile(path, key + certificate);
+    printStep("created", `${path}: keep it in your vault, and copy it to no host`);
+  }
+  const text = readTextFile(path);
+  const [certificate] = certificatesIn(text);
+  if (certificate === undefined || !text.startsWith("-----BEGIN PRIVATE KEY"))
+    fail(`${path} is damaged or still encrypted: get it from your vault`, exit.invalid);
+  return { key: text.slice(0, text.indexOf("-----BEGIN CERTIFICATE")), certificate };
+}

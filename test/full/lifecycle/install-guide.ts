@@ -1,0 +1,61 @@
+/** Runs the commands of docs/guide/installation.md, and compares the output that the guides show with the real one. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { Host } from "./host.ts";
+import { currentPackage, joinCommands } from "./site.ts";
+import { within } from "./within.ts";
+
+/** The shell block of a guide that contains `words`, and the block of output after it. */
+function exampleIn(guide: string, words: string) {
+  const page = readFileSync(new URL(`../../../docs/guide/${guide}.md`, import.meta.url), "utf8");
+  const blocks = [...page.matchAll(/^```sh\n([^`]*)```\n(?:\n```text\n([^`]*)```)?/gm)];
+  const [, command = "", shown = ""] = blocks.find(([, one]) => one?.includes(words)) ?? assert.fail(words);
+  return { command, shown };
+}
+
+const generalized = (line: string) =>
+  line
+    .replace(/holdfast-[\w-]{30,}/g, "TOKEN")
+    .replace(/\d+(\.\d+)*( ?(ms|s|bytes|kB|MB)\b)?/g, "N")
+    .replace(/ +/g, " ")
+    .trim();
+
+/** Numbers may differ, and `...` stands for omitted lines or the rest of a line. */
+export function compareWithGuide(guide: string, words: string, output: string): void {
+  const { shown } = exampleIn(guide, words);
+  const printed = output.split("\n").map(generalized);
+  const isPrinted = (line: string) =>
+    printed.some((one) => (line.endsWith("...") ? one.startsWith(line.slice(0, -3)) : one === line));
+  const outdated = shown.split("\n").filter((line) => line !== "" && !isPrinted(generalized(line)));
+  if (shown !== "" && outdated.length === 0) return;
+  // The run fails at its end, so that it reports every outdated block.
+  console.error(`${guide}.md shows\n${outdated.join("\n")}\nbut the output is\n${output}`);
+  process.exitCode = 1;
+}
+
+export async function followGuide(): Promise<void> {
+  const [west, east, north] = [
+    new Host("west", "10.1.0.5"),
+    new Host("east", "10.2.0.5"),
+    new Host("north", "10.3.0.5"),
+  ] as const;
+  const follow = async (host: Host, words: string, join = "") => {
+    const command = exampleIn("installation", words).command.replace("holdfast join TOKEN", join);
+    const output = await host.run(`exec 2>&1; ${command}`);
+    compareWithGuide("installation", words, output);
+    return output;
+  };
+  for (const host of [west, east, north]) {
+    await host.boot();
+    await host.run(`ln -s ${currentPackage} holdfast_0_amd64.deb`);
+    await follow(host, "apt install");
+  }
+  const [second, third] = joinCommands(await follow(west, "holdfast init"));
+  await east.run(`${second} --install`);
+  await follow(north, "holdfast join", third);
+  for (const words of ["psql", "holdfast switchover"]) await follow(west, words);
+  await within(60, async () => assert.match(await west.read("holdfast status"), /pg-west .* streaming /));
+  await follow(west, "holdfast failback");
+  await within(60, async () => assert.match(await west.read("holdfast status"), /^OK.* streaming /s));
+  await follow(west, "holdfast status");
+}

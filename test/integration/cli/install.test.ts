@@ -1,0 +1,132 @@
+/** The secrets files of `holdfast install`, its checks of the input, and its requests to other hosts over real sockets. */
+import assert from "node:assert/strict";
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { systemClock } from "../../../src/adapters/system/clock.ts";
+import { type Guest, identityTls } from "../../../src/agent/process/join/host-identity.ts";
+import { startJoinServer } from "../../../src/agent/process/join/join-server.ts";
+import { createSecrets } from "../../../src/cli/setup/first-secrets.ts";
+import { invite } from "../../../src/cli/setup/invite.ts";
+import { callInviter } from "../../../src/cli/setup/inviter.ts";
+import { readToken } from "../../../src/cli/setup/token.ts";
+import { generateSecrets } from "../../../src/cli/unattended/generate.ts";
+import { readInput } from "../../../src/cli/unattended/input.ts";
+import { askPeer, reportToPeers } from "../../../src/cli/unattended/peers.ts";
+import { databaseKeyFiles, identityFile } from "../../../src/host/witness-secrets.ts";
+import { holdfast } from "../../cli/run.ts";
+import { eventually } from "../../eventually.ts";
+import { timedRuntime } from "../../runtime/runtimes.ts";
+
+const home = mkdtempSync(join(tmpdir(), "install-"));
+after(() => rmSync(home, { recursive: true }));
+const file = join(home, "holdfast.yaml");
+const [configDir, stateDir] = [join(home, "etc"), join(home, "state")];
+const text = readFileSync(new URL("../../../examples/layouts/synchronous.yaml", import.meta.url), "utf8")
+  .replace(/10\.(\d)\.0\.5/g, "127.0.38.$1")
+  .replaceAll("/var/lib/holdfast", stateDir);
+const inputOf = (host: string, from = "ours") =>
+  readInput(file, { configDir, stateDir, secrets: join(home, from, `${host}.pem`), wait: 0 });
+const startedAt = Date.now();
+
+before(async () => {
+  writeFileSync(file, text);
+  for (const name of ["ours", "other"]) await generateSecrets(file, join(home, name));
+});
+
+test("a second generation keeps the identities, and gives the operator's files only to database hosts", async () => {
+  const first = inputOf("west").secrets;
+  writeFileSync(join(home, "ours/initial/archive.key"), "key");
+  await generateSecrets(file, join(home, "ours"));
+  assert.deepEqual(inputOf("west").secrets, {
+    ...first,
+    initial: { ...first.initial, "archive.key": "key" },
+  });
+  assert.deepEqual(inputOf("north").secrets.initial, {});
+  rmSync(join(home, "other/installation.key"));
+  await assert.rejects(generateSecrets(file, join(home, "other")), { exitCode: 5 });
+});
+
+test("a damaged file, a host that is not listed, and silent hosts each stop the command without a change", async () => {
+  writeFileSync(join(home, "cut.pem"), readFileSync(join(home, "ours/west.pem")).subarray(0, -50));
+  writeFileSync(join(home, "renamed.yaml"), text.replaceAll("north", "south"));
+  for (const [topology, secrets, ...expected] of [
+    [file, "cut.pem", 3, "failed", undefined],
+    ["renamed.yaml", "ours/north.pem", 5, "refused", "unlisted"],
+    [file, "ours/west.pem", 9, "waiting", "silent-hosts"],
+  ] as const) {
+    const place = ["--config-dir", configDir, "--state-dir", stateDir];
+    const run = await holdfast(
+      ["install", topology, "--secrets", secrets, ...place, "--wait", "1ms", "--json"],
+      { cwd: home },
+    );
+    const { outcome, code, changed } = JSON.parse(run.stdout);
+    assert.deepEqual([run.code, outcome, code], expected, run.stderr);
+    assert.deepEqual([changed, existsSync(configDir), existsSync(stateDir)], [false, false, false]);
+  }
+});
+
+test("an agent gives a host the secrets of its role only for an identity of this installation, and still serves invitations", async (t) => {
+  const { topology, secrets } = inputOf("west");
+  const own = join(home, "west");
+  const secretsDir = join(own, "secrets");
+  await createSecrets(secretsDir, topology, true);
+  writeFileSync(join(secretsDir, identityFile), secrets.identity);
+  const guests: Guest[] = [];
+  const [stop, log] = [new AbortController(), () => undefined];
+  t.after(() => stop.abort());
+  startJoinServer(timedRuntime({ clock: systemClock, log }, stop.signal), {
+    topology,
+    topologyText: "running",
+    region: "west",
+    stateDir: own,
+    secretsDir,
+    log,
+    admit(guest) {
+      guests.push(guest);
+      return { kind: "admits", wasMember: false };
+    },
+  });
+  const east = inputOf("east");
+  await eventually(
+    "west listens",
+    60_000,
+    async () => (await askPeer(east, "west", "look")).kind === "admits",
+  );
+  const { name, issuedAt } = guests[0] as Guest;
+  assert.deepEqual([name, startedAt - 1000 <= issuedAt, issuedAt <= Date.now()], ["east", true, true]);
+
+  const keysOf = async (host: string) => {
+    const welcome = await askPeer(inputOf(host), "west", "take");
+    assert.equal(welcome.installation?.topology, "running");
+    return ["token", identityFile, ...databaseKeyFiles].filter((key) => welcome.secrets?.[key]);
+  };
+  assert.deepEqual(await keysOf("east"), ["token", "trust/authority.key", "etcd-ca.key", "passwords.key"]);
+  assert.deepEqual(await keysOf("north"), ["token"]);
+
+  const other = inputOf("east", "other");
+  assert.equal((await askPeer(other, "west", "take")).kind, "foreign");
+  // The agent must refuse it too, if the client trusts the agent.
+  const identity = other.secrets.identity.replace(
+    identityTls(other.secrets.identity).ca,
+    identityTls(secrets.identity).ca,
+  );
+  const admitted = guests.length;
+  const refused = await askPeer({ ...other, secrets: { ...other.secrets, identity } }, "west", "take");
+  assert.deepEqual([refused.secrets, refused.installation, guests.length], [undefined, undefined, admitted]);
+
+  const { command } = await invite(topology, "east", "west", { configDir: own, stateDir: own });
+  const token = readToken(command.split(" ")[2] ?? "") ?? assert.fail(command);
+  assert.equal((await callInviter(token, { guest: "an-invited-host", step: "look" })).kind, "seen");
+});
+
+test("neither a witness nor a host with another host's file can admit", async (t) => {
+  const [north, east] = [inputOf("north"), inputOf("east")];
+  for (const input of [north, { ...east, secrets: { ...east.secrets, identity: north.secrets.identity } }]) {
+    const server = await reportToPeers(input, () => ({ kind: "admits", wasMember: true }));
+    t.after(() => void (typeof server === "string" || server.close()));
+  }
+  assert.equal((await askPeer(inputOf("west"), "north", "look")).kind, "exists");
+  assert.equal((await askPeer(inputOf("west"), "east", "look")).kind, "silent");
+});
