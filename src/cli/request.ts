@@ -19,16 +19,23 @@ import { reasonOption } from "./input/reason.ts";
 import { progress } from "./output/print.ts";
 import {
   addSessionOptions,
+  listGroupSessionsAtRisk,
   listSessionsAtRisk,
   type SessionOptions,
   sessionPolicyOf,
 } from "./session-options.ts";
+import { planGroupMove } from "./store-group.ts";
 
 export interface RequestOptions extends ConnectOptions {
   readonly reason?: string;
   readonly ifEpoch?: number;
   readonly wait: boolean;
   readonly confirmOff?: string;
+}
+
+interface MoveOptions extends RequestOptions, SessionOptions {
+  readonly to?: string;
+  readonly together?: boolean;
 }
 
 interface RequestCommand {
@@ -46,14 +53,18 @@ export function registerRequestCommand(program: Command, request: RequestCommand
     .argument("[data-store]", "data store; may be omitted if there is only one");
   if (request.without !== null)
     command.option("--to <region>", `region, host or member of the new primary; default: ${request.without}`);
+  if (request.kind === "switchover")
+    command.addOption(
+      new Option("--together", "also move the data stores that required calls connect to it").conflicts(
+        "ifEpoch",
+      ),
+    );
   if (request.kind === "approve") command.addOption(confirmOffOption());
   else addSessionOptions(command);
   withRequestOptions(command, 'reason, shown by "holdfast incident review" of the incident').action(
-    async (
-      named: string | undefined,
-      options: RequestOptions & SessionOptions & { readonly to?: string },
-    ) => {
+    async (named: string | undefined, options: MoveOptions) => {
       const connection = connect(options);
+      if (options.together) return switchTogether(named, connection, options);
       const dataStore = await onlyStore(named, connection);
       if (request.kind !== "approve") await warnOfLoss(dataStore, connection);
       if (options.dryRun) return listSessionsAtRisk(dataStore, connection, options);
@@ -63,6 +74,34 @@ export function registerRequestCommand(program: Command, request: RequestCommand
       );
     },
   );
+}
+
+/** The switchovers run at the same time, so that users wait once. */
+async function switchTogether(
+  named: string | undefined,
+  connection: Connection,
+  options: MoveOptions,
+): Promise<void> {
+  const { to, dataStores } = planGroupMove(
+    await connection.ask((client) => client.status()),
+    named,
+    options.to,
+  );
+  const intent = `${options.dryRun ? "would move" : "moving"} ${dataStores.join(", ")} to ${to}`;
+  process.stderr.write(`${dataStores.length === 0 ? `all primaries are in ${to} already` : intent}\n`);
+  for (const dataStore of dataStores) await warnOfLoss(dataStore, connection);
+  if (options.dryRun) return listGroupSessionsAtRisk(dataStores, connection, options);
+  const outcomes = await Promise.allSettled(
+    dataStores.map(async (dataStore) => {
+      const request = { kind: "switchover", dataStore, toRegion: to, ...sessionPolicyOf(options) } as const;
+      const accepted = await submit(request, connection, options);
+      return options.wait ? follow(connection, accepted) : accepted;
+    }),
+  );
+  const records = outcomes.flatMap((one) => (one.status === "fulfilled" ? one.value : []));
+  if (options.json) process.stdout.write(`${JSON.stringify(records, null, 2)}\n`);
+  for (const record of records) printOutcome(record, options);
+  for (const one of outcomes) if (one.status === "rejected") throw one.reason;
 }
 
 export function confirmOffOption(): Option {
@@ -99,11 +138,18 @@ const waitMaxMs = 90_000;
 const restartWaitMaxMs = 1_800_000;
 const restoreWaitMaxMs = 24 * 3_600_000;
 
-export async function submitAndFollow(
-  request: Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "restore" | "sessions">,
-  options: RequestOptions,
-): Promise<void> {
+type Request = Pick<RequestBody, "kind" | "dataStore" | "toRegion" | "restore" | "sessions">;
+
+export async function submitAndFollow(request: Request, options: RequestOptions): Promise<void> {
   const connection = connect(options);
+  await reportOutcome(connection, await submit(request, connection, options), options);
+}
+
+async function submit(
+  request: Request,
+  connection: Connection,
+  options: RequestOptions,
+): Promise<RequestRecord> {
   const { ifEpoch = 0, reason = "" } = options;
   const body: RequestBody = {
     ...request,
@@ -114,8 +160,7 @@ export async function submitAndFollow(
     why: reason,
   };
   const key = randomUUID();
-  const submitted = await connection.ask((client) => client.submit(body, key));
-  await reportOutcome(connection, submitted, options);
+  return connection.ask((client) => client.submit(body, key));
 }
 
 /** Waits for an accepted request unless `--no-wait` is given, prints it, and sets the exit code. */
@@ -124,7 +169,9 @@ export async function reportOutcome(
   accepted: RequestRecord,
   options: RequestOptions,
 ): Promise<void> {
-  printOutcome(options.wait ? await follow(connection, accepted) : accepted, options);
+  const record = options.wait ? await follow(connection, accepted) : accepted;
+  if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
+  printOutcome(record, options);
 }
 
 /** The member that the name of a host or a member selects. The name of a region means the region. */
@@ -191,7 +238,6 @@ function waitOf({ kind, status }: RequestRecord): number {
 }
 
 function printOutcome(record: RequestRecord, options: RequestOptions): void {
-  if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
   const what = `${record.kind}${record.dataStore ? ` of ${record.dataStore}` : ""} (request ${record.id})`;
   const report = (text: string) => {
     if (!options.json) process.stdout.write(`${text}\n`);

@@ -40,11 +40,37 @@ export function sessionPolicyOf({
   return waitMs === undefined && !keep ? {} : { sessions: { waitMs, keep } };
 }
 
+type ListOptions = SessionOptions & { readonly json?: boolean | undefined };
+
 export async function listSessionsAtRisk(
   dataStore: string,
   connection: Connection,
-  options: SessionOptions & { readonly json?: boolean | undefined },
+  options: ListOptions,
 ): Promise<void> {
+  const { text, result } = await sessionsAtRisk(dataStore, connection);
+  process.stdout.write(`${options.json ? JSON.stringify(result, null, 2) : text}\n`);
+  exitWith(options.keepSessions && result.sessions.length > 0 ? exit.refused : exit.ok);
+}
+
+/** Skips external data stores, whose sessions are unknown. */
+export async function listGroupSessionsAtRisk(
+  names: readonly string[],
+  connection: Connection,
+  options: ListOptions,
+): Promise<void> {
+  const { dataStores } = await connection.ask((client) => client.status());
+  const managed = dataStores.filter(({ name, external }) => names.includes(name) && !external);
+  const all = await Promise.all(managed.map(({ name }) => sessionsAtRisk(name, connection)));
+  const results = all.map(({ result }) => result);
+  process.stdout.write(
+    options.json ? `${JSON.stringify(results, null, 2)}\n` : all.map(({ text }) => `${text}\n`).join(""),
+  );
+  exitWith(
+    options.keepSessions && results.some(({ sessions }) => sessions.length > 0) ? exit.refused : exit.ok,
+  );
+}
+
+async function sessionsAtRisk(dataStore: string, connection: Connection) {
   const view = await connection.ask((client) => client.status());
   const store = view.dataStores.find(({ name }) => name === dataStore);
   if (!store) fail(`the topology has no data store ${dataStore}`, exit.usage);
@@ -70,8 +96,5 @@ export async function listSessionsAtRisk(
   const table =
     rows.length > 0 ? columns([["PID", "CLIENT", "APPLICATION", "AWAITED", "REASON"], ...rows]) : "";
   const summary = `${sessions.length} of ${list.sessions.length} SQL sessions of ${member} could not move now. Nothing was changed.`;
-  process.stdout.write(
-    `${options.json ? JSON.stringify({ dataStore, member, sessions }, null, 2) : table + summary}\n`,
-  );
-  exitWith(options.keepSessions && sessions.length > 0 ? exit.refused : exit.ok);
+  return { text: table + summary, result: { dataStore, member, sessions } };
 }

@@ -8,6 +8,7 @@ import type { ClientResults } from "../core/model/traffic/traffic-failover.ts";
 import { describeResults } from "../core/review/conditions/traffic.ts";
 import { openAction } from "./action-dialog.ts";
 import { degrade } from "./actions.ts";
+import { CallGraph } from "./call-graph.ts";
 import { Checks } from "./checks.ts";
 import { Ago, Card, inputHandler, StatusIcon, type Tone, useTruncatedList } from "./components.ts";
 import { html } from "./html.ts";
@@ -41,7 +42,8 @@ export function Services({ view, focus }: { readonly view: StatusView; readonly 
       (!isOnlyBad || bad.has(service)),
   );
   const [shown, more] = useTruncatedList(found, shownFirst);
-  return html`<${Card} title="Services">
+  return html`<${CallGraph} view=${view} selected=${found} />
+  <${Card} title="Services">
     <p class="tools">
       <input type="search" aria-label="Name or region" placeholder="Name or region" value=${word} onInput=${inputHandler(setWord)} />
       <label class="check"><input type="checkbox" checked=${isOnlyBad} onChange=${() => setOnlyBad(!isOnlyBad)} /> only unhealthy (${bad.size})</label>

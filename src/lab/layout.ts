@@ -43,6 +43,12 @@ export interface RegionLayout {
   /** Address on which the region's edge accepts clients. */
   readonly edgeHost: string;
   readonly member: { readonly name: string; readonly dataDir: string } | null;
+  /** The members of further data stores. */
+  readonly moreMembers?: readonly {
+    readonly name: string;
+    readonly dataDir: string;
+    readonly ports: Pick<RegionPorts, "gate" | "postgres">;
+  }[];
 }
 
 export interface RegionPorts {

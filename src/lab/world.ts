@@ -137,13 +137,14 @@ export class World {
 
   /** Ids of the region's current PostgreSQL processes. */
   postgresOf(name: string): readonly number[] {
-    const { member } = this.region(name);
-    return member ? findTree(treeOf(member.dataDir)).map((one) => one.pid) : [];
+    return membersOf(this.region(name)).flatMap(({ dataDir }) =>
+      findTree(treeOf(dataDir)).map((one) => one.pid),
+    );
   }
 
   async endPostgres(name: string): Promise<void> {
-    const { member } = this.region(name);
-    if (member) await killTree(treeOf(member.dataDir), AbortSignal.timeout(5000));
+    for (const { dataDir } of membersOf(this.region(name)))
+      await killTree(treeOf(dataDir), AbortSignal.timeout(5000));
   }
 
   /** Connection string of the service. */
@@ -179,9 +180,7 @@ export class World {
     const roles = (...wanted: string[]) => running.filter((one) => wanted.includes(one.spec.role));
     await Promise.all(roles("service").map((one) => one.end(2000)));
     await Promise.all(roles("agent").map((one) => one.end(3000)));
-    await Promise.all(
-      this.layout.regions.map(async ({ member }) => member && terminateServer(member.dataDir)),
-    );
+    await Promise.all(this.layout.regions.flatMap(membersOf).map(({ dataDir }) => terminateServer(dataDir)));
     await Promise.all(roles("edge", "fencer", "etcd", "door").map((one) => one.end(2000)));
     this.#reaper?.dismiss();
     this.#reaper = null;
@@ -223,18 +222,14 @@ export class World {
         database: this.databaseUrl(ports.edgeTcp, host),
         service: `http://${host}:${ports.service}`,
       })),
-      members: regions.flatMap(({ name, host, ports, member }) =>
-        member
-          ? [
-              {
-                name: member.name,
-                region: name,
-                dataDir: member.dataDir,
-                gate: this.databaseUrl(ports.gate, host),
-                direct: this.databaseUrl(ports.postgres, host),
-              },
-            ]
-          : [],
+      members: regions.flatMap((region) =>
+        membersOf(region).map(({ name, dataDir, ports }) => ({
+          name,
+          region: region.name,
+          dataDir,
+          gate: this.databaseUrl(ports.gate, region.host),
+          direct: this.databaseUrl(ports.postgres, region.host),
+        })),
       ),
       processes: this.#processes.flatMap((one) =>
         one.pid === null
@@ -332,6 +327,10 @@ export class World {
     // A higher priority, as the guide recommends, so that renewals of the lease do not wait for other processes.
     return { ...spec("etcd", args, "serving client traffic"), command: "etcd", priority: -10 };
   }
+}
+
+function membersOf({ member, ports, moreMembers = [] }: RegionLayout) {
+  return [...(member ? [{ ...member, ports }] : []), ...moreMembers];
 }
 
 function startAny(one: LabProcess): boolean {

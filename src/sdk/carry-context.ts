@@ -2,7 +2,8 @@
  * Middleware that propagates the request context in each framework. Register it before parsers and routes.
  */
 import { AsyncResource } from "node:async_hooks";
-import { type IncomingFields, runInContext } from "./context.ts";
+import type { ServerResponse } from "node:http";
+import { callState, type IncomingFields, runInContext } from "./context.ts";
 
 interface HasHeaders {
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
@@ -12,21 +13,39 @@ interface EmittingRequest extends HasHeaders {
   emit?(event: string | symbol, ...details: unknown[]): boolean;
 }
 
-/** Express, and anything connect-like: `app.use(nodeContext)`. With `node:http` alone: `runInContext(request.headers, ...)`. */
-export function nodeContext(request: EmittingRequest, _response: unknown, next: () => void): void {
+/** Express, and anything connect-like: `app.use(nodeContext)`. With `node:http` alone, `next` is the handler. */
+export function nodeContext(request: EmittingRequest, response: unknown, next: () => void): void {
   runInContext(request.headers, () => {
+    returnPositionsIn(response);
     // The body arrives in socket events, so a parser's callback would otherwise run in the socket's context.
     if (request.emit !== undefined) request.emit = AsyncResource.bind(request.emit.bind(request));
     next();
   });
 }
 
+/** `response` is Node's. A call that outlasts the response has nowhere to return its positions. */
+function returnPositionsIn(response: unknown): void {
+  const calls = callState();
+  const target = response as Partial<ServerResponse> | undefined;
+  if (calls === undefined) return;
+  calls.onPositions = (name, value) => {
+    if (!target?.headersSent) target?.setHeader?.(name, value);
+  };
+}
+
 /** Hono: `app.use(honoContext)`. */
 export function honoContext(
-  context: { readonly req: { readonly raw: { readonly headers: IncomingFields } } },
+  context: {
+    readonly req: { readonly raw: { readonly headers: IncomingFields } };
+    header?(name: string, value: string): void;
+  },
   next: () => Promise<void>,
 ): Promise<void> {
-  return runInContext(context.req.raw.headers, next);
+  return runInContext(context.req.raw.headers, async () => {
+    await next();
+    for (const [name, value] of Object.entries(callState()?.responseHeaders ?? {}))
+      context.header?.(name, value);
+  });
 }
 
 interface FastifyLike {
@@ -39,8 +58,9 @@ interface FastifyLike {
 /** Fastify: `app.register(fastifyContext)`. */
 export function fastifyContext(app: FastifyLike, _options: unknown, done: () => void): void {
   const resources = new WeakMap<object, AsyncResource>();
-  app.addHook("onRequest", (request, _reply, next) => {
+  app.addHook("onRequest", (request, reply, next) => {
     runInContext(request.headers, () => {
+      returnPositionsIn((reply as { readonly raw?: unknown }).raw);
       resources.set(request, new AsyncResource("holdfast-request"));
       next();
     });

@@ -2,6 +2,7 @@
  * The current request's context from the edge's headers: mode, epoch, generation, region, level and trace.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
+import { CallState } from "./call-state.ts";
 import { processSingleton } from "./shared.ts";
 import { readTrace, type Trace } from "./trace-context.ts";
 
@@ -48,6 +49,7 @@ export type IncomingFields =
   | { get(name: string): string | null };
 
 const storage = processSingleton("context", () => new AsyncLocalStorage<RequestContext>());
+const callStates = processSingleton("calls", () => new WeakMap<RequestContext, CallState>());
 const listeners = processSingleton("listeners", () => new Set<(context: RequestContext) => void>());
 
 /** Returns the current request's context, or null outside a request. */
@@ -55,9 +57,16 @@ export function requestContext(): RequestContext | null {
   return storage.getStore() ?? null;
 }
 
+export function callState(): CallState | undefined {
+  const context = storage.getStore();
+  return context && callStates.get(context);
+}
+
 /** Runs `serve`, and all asynchronous work that it starts, in the context from these headers. */
 export function runInContext<T>(fields: IncomingFields, serve: () => T): T {
   const context = readContext(fields);
+  const calls = CallState.of(readerOf(fields));
+  if (calls !== null) callStates.set(context, calls);
   for (const listener of listeners) listener(context);
   return storage.run(context, serve);
 }
@@ -84,7 +93,7 @@ function readContext(fields: IncomingFields): RequestContext {
   };
 }
 
-function readerOf(fields: IncomingFields): (name: string) => string | null {
+export function readerOf(fields: IncomingFields): (name: string) => string | null {
   if (isWeb(fields)) return (name) => fields.get(name);
   // Node joins repeated values of the headers that are read here.
   return (name) => fields[name]?.toString() ?? null;

@@ -23,5 +23,5 @@ export { idempotentListener, nodeErrors } from "./node-http.ts";
 export type { Asked, AsyncRoute, Route } from "./route.ts";
 export type { SqlResult, SqlSession } from "./session.ts";
 export { sharedDataAge } from "./shared-data.ts";
-export { tracedFetch, traceHeaders } from "./trace.ts";
+export { positionHeaders, recordPositions, tracedFetch, traceHeaders } from "./trace.ts";
 export { idempotentWeb, type WebRoute, webErrors } from "./web.ts";

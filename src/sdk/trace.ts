@@ -1,15 +1,15 @@
-/** Propagates the current request's trace to outgoing requests. */
-import { edgeFields, requestContext } from "./context.ts";
+/** Propagates the current request's trace and call context to outgoing requests. */
+import { callState, edgeFields, type IncomingFields, readerOf, requestContext } from "./context.ts";
 
 /**
- * Returns the current request's `traceparent`, `tracestate` and `x-request-id`, for an outgoing request.
+ * Returns the current request's `traceparent`, `tracestate` and `x-request-id`, and the context of a call between services.
  *
- * The values are unchanged: the SDK records no spans, so a new parent ID would refer to nothing. Headers from
+ * The trace is unchanged: the SDK records no spans, so a new parent ID would refer to nothing. Headers from
  * the service's own tracer take precedence.
  */
 export function traceHeaders(): Record<string, string> {
   const context = requestContext();
-  const headers: Record<string, string> = {};
+  const headers: Record<string, string> = callState()?.requestHeaders ?? {};
   if (context === null) return headers;
   const { trace, requestId } = context;
   if (trace !== null) headers.traceparent = trace.traceparent;
@@ -19,7 +19,7 @@ export function traceHeaders(): Record<string, string> {
 }
 
 /**
- * A `fetch` that propagates the trace. It keeps the caller's headers, and adds `tracestate` only with its own
+ * A `fetch` that propagates the trace and the call context. It keeps the caller's headers, and adds `tracestate` only with its own
  * `traceparent`.
  */
 export async function tracedFetch(input: string | URL | Request, init: RequestInit = {}): Promise<Response> {
@@ -31,5 +31,17 @@ export async function tracedFetch(input: string | URL | Request, init: RequestIn
     delete propagated.tracestate;
   }
   for (const [name, value] of Object.entries(propagated)) if (!headers.has(name)) headers.set(name, value);
-  return await fetch(input, { ...init, headers });
+  const response = await fetch(input, { ...init, headers });
+  recordPositions(response.headers);
+  return response;
+}
+
+/** Takes the write positions from the response headers of a call that another HTTP client has made. */
+export function recordPositions(headers: IncomingFields): void {
+  callState()?.record(readerOf(headers));
+}
+
+/** The response headers that return the positions of this request's calls. The context middleware sets them by itself. */
+export function positionHeaders(): Record<string, string> {
+  return callState()?.responseHeaders ?? {};
 }

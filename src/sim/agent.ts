@@ -31,8 +31,9 @@ import type { Fencer } from "./fencer.ts";
 import type { Host } from "./host.ts";
 import { type Kernel, type Micros, millis } from "./kernel.ts";
 import { type ProbedWorld, startPortProbes } from "./port-probes.ts";
+import type { Postgres } from "./postgres.ts";
 import { Process } from "./process.ts";
-import type { RegionParts } from "./region-parts.ts";
+import { type MemberParts, membersAt, type RegionParts } from "./region-parts.ts";
 import { type Shape, storeName } from "./shapes.ts";
 import type { SharedStore, Stored } from "./shared-store.ts";
 
@@ -93,6 +94,14 @@ export interface AgentOptions {
   readonly releaseIn?: (life: number) => Release | undefined;
 }
 
+/** The agent's connection to the fencer of one member. */
+interface FencerLink {
+  /** The last command that the fencer accepted: the epoch for which it is armed, or `disarmed`. */
+  state: number | "disarmed" | null;
+  pendingCommands: number;
+  readonly onIdle: (() => void)[];
+}
+
 export class Agent {
   readonly process = new Process();
   readonly region: string;
@@ -116,10 +125,7 @@ export class Agent {
   #detectDuplicate = createDuplicateAgentWatch("", "");
   #peerRequests = new Map<number, (promised: boolean, because: string) => void>();
   #nextPeerRequestId = 1;
-  /** The last command that the fencer accepted: the epoch for which it is armed, or `disarmed`. */
-  #fencerState: number | "disarmed" | null = null;
-  #pendingFencerCommands = 0;
-  #onFencerIdle: (() => void)[] = [];
+  readonly #fencerLinks = new Map<MemberParts, FencerLink>();
 
   constructor(options: AgentOptions) {
     this.#world = options.world;
@@ -139,9 +145,7 @@ export class Agent {
     this.boots++;
     this.#wakeAt = Number.POSITIVE_INFINITY;
     this.#peerRequests.clear();
-    this.#fencerState = null;
-    this.#pendingFencerCommands = 0;
-    this.#onFencerIdle = [];
+    this.#fencerLinks.clear();
     // Unlike the boot count, this value is not shared with a clone of this agent.
     const boot = `${this.region}-${this.#kernel.acts}`;
     this.#detectDuplicate = createDuplicateAgentWatch(this.region, boot);
@@ -162,15 +166,16 @@ export class Agent {
     });
     const { life } = this.process;
     this.#load(life);
-    const member = this.#site.postgres;
-    const firedEpoch = this.#site.fencer?.firedEpoch ?? 0;
-    if (member && firedEpoch > 0 && this.#random.chance(0.8))
-      this.#kernel.after(millis(this.#random.between(1, 300)), () =>
-        this.process.deliverTo(life, () =>
-          this.#handleEvent({ kind: "fencer-fired", member: member.name, epoch: firedEpoch }),
-        ),
-      );
-    if (member) this.#inspectLater(life, millis(this.#random.between(1, 20)));
+    for (const { postgres: member, fencer } of membersAt(this.#site)) {
+      const firedEpoch = fencer?.firedEpoch ?? 0;
+      if (member && firedEpoch > 0 && this.#random.chance(0.8))
+        this.#kernel.after(millis(this.#random.between(1, 300)), () =>
+          this.process.deliverTo(life, () =>
+            this.#handleEvent({ kind: "fencer-fired", member: member.name, epoch: firedEpoch }),
+          ),
+        );
+      if (member) this.#inspectLater(life, member, millis(this.#random.between(1, 20)));
+    }
     this.#probeLater(life);
     if (this.#world.options.shape.probesPorts) startPortProbes(this.#world, this.#site, this);
     if (this.#world.options.shape.hasReadOnlyFallback)
@@ -306,16 +311,16 @@ export class Agent {
 
   // ---------------------------------------------------------------- observations
 
-  #inspectLater(life: number, span: Micros): void {
+  #inspectLater(life: number, member: Postgres, span: Micros): void {
     this.#kernel.after(span, () => {
       if (life !== this.process.life) return;
-      if (this.process.stopped) return this.process.deliverTo(life, () => this.#inspectLater(life, 0));
-      this.#inspect(life, () => this.#inspectLater(life, inspectEvery));
+      if (this.process.stopped)
+        return this.process.deliverTo(life, () => this.#inspectLater(life, member, 0));
+      this.#inspect(life, member, () => this.#inspectLater(life, member, inspectEvery));
     });
   }
 
-  #inspect(life: number, onDone: () => void): void {
-    const member = this.#site.postgres;
+  #inspect(life: number, member: Postgres | null, onDone: () => void): void {
     if (!member) return;
     const hangs = member.process.alive && (member.process.stopped || member.isUnreadable);
     const delayMs = hangs ? 1000 : this.#random.chance(0.1) ? this.#random.skewed(5, 300) : 0;
@@ -382,13 +387,14 @@ export class Agent {
         return this.#write(life, command, recordKeys.routing, signed);
       }
       case "apply-table": {
-        const { edge, gate } = this.#site;
+        const { edge } = this.#site;
         const { table } = command.table;
         kernel.after(millis(this.#random.between(1, 5)), () => {
-          gate?.process.deliver(() => {
-            for (const route of Object.values(table.stores))
-              if (route.writer?.member !== this.#site.postgres?.name) gate.see(route.epoch);
-          });
+          for (const { gate, postgres } of membersAt(this.#site))
+            gate?.process.deliver(() => {
+              const route = table.stores[this.#storeOf(postgres)];
+              if (route && route.writer?.member !== postgres?.name) gate.see(route.epoch);
+            });
           if (!edge) return this.dispatch({ kind: "table-applied", generation: table.generation });
           edge.process.deliver(() => {
             if (edge.apply(table))
@@ -400,16 +406,16 @@ export class Agent {
         return;
       }
       case "keepalive":
-        return this.#sendFencerCommand(this.#random.between(100, 900), (fencer) =>
+        return this.#sendFencerCommand(command, this.#random.between(100, 900), (fencer) =>
           fencer.keepAlive(command.epoch, command.deadline) ? command.epoch : null,
         );
       case "disarm":
-        this.#fencerState = null;
-        return this.#sendFencerCommand(this.#random.between(900, 1200), (fencer) =>
+        this.#fencerLinkOf(command).state = null;
+        return this.#sendFencerCommand(command, this.#random.between(900, 1200), (fencer) =>
           fencer.disarm(command.epoch) ? "disarmed" : null,
         );
       case "gate": {
-        const { gate } = this.#site;
+        const { gate } = this.#partsOf(command);
         // Commands use one connection, so they arrive in order.
         kernel.after(300, () => gate?.process.deliver(() => gate.order(command)));
         return;
@@ -419,7 +425,7 @@ export class Agent {
         return;
       case "remember":
         return kernel.after(millis(this.#random.skewed(1, 50)), () => {
-          const { postgres } = this.#site;
+          const { postgres } = this.#partsOf(command);
           if (life !== this.process.life || this.process.stopped || !postgres || postgres.diskFull) return;
           const { disk } = postgres;
           if (disk.floor === command.epoch)
@@ -427,7 +433,8 @@ export class Agent {
         });
       case "look":
         return kernel.after(millis(this.#random.between(3, 8)), () => {
-          if (life === this.process.life && !this.process.stopped) this.#inspect(life, () => {});
+          if (life === this.process.life && !this.process.stopped)
+            this.#inspect(life, this.#partsOf(command).postgres, () => {});
         });
       case "renew-passwords":
         return;
@@ -500,9 +507,33 @@ export class Agent {
     });
   }
 
-  /** `#fencerState` changes only when the fencer has responded. */
-  #sendFencerCommand(span: Micros, send: (fencer: Fencer) => number | "disarmed" | null): void {
-    const { fencer } = this.#site;
+  #partsOf({ member }: { readonly member: string }): MemberParts {
+    return this.#site.moreMembers?.find(({ postgres }) => postgres?.name === member) ?? this.#site;
+  }
+
+  #storeOf(postgres: Postgres | null): string {
+    const { dataStores } = this.#topologyIn(this.boots);
+    return (
+      dataStores.find(({ members }) => members.some(({ name }) => name === postgres?.name))?.name ??
+      this.#world.storeName
+    );
+  }
+
+  #fencerLinkOf(command: { readonly member: string }): FencerLink {
+    const parts = this.#partsOf(command);
+    const link = this.#fencerLinks.get(parts) ?? { state: null, pendingCommands: 0, onIdle: [] };
+    this.#fencerLinks.set(parts, link);
+    return link;
+  }
+
+  /** The link's state changes only when the fencer has responded. */
+  #sendFencerCommand(
+    command: { readonly member: string },
+    span: Micros,
+    send: (fencer: Fencer) => number | "disarmed" | null,
+  ): void {
+    const { fencer } = this.#partsOf(command);
+    const link = this.#fencerLinkOf(command);
     if (!fencer) return;
     const { life } = this.process;
     let hasResponded = false;
@@ -510,11 +541,11 @@ export class Agent {
       this.process.deliverTo(life, () => {
         if (hasResponded) return;
         hasResponded = true;
-        if (accepted !== null) this.#fencerState = accepted;
-        if (--this.#pendingFencerCommands > 0) return;
-        for (const proceed of this.#onFencerIdle.splice(0)) proceed();
+        if (accepted !== null) link.state = accepted;
+        if (--link.pendingCommands > 0) return;
+        for (const proceed of link.onIdle.splice(0)) proceed();
       });
-    this.#pendingFencerCommands++;
+    link.pendingCommands++;
     this.#kernel.after(span, () => {
       if (!fencer.process.alive) return respond(null);
       if (fencer.process.stopped) this.#kernel.after(fencerTimeout, () => respond(null));
@@ -530,21 +561,22 @@ export class Agent {
     const { op } = command;
     const becomesPrimary = op.kind === "promote" || op.kind === "initialize";
     const startsAsStandby = op.kind === "rejoin" || op.kind === "start-sealed";
-    if ((!becomesPrimary && !startsAsStandby) || this.#site.postgres?.isWalCopy)
+    if ((!becomesPrimary && !startsAsStandby) || this.#partsOf(command).postgres?.isWalCopy)
       return this.#startOperation(life, command);
+    const link = this.#fencerLinkOf(command);
     const requiredState = becomesPrimary ? op.epoch : "disarmed";
     const proceed = () => {
-      if (this.#fencerState === requiredState) return this.#startOperation(life, command);
+      if (link.state === requiredState) return this.#startOperation(life, command);
       this.#kernel.hit("refused without its fencer");
       const outcome: MemberOutcome = { kind: "failed", op: op.kind, because: "its fencer has not answered" };
       this.#handleEvent({ kind: "member-replied", member: command.member, id: command.id, outcome });
     };
-    if (this.#pendingFencerCommands > 0) this.#onFencerIdle.push(proceed);
+    if (link.pendingCommands > 0) link.onIdle.push(proceed);
     else this.#kernel.after(0, () => this.process.deliverTo(life, proceed));
   }
 
   #startOperation(life: number, command: Extract<Command, { kind: "member" }>): void {
-    const { postgres, operations, gate } = this.#site;
+    const { postgres, operations, gate } = this.#partsOf(command);
     const { id, op, member, timeoutMs } = command;
     if (!postgres || !operations) return;
     this.operations++;

@@ -7,6 +7,7 @@ import { restartAfter } from "./agent.ts";
 import { type Fault, forever } from "./fault.ts";
 import { type Micros, millis } from "./kernel.ts";
 import type { Disk } from "./member/disk.ts";
+import { membersAt } from "./region-parts.ts";
 import type { Cause } from "./storage.ts";
 import type { Site, World } from "./world.ts";
 
@@ -135,7 +136,12 @@ export class FaultInjector {
         return this.#undoAfter(fault.lasts, () => this.#powerOn(site));
       case "pause-region": {
         // Shuffled, because the processes resume in any order.
-        const parts = [postgres, gate?.process, fencer?.process, agent, edge?.process];
+        const members = membersAt(site).flatMap((one) => [
+          one.postgres,
+          one.gate?.process,
+          one.fencer?.process,
+        ]);
+        const parts = [...members, agent, edge?.process];
         const processes = kernel
           .chance("pause")
           .shuffled(parts.filter((part) => part !== null && part !== undefined));
@@ -457,9 +463,11 @@ export class FaultInjector {
   #powerOff(site: Site): void {
     site.host.up = false;
     site.agent.kill();
-    site.postgres?.kill();
-    site.gate?.kill();
-    site.fencer?.process.kill();
+    for (const { postgres, gate, fencer } of membersAt(site)) {
+      postgres?.kill();
+      gate?.kill();
+      fencer?.process.kill();
+    }
     site.edge?.process.kill();
     this.#world.network.changed();
   }

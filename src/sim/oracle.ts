@@ -64,7 +64,7 @@ const resumeGrace = millis(100);
 const probeFailureValidity = seconds(30);
 
 /** The parts of the world that the oracle sees. */
-interface ObservedWorld {
+export interface ObservedWorld {
   readonly kernel: Kernel;
   readonly topology: Topology;
   readonly storeName: string;

@@ -22,7 +22,8 @@ import { Network } from "./network.ts";
 import { Operations } from "./operations.ts";
 import { Oracle } from "./oracle.ts";
 import { type Cluster, Postgres } from "./postgres.ts";
-import type { RegionParts } from "./region-parts.ts";
+import { type MemberParts, membersAt, type RegionParts } from "./region-parts.ts";
+import { FurtherStore } from "./several-stores/further-store.ts";
 import { fileOf, type Shape, topologyOf } from "./shapes.ts";
 import { SharedStore, type Stored } from "./shared-store.ts";
 import type { Timeline } from "./timeline.ts";
@@ -30,7 +31,7 @@ import type { Timeline } from "./timeline.ts";
 export interface WorldOptions {
   readonly seed: number;
   readonly shape: Shape;
-  /** Replaces the topology of the shape. It has one data store. */
+  /** Replaces the topology of the shape. See `FurtherStore` for its data stores beyond the first. */
   readonly topology?: Topology;
   /** The hosts with a member of etcd. Defaults to those of the shape. */
   readonly storeHosts?: readonly string[];
@@ -72,7 +73,8 @@ export class World {
   readonly oracle: Oracle;
   readonly coverage: Coverage | null;
   readonly topology: Topology;
-  /** The name of the data store. */
+  readonly furtherStores: readonly FurtherStore[];
+  /** The name of the first data store. */
   readonly storeName: string;
   readonly #cluster: Cluster;
   /** The faults that have begun, for the oracle. */
@@ -132,12 +134,16 @@ export class World {
       },
       onStarted: (member) => this.site(member.region).fencer?.seeStart(),
     };
+    this.furtherStores = this.topology.dataStores
+      .slice(1)
+      .map((one) => new FurtherStore(this, one, this.#cluster));
     for (const region of regions) this.#buildSite(region);
     for (let index = 0; index < options.clients; index++) {
       const region = regions[index % regions.length] as string;
       const client = new Client(this, region, index % 2 === 0, options.thinkMs);
       this.clients.push(client);
       client.begin();
+      for (const further of this.furtherStores) further.startClient(client, options.thinkMs);
     }
   }
 
@@ -151,7 +157,9 @@ export class World {
     const isWalCopy = walCopy !== undefined && hostOf(walCopy) === region;
     const copy = isWalCopy ? walCopy : member;
     const postgres = copy ? new Postgres(this.#cluster, copy, isWalCopy) : null;
+    const moreMembers: MemberParts[] = [];
     const site: Site = {
+      moreMembers,
       region,
       host,
       wokeAt: 0,
@@ -169,6 +177,7 @@ export class World {
         ? new Edge(textDigest, () => kernel.hit("an edge refused a table"))
         : null,
     };
+    moreMembers.push(...this.furtherStores.flatMap((further) => further.addMemberAt(site)));
     site.agent = this.#agentOf(site, this.siteList.length);
     const size = member && options.size?.members[members.indexOf(member)];
     if (postgres && size)
@@ -221,8 +230,10 @@ export class World {
   }
 
   startSite(site: Site, agentAfterMs: number): void {
-    site.fencer?.start(true);
-    site.gate?.start();
+    for (const { fencer, gate } of membersAt(site)) {
+      fencer?.start(true);
+      gate?.start();
+    }
     site.edge?.process.start();
     const { life } = site.agent.process;
     this.kernel.after(millis(agentAfterMs), () => {
@@ -280,7 +291,10 @@ export class World {
     const edge = this.site(region).edge;
     const route = edge?.table?.stores[dataStore];
     if (!edge || !route?.writer) return edge ? "the edge's table names no writer" : "";
-    const { gate, postgres, region: writer } = this.#siteOf(route.writer.member);
+    const { member } = route.writer;
+    const { gate, postgres } =
+      this.siteList.flatMap(membersAt).find((one) => one.postgres?.name === member) ?? {};
+    const writer = postgres?.region ?? "";
     if (!this.network.both(region, writer)) return "the writer cannot be reached";
     if (!gate?.admits()) return "the writer's gate is closed";
     return postgres?.isPrimary && postgres.process.running && !postgres.disk.frozen
@@ -309,6 +323,7 @@ export class World {
 
   onPromised(): void {
     this.oracle.onPromised();
+    for (const { oracle } of this.furtherStores) oracle.onPromised();
   }
 
   /** RIVAL-1. */
@@ -336,7 +351,12 @@ export class World {
   }
 
   #onStored(key: string, before: Stored | undefined, after: Stored): void {
-    this.oracle.onStored(key, before, after);
+    const further = this.furtherStores.find(
+      ({ dataStore: { name } }) =>
+        key === recordKeys.lease(name) ||
+        (after.record && "dataStore" in after.record && after.record.dataStore === name),
+    );
+    (further ?? this).oracle.onStored(key, before, after);
     if (key !== recordKeys.lease(this.storeName)) return;
     const previous = before?.record as
       | { readonly phase?: string; readonly epoch?: number }

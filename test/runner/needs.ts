@@ -4,6 +4,7 @@
 const wholeMachine = [
   "integration/fencer/fencer.",
   "integration/fencer/postgres.",
+  "full/examples/shop.",
   "full/lab/aged.",
   "full/kubernetes/kubelet.",
   "full/lifecycle/lifecycle.",

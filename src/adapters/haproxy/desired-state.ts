@@ -57,7 +57,11 @@ export function desiredStateOf(
       else slots.set(slot, { kind: "ready", weight: weights.get(target) ?? 1 });
     }
     for (const [slot, state] of instanceStates(weights, assigned, slotsFor)) slots.set(slot, state);
-    entries.set(`service/${name}`, ordered.length > 0 ? service.mode : "off");
+    // A configuration from before the service became internal does not read its entry, and so serves no client instead of all.
+    entries.set(
+      `${service.isInternal ? "internal" : "service"}/${name}`,
+      ordered.length > 0 ? service.mode : "off",
+    );
     const first = ordered.find((target) => assigned.get(target)?.size !== 0);
     // With `none` HAProxy chooses by weight.
     const takesAll = first !== undefined && first.keeps === undefined;

@@ -8,9 +8,15 @@ import { isIP } from "node:net";
 import type { EdgeName, RegionName, ServiceName } from "../../core/model/id.ts";
 import type { Target } from "../../core/model/routing.ts";
 import type { Address } from "../../core/model/topology.ts";
+import { chainLengthMax } from "../../core/model/traffic/call-graph.ts";
 import { healthTimeoutMs } from "../../core/model/traffic/health.ts";
 import { type InstanceSource, serverNameOf } from "../../core/model/traffic/instances.ts";
-import { type HttpRoute, type Routed, routesInOrder } from "../../core/model/traffic/routes.ts";
+import {
+  type HttpRoute,
+  parentSegment,
+  type Routed,
+  routesInOrder,
+} from "../../core/model/traffic/routes.ts";
 import { responseTimeoutOf } from "../../core/model/traffic/rules.ts";
 import type { CheckRules } from "../../core/model/traffic/traffic.ts";
 import { localHost } from "../../host/network/nat.ts";
@@ -24,6 +30,7 @@ export interface HaproxyLayout {
   /** The directory for the runtime socket, the map and the server states. It must exist, and its path must not contain spaces. */
   readonly folder: string;
   readonly services: readonly ServiceLayout[];
+  readonly internalNetworks?: readonly string[];
 }
 
 export interface ServiceLayout extends Routed {
@@ -108,7 +115,7 @@ frontend http
   http-request set-var(txn.id) req.hdr(x-request-id)
   http-request set-var(txn.id) unique-id unless { var(txn.id) -m reg ^[A-Za-z0-9._~:/+=-]{8,128}$ }
   http-request set-header x-request-id %[var(txn.id)]
-  http-request del-header ^x-holdfast- -m reg
+  ${internalRules(layout).join("\n  ")}
   acl is-safe method GET HEAD OPTIONS
   acl is-repeatable method GET HEAD OPTIONS PUT DELETE
   acl has-key req.hdr(idempotency-key) -m found
@@ -239,14 +246,46 @@ function serviceRules(layout: HaproxyLayout): readonly string[] {
   ];
 }
 
+/** Keeps other clients from internal services and from the context of calls, as edges do (INTERNAL-1, INTERNAL-2). */
+function internalRules(layout: HaproxyLayout): readonly string[] {
+  const strip = "http-request del-header ^x-holdfast- -m reg";
+  if (!layout.internalNetworks) return [strip];
+  const refuse = (status: number, code: string, title: string) =>
+    `http-request return status ${status} content-type application/problem+json string "${problem(code, status, title)}"`;
+  const ofService = ({ name, routes = [] }: ServiceLayout) => {
+    const isSelected = `{ var(txn.service) -m str service/${name} }`;
+    return [
+      `http-request set-var(txn.mode) str(internal/${name}),map(${mapPathOf(layout)},off) if ${isSelected} { var(txn.mode) -m str off }`,
+      `http-request set-var(txn.closed) bool(true) if ${isSelected} !is-internal`,
+      ...routes
+        .filter(({ isPublic }) => isPublic)
+        .map(
+          (route) => `http-request unset-var(txn.closed) if ${isSelected}${conditionOf(route)} !leaves-route`,
+        ),
+    ];
+  };
+  return [
+    ...layout.internalNetworks.map((network) => `acl is-internal src ${network}`),
+    `acl leaves-route path -m reg -i '${parentSegment.source}'`,
+    ...layout.services.filter(({ isInternal }) => isInternal).flatMap(ofService),
+    `${refuse(403, "HOLDFAST_INTERNAL_ONLY", "The service is internal")} if { var(txn.closed) -m found }`,
+    "http-request set-var(txn.chain) req.hdr(x-holdfast-chain) if is-internal",
+    "http-request set-var(txn.deadline) req.hdr(x-holdfast-deadline-ms) if is-internal",
+    `${refuse(508, "HOLDFAST_CALL_LOOP", "The services call each other in a loop")} if { var(txn.chain) -m reg '^(/[^/]+){${chainLengthMax}}' }`,
+    strip,
+    "http-request set-header x-holdfast-chain %[var(txn.chain)]/%[var(txn.service),field(2,/)]",
+    "http-request set-header x-holdfast-deadline-ms %[var(txn.deadline)] if { var(txn.deadline) -m found }",
+  ];
+}
+
 function conditionOf({ host, prefix }: HttpRoute): string {
   const ofPath = prefix === "" ? "" : ` { path,concat(/) -m beg ${prefix}/ }`;
   if (host === undefined) return ofPath;
   return ` { var(txn.host) -m ${host.startsWith("*") ? `end ${host.slice(1)}` : `str ${host}`} }${ofPath}`;
 }
 
-function problem(code: string): string {
-  return `{\\"type\\":\\"urn:holdfast:problem:${code}\\",\\"title\\":\\"The service cannot answer now\\",\\"status\\":503,\\"code\\":\\"${code}\\"}`;
+function problem(code: string, status = 503, title = "The service cannot answer now"): string {
+  return `{\\"type\\":\\"urn:holdfast:problem:${code}\\",\\"title\\":\\"${title}\\",\\"status\\":${status},\\"code\\":\\"${code}\\"}`;
 }
 
 /** A name that HAProxy accepts: letters, digits, `-` and `_`. */

@@ -13,10 +13,12 @@ export function layoutFor(topology: Topology, router: ThirdPartyRouter): Haproxy
     region: router.region,
     bind: router.http,
     folder: router.stateDir,
-    services: topology.services.map(({ name, endpoints, allow, rules, routes, traffic }) => ({
+    ...(topology.internalNetworks && { internalNetworks: topology.internalNetworks }),
+    services: topology.services.map(({ name, endpoints, allow, rules, routes, isInternal, traffic }) => ({
       name,
       targets: endpoints.filter(({ region }) => allow.includes(region)),
       ...(routes && { routes }),
+      ...(isInternal && { isInternal }),
       ...(traffic?.checks && { checks: traffic.checks }),
       tryTimeoutMs: rules.tryTimeoutMs,
       ...(rules.answerTimeoutMs !== undefined && { answerTimeoutMs: rules.answerTimeoutMs }),

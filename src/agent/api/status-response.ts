@@ -303,6 +303,12 @@ const service = z.looseObject({
     )
     .optional()
     .describe("regions in which the service does not respond, and the agents that report it"),
+  calls: z
+    .array(z.looseObject({ service: text, isOptional: z.boolean().optional() }))
+    .optional()
+    .describe("the services that it calls; present if it calls another, or is called"),
+  dataStores: z.array(text).optional().describe("its data stores; present with calls"),
+  isInternal: z.boolean().optional().describe("only the internal networks reach it"),
   canWait: z.boolean().optional().describe("its tier and RTO let an outage wait until morning"),
   unled: z.array(text).optional().describe("the service's data stores for which this agent knows no primary"),
 });
@@ -365,6 +371,18 @@ export const statusResponse = z.looseObject({
   hostName,
   regions: z.array(region.extend({ hosts: z.array(region.extend({ region: text, zone: text })).optional() })),
   services: z.array(service),
+  storeGroups: z
+    .array(
+      z.looseObject({
+        dataStores: z.array(text),
+        roundTripMs: z.number().describe("the longest between their primaries; 0: negligible or unknown"),
+        regions: z
+          .array(text)
+          .describe("the regions that could have all their primaries now, the best first"),
+      }),
+    )
+    .optional()
+    .describe("data stores that required calls connect"),
   routing: z
     .looseObject({
       generation: wholeNumber,

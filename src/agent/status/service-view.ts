@@ -11,6 +11,8 @@ import {
   type ServiceView,
   type StatusView,
 } from "../../core/model/status.ts";
+import { callGraphOf } from "../../core/model/traffic/call-graph.ts";
+import { hasPublicPart } from "../../core/model/traffic/routes.ts";
 import { majorityOf } from "../../core/model/voters.ts";
 import { placementViews } from "./placement-view.ts";
 
@@ -63,6 +65,11 @@ export function viewServices(
       ...(service.tier === lowestTier && dayMs <= service.objectives.rtoMs && { canWait: true }),
       ...(unled.length > 0 && { unled }),
       ...(placement && { placement }),
+      ...(callGraphOf(topology).has(service.name) && {
+        calls: service.calls ?? [],
+        dataStores: service.dataStores,
+      }),
+      ...(!hasPublicPart(service) && { isInternal: true }),
     };
   });
 }

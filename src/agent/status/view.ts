@@ -38,6 +38,7 @@ import { viewRegion } from "./region-view.ts";
 import { externalServedBy, lastSeen, servedBy, storeLostFor, wasSeenAlive } from "./served-by.ts";
 import { viewServices } from "./service-view.ts";
 import { storageDiagnostics, storageHoldReason, waitingCommits } from "./storage-view.ts";
+import { viewStoreGroups } from "./store-groups-view.ts";
 import { spareMembers } from "./store-majority.ts";
 import { isStreaming, reportOf } from "./streaming.ts";
 import { viewSurvival } from "./survival-view.ts";
@@ -145,6 +146,7 @@ export function viewStatus(
     dataStores,
     regions,
     services,
+    ...viewStoreGroups(state, dataStores),
     routing: routing.signed
       ? {
           generation: routing.signed.table.generation,

@@ -1,13 +1,33 @@
 /** The services in `holdfast status`: where each is served from, and what its clients get. */
 import { formatDuration } from "../../core/model/primitives/describe.ts";
 import type { ServiceView, StatusView } from "../../core/model/status.ts";
+import { affectedServices } from "../../core/review/conditions/blame.ts";
 import { failsEverywhere, isUnobservable } from "../../core/review/conditions/services.ts";
 import { describeResults } from "../../core/review/conditions/traffic.ts";
+import { conditionsOf } from "../../core/review/conditions.ts";
 import type { Paint } from "../output/paint.ts";
 import { type Row, rowLines } from "../output/rows.ts";
 
 export function serviceLines(view: StatusView, paint: Paint): readonly string[] {
-  return rowLines(view.services.map((service) => serviceRow(service, view, paint)));
+  const affected = affectedServices(view.services.some(({ calls }) => calls) ? conditionsOf(view) : []);
+  return rowLines(
+    view.services.map((service) => {
+      const row = serviceRow(service, view, paint);
+      return { ...row, text: [row.text, ...callTexts(service, affected.get(service.name))].join("; ") };
+    }),
+  );
+}
+
+function callTexts(
+  { isInternal, calls = [] }: ServiceView,
+  failingCallee: string | undefined,
+): readonly string[] {
+  const callees = calls.map(({ service, isOptional }) => (isOptional ? `${service} (optional)` : service));
+  return [
+    ...(isInternal ? ["internal"] : []),
+    ...(0 < callees.length ? [`calls ${callees.join(", ")}`] : []),
+    ...(failingCallee ? [`affected by ${failingCallee}`] : []),
+  ];
 }
 
 /** Regions where the service is down, and which regions see it: if only one does, its network may be the cause. */

@@ -40,6 +40,7 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
   const {
     mode,
     handOverAtShutdown,
+    internalNetworks,
     backupSchedule,
     leaseProfile,
     store,
@@ -73,6 +74,7 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     ...(externalStores.length > 0 && { externalStores }),
     // Writes to an active-active data store may go to any region.
     services: drafts.Service.map((draft) => service(draft, drafts.Region, edges, isLed, baseDir)),
+    ...(internalNetworks && { internalNetworks }),
     edges,
     routers: drafts.Router.map((draft) => router(draft, baseDir)),
     ...(tracing && { tracing }),
@@ -251,6 +253,13 @@ function service(
     allow: allow.map(nameOf),
     demandRps: spec.demand.requestsPerSecond,
     ...(routes && { routes }),
+    ...(spec.internal && { isInternal: true }),
+    ...(spec.calls && {
+      calls: spec.calls.map((call) => ({
+        service: call.service,
+        ...(call.optional && { isOptional: true }),
+      })),
+    }),
     ...assembleEndpoints(spec, edges),
     journeys: spec.journeys.map(({ name, every, timeout, steps }) => ({
       name,

@@ -18,7 +18,7 @@ export function classesOf(written: readonly WrittenClass[]): { readonly classes?
 }
 
 function classOf(written: WrittenClass): TrafficClass {
-  const { name, match, priority, longRunning, readOnly, latencyTarget, divertTo } = written;
+  const { name, match, priority, longRunning, readOnly, writes, latencyTarget, divertTo } = written;
   const { methods, paths, header } = match;
   return {
     name,
@@ -28,6 +28,7 @@ function classOf(written: WrittenClass): TrafficClass {
     ...(header === null ? {} : { header: { name: header.name.toLowerCase(), value: header.value } }),
     ...(longRunning && { isLongRunning: true }),
     ...(readOnly && { isReadOnly: true }),
+    ...(writes && { isWrite: true }),
     ...(latencyTarget === null ? {} : { latencyTargetMs: latencyTarget }),
     ...(divertTo.length === 0 ? {} : { divertTo }),
   };

@@ -15,7 +15,7 @@ import {
 import { sharedFields } from "./fields/active-active.ts";
 import { archiveKind } from "./fields/archive.ts";
 import { dnsZoneKind } from "./fields/dns-zone.ts";
-import { servingFields } from "./fields/edge.ts";
+import { networkList, servingFields } from "./fields/edge.ts";
 import { externalStoreKind } from "./fields/external-store.ts";
 import { followPrimaryFields } from "./fields/follow-primary.ts";
 import { hostField, hostsField } from "./fields/hosts.ts";
@@ -49,6 +49,10 @@ const topology = object({
   handOverAtShutdown: optional(
     flag,
     "Whether a host that shuts down cleanly first switches its primaries over, without an approval. Absent: only in mode `auto`. Pods always do.",
+  ),
+  internalNetworks: optional(
+    networkList,
+    "Networks from which [services call each other](../guide/service-calls.md). Only their connections reach internal services, and carry the context of a call. A trusted proxy never counts as internal.",
   ),
   backupSchedule: optional(
     choice("daily", "adaptive"),

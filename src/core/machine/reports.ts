@@ -22,6 +22,7 @@ import { type DataStore, membersAndWalCopy, regionOf } from "../model/topology.t
 import { unsuitedRegions } from "../traffic/failover/region-fit.ts";
 import type { DataStoreDraft, TransitionContext } from "./context.ts";
 import { drainedRegions } from "./drains.ts";
+import { groupRegionsOf } from "./placement/group-regions.ts";
 import { localTimeToServe } from "./progress/progress.ts";
 import { unreachableMembers } from "./reachability.ts";
 import { rpoReportOf } from "./rpo/standbys.ts";
@@ -217,12 +218,14 @@ export function rankingFacts<Lease extends RankingFacts["lease"]>(
   lease: Lease,
   reports: ReadonlyMap<MemberName, MemberReport>,
 ): RankingFacts & { readonly lease: Lease } {
+  const from = regionOf(dataStore, lease.primary?.member ?? "");
   return {
     dataStore,
     lease,
     reports,
     drained: drainedRegions(state),
-    unsuited: unsuitedRegions(state, dataStore, regionOf(dataStore, lease.primary?.member ?? "")),
+    unsuited: unsuitedRegions(state, dataStore, from),
+    groupRegions: groupRegionsOf(state, dataStore.name, from),
     unreachable: unreachableMembers(state, dataStore, lease),
     storeMs: new Map(Object.entries(state.agents).map(([host, { record }]) => [host, record.storeMs ?? 0])),
   };

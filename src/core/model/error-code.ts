@@ -89,6 +89,12 @@ export const errorCodes = {
     retryable: false,
     advice: "Send a smaller body, or raise `requestMaxBytes` of the service.",
   },
+  HOLDFAST_CALL_LOOP: {
+    means: "A request has passed through ten services, so they probably call each other in a loop.",
+    retryable: false,
+    advice:
+      "The response lists the services. Check the host and path of their calls: a proxy that keeps `Host` calls itself.",
+  },
   HOLDFAST_CERTIFICATE_REFUSED: {
     means: "The other process responds, but its certificate was rejected.",
     retryable: false,
@@ -230,6 +236,12 @@ export const errorCodes = {
     retryable: false,
     advice: "Correct the client: each new request needs a new key.",
   },
+  HOLDFAST_INTERNAL_ONLY: {
+    means:
+      "The service is internal, and the connection came from outside `internalNetworks` or through a load balancer.",
+    retryable: false,
+    advice: "Connect directly to an edge from an internal network, or mark the route as `public`.",
+  },
   HOLDFAST_INVITER_UNKNOWN: {
     means: "The host that responded is not the one that made the invitation.",
     retryable: false,
@@ -280,6 +292,12 @@ export const errorCodes = {
     means: "The service is switched off on purpose.",
     retryable: true,
     advice: "The routing table contains the reason. Only an operator can switch the service on again.",
+  },
+  HOLDFAST_OPTIONAL_CALL: {
+    means:
+      "The called service is down, hung or without a primary, and the edge does not hold an optional call.",
+    retryable: true,
+    advice: "Continue without the result. `holdfast status` shows what is wrong with the called service.",
   },
   HOLDFAST_OUTCOME_UNKNOWN: {
     means:

@@ -53,6 +53,7 @@ export const formats = {
   resolvers: "0.7.0",
   logs: "0.7.0",
   "external-stores": "0.8.0",
+  "service-calls": "0.8.0",
 } as const satisfies Record<string, `${number}.${number}.${number}`>;
 
 /** Formats that edges read too. An agent lists one only if every edge to which it sends tables does. */
@@ -72,6 +73,7 @@ const edgeFormats: ReadonlySet<string> = new Set<FormatName>([
   "read-your-writes",
   "logs",
   "external-stores",
+  "service-calls",
   "singletons",
 ]);
 

@@ -27,6 +27,8 @@ export interface RankingFacts {
   readonly drained: ReadonlySet<RegionName>;
   /** Regions that lack capacity for the services, or are too far from them (CLAIM-4). */
   readonly unsuited: ReadonlySet<RegionName>;
+  /** The order of regions that it shares with the data stores that required calls connect it to (GROUP-1). */
+  readonly groupRegions?: readonly RegionName[];
   /** Members that most regions cannot reach (USABLE-1). */
   readonly unreachable?: ReadonlySet<MemberName>;
   /** Control store write latency by host, where known. A claim and a commit each wait for one write. */
@@ -86,11 +88,14 @@ function conditionRank(
   return isDrained || report?.storage?.condition === "slow" ? 1 : 0;
 }
 
-/** The rank is 0 in the region of the last primary, 1 in another region, and 2 in an unsuited region. */
-function locationRank({ dataStore, lease, unsuited }: RankingFacts, member: MemberName): 0 | 1 | 2 {
+/** The rank is 0 in the region of the last primary, 1 in another region, and 2 in an unsuited region. `groupRegions` adds a fraction. */
+function locationRank(
+  { dataStore, lease, unsuited, groupRegions = [] }: RankingFacts,
+  member: MemberName,
+): number {
   const region = regionOf(dataStore, member) ?? "";
   if (region === regionOf(dataStore, lease.primary?.member ?? "")) return 0;
-  return unsuited.has(region) ? 2 : 1;
+  return (unsuited.has(region) ? 2 : 1) + (groupRegions.indexOf(region) + 1) / (groupRegions.length + 1);
 }
 
 /** How long a forced failover waits for the first response of an archive destination: enough for two lost packets (CLAIM-6). */

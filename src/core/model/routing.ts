@@ -4,6 +4,7 @@ import type { Epoch, Generation, MemberName, RegionName, ServiceName, StoreName 
 import type { TimelineFork } from "./record.ts";
 import type { WallMs } from "./time.ts";
 import type { Address } from "./topology.ts";
+import type { GraphRoute } from "./traffic/call-graph.ts";
 import type { Levels, TrafficClass } from "./traffic/degradation.ts";
 import type { GrpcMethods, InstanceGroup } from "./traffic/instances.ts";
 import type { HttpRoute } from "./traffic/routes.ts";
@@ -38,6 +39,7 @@ export interface RoutingTable {
   readonly drains?: Readonly<Record<string, number>> | undefined;
   /** The field is absent if all regions are on one machine, or an agent before 0.5 has published the table. */
   readonly sites?: readonly Site[] | undefined;
+  readonly internalNetworks?: readonly string[] | undefined;
 }
 
 /** A voting region, as edges of other regions reach it. */
@@ -122,6 +124,9 @@ export interface ServiceRoute {
   readonly versions?: Readonly<Record<RegionName, string>>;
   /** If this field is absent, requests select the service by its name. */
   readonly routes?: readonly HttpRoute[];
+  readonly isInternal?: boolean;
+  /** Absent if the service neither calls another nor is called. */
+  readonly graph?: GraphRoute;
   /** The targets that a drain has removed from `targets`, as a last resort (DRAIN-5). Absent if there are none. */
   readonly drained?: readonly Target[];
   /** All private endpoints, also those that are down or drained: other regions probe them through the edges (RELAY-4). */

@@ -27,6 +27,7 @@ import type { RunSummary } from "./run.ts";
 import type { SituationView } from "./situation.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 import type { HostLocation, PolicyMode } from "./topology.ts";
+import type { ServiceCall } from "./traffic/call-graph.ts";
 import type { LevelOrder } from "./traffic/degradation.ts";
 import type { DrainOrder } from "./traffic/drain.ts";
 import type { TrafficView } from "./traffic/traffic-failover.ts";
@@ -62,6 +63,8 @@ export interface StatusView {
   readonly dataStores: readonly DataStoreView[];
   readonly regions: readonly RegionView[];
   readonly services: readonly ServiceView[];
+  /** Absent unless required calls connect data stores. */
+  readonly storeGroups?: readonly StoreGroupView[];
   /** The current routing table, or null if there is none yet. */
   readonly routing: {
     readonly generation: Generation;
@@ -445,6 +448,20 @@ export interface ServiceView {
   readonly unled?: readonly StoreName[];
   /** The field is absent if the service has no single primary, or all its regions are near the primary. */
   readonly placement?: PlacementView;
+  /** This and `dataStores` are present if the service calls another, or is called. */
+  readonly calls?: readonly ServiceCall[];
+  readonly dataStores?: readonly StoreName[];
+  /** Present if the service is internal, and has no public route. */
+  readonly isInternal?: boolean;
+}
+
+/** Data stores whose primaries belong in one region. */
+export interface StoreGroupView {
+  readonly dataStores: readonly StoreName[];
+  /** The longest round trip between their primaries; 0 if it is negligible or unknown. */
+  readonly roundTripMs: SpanMs;
+  /** The regions that could have all the primaries now, those that need the fewest moves first. */
+  readonly regions: readonly RegionName[];
 }
 
 /** Whether requests are served near their primary, and why. */

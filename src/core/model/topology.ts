@@ -11,6 +11,7 @@ import type { DataCheck, UserPlan } from "./plan.ts";
 import type { LogSettings } from "./primitives/log-settings.ts";
 import type { LeaseProfile } from "./profile.ts";
 import type { SpanMs } from "./time.ts";
+import type { ServiceCall } from "./traffic/call-graph.ts";
 import type { Levels, TrafficClass } from "./traffic/degradation.ts";
 import type { GrpcMethods, InstanceGroup } from "./traffic/instances.ts";
 import type { HttpRoute } from "./traffic/routes.ts";
@@ -57,6 +58,8 @@ export interface Topology {
   readonly dataStores: readonly DataStore[];
   readonly externalStores?: readonly ExternalStore[];
   readonly services: readonly Service[];
+  /** The networks from which services call each other. */
+  readonly internalNetworks?: readonly string[];
   readonly edges: readonly Edge[];
   /** Third-party data planes. Absent in older recordings. */
   readonly routers?: readonly ThirdPartyRouter[];
@@ -398,6 +401,9 @@ export interface Service {
   readonly grpc?: GrpcMethods;
   /** If this field is absent, requests select the service by its name. */
   readonly routes?: readonly HttpRoute[];
+  /** Only `internalNetworks` reach it, except by its public routes. */
+  readonly isInternal?: boolean;
+  readonly calls?: readonly ServiceCall[];
   readonly journeys: readonly SyntheticCheck[];
   readonly dependencies?: readonly Dependency[];
   readonly resolvers?: readonly WatchedResolver[];

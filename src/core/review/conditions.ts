@@ -7,6 +7,7 @@
 import { bySeverity, type Diagnostic, diagnostic } from "../model/diagnostic.ts";
 import type { StatusView } from "../model/status.ts";
 import { operatorConditions, trustConditions } from "./conditions/access.ts";
+import { withBlame } from "./conditions/blame.ts";
 import {
   archiveConditions,
   memberConditions,
@@ -21,10 +22,11 @@ import {
   serviceConditions,
   syntheticCheckConditions,
 } from "./conditions/services.ts";
+import { storeGroupConditions } from "./conditions/store-groups.ts";
 import { trafficConditions } from "./conditions/traffic.ts";
 
 export function conditionsOf(view: StatusView): readonly Diagnostic[] {
-  return bySeverity([
+  const all = [
     ...view.dataStores.flatMap((store) =>
       store.external
         ? store.external.problems.map(toDiagnostic)
@@ -34,6 +36,7 @@ export function conditionsOf(view: StatusView): readonly Diagnostic[] {
             ...walCopyConditions(store, view),
           ],
     ),
+    ...storeGroupConditions(view),
     ...serviceConditions(view),
     ...outcomeConditions(view),
     ...trafficConditions(view),
@@ -46,7 +49,8 @@ export function conditionsOf(view: StatusView): readonly Diagnostic[] {
     ...operatorConditions(view),
     ...trustConditions(view),
     ...ofHosts(view),
-  ]);
+  ];
+  return bySeverity(withBlame(view, all));
 }
 
 function toDiagnostic({

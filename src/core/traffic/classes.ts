@@ -25,8 +25,11 @@ export function asksForShedding({
   latencyTargetMs,
   isLongRunning,
   isReadOnly,
+  isWrite,
 }: TrafficClass): boolean {
-  return priority !== "standard" || latencyTargetMs !== undefined || !(isLongRunning || isReadOnly);
+  return (
+    priority !== "standard" || latencyTargetMs !== undefined || !(isLongRunning || isReadOnly || isWrite)
+  );
 }
 
 function matches({ methods, paths, header }: TrafficClass, request: ClassifiedRequest): boolean {

@@ -21,6 +21,7 @@ import {
 } from "../model/routing.ts";
 import type { WallMs } from "../model/time.ts";
 import type { DataStore, Service, Topology } from "../model/topology.ts";
+import { callGraphOf, type GraphRoute } from "../model/traffic/call-graph.ts";
 import { type CanaryRelease, type Drain, drainName, undrainedShare } from "../model/traffic/drain.ts";
 import { responseTimeoutOf } from "../model/traffic/rules.ts";
 import { rulesOf } from "../model/traffic/traffic-failover.ts";
@@ -141,6 +142,7 @@ export function compileTable(request: CompileArguments): RoutingTable {
         return [service.name, withPreference(service, previousRoute)];
       const fullRoute = serviceRoute(
         applyPolicyMode(service, topology),
+        callGraphOf(topology).routeOf(service.name),
         facts,
         regions,
         drainFacts,
@@ -159,11 +161,23 @@ export function compileTable(request: CompileArguments): RoutingTable {
   const activeOrders = [...drainFacts.drains, ...(facts.canaries ?? [])];
   const orders = Object.fromEntries(activeOrders.map((order) => [drainName(order), order.number]));
   const drains = activeOrders.length === 0 ? undefined : orders;
-  return issue(request, { regions, stores, services, drains, sites: sitesOf(topology) });
+  const { internalNetworks } = topology;
+  return issue(request, {
+    regions,
+    stores,
+    services,
+    drains,
+    sites: sitesOf(topology),
+    ...(internalNetworks && { internalNetworks }),
+  });
 }
 
 /** During a planned pause, a request waits at the edge, or in the service for its SQL session. */
-function withLongerHold({ rules, dataStores }: Service, { stores }: RoutingFacts): Service["rules"] {
+function withLongerHold(
+  { rules }: Service,
+  dataStores: readonly StoreName[],
+  { stores }: RoutingFacts,
+): Service["rules"] {
   const holdMs = Math.max(0, ...dataStores.map((name) => stores[name]?.holdMs ?? 0));
   if (holdMs === 0 || rules.holdMaxMs === 0) return rules;
   return {
@@ -210,8 +224,11 @@ function issue(request: CompileArguments, content: TableContent): RoutingTable {
 }
 
 function sameContent(previous: RoutingTable, content: TableContent): boolean {
-  const { regions, stores, services, drains, sites } = previous;
-  return isSameJson({ regions, stores, services, drains, sites }, content);
+  const { regions, stores, services, drains, sites, internalNetworks } = previous;
+  return isSameJson(
+    { regions, stores, services, drains, sites, ...(internalNetworks && { internalNetworks }) },
+    content,
+  );
 }
 
 function regionsOf(topology: Topology, facts: RoutingFacts): Record<RegionName, RegionState> {
@@ -315,6 +332,7 @@ function allowedEndpoints({ allow, endpoints }: Service): readonly RegionName[] 
 
 function serviceRoute(
   service: Service,
+  graph: GraphRoute | undefined,
   facts: RoutingFacts,
   regions: Readonly<Record<RegionName, RegionState>>,
   drainFacts: DrainFacts,
@@ -352,9 +370,11 @@ function serviceRoute(
     targets: used,
     ...(drained.length > 0 && { drained }),
     allow: service.allow,
-    rules: withLongerHold(service, facts),
+    rules: withLongerHold(service, [...service.dataStores, ...(graph?.requiredStores ?? [])], facts),
     ...(service.traffic && { traffic: service.traffic }),
     ...(service.routes && { routes: service.routes }),
+    ...(service.isInternal && { isInternal: true }),
+    ...(graph && { graph }),
     ...(service.grpc && { grpc: service.grpc }),
     ...(versions.length > 0 && { versions: Object.fromEntries(versions) }),
     ...(relayed.length > 0 && { relayed: relayed.map(targetOf) }),

@@ -2,7 +2,10 @@
 import type { RoutingTable, ServiceRoute } from "../model/routing.ts";
 import { isSameJson } from "./canonical.ts";
 
-export type TableContent = Pick<RoutingTable, "regions" | "stores" | "services" | "drains" | "sites">;
+export type TableContent = Pick<
+  RoutingTable,
+  "regions" | "stores" | "services" | "drains" | "sites" | "internalNetworks"
+>;
 
 /**
  * The maximum number of service changes to list. The loss of a region may change thousands, and each edge

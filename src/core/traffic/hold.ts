@@ -4,6 +4,10 @@
  * - HOLD-1. Without `holdMaxCount`, the bound follows from the edge's memory and file descriptors.
  * - HOLD-2. Without `holdMax`, no request expires while the backlog of its service is moving, up to the service's response timeout.
  * - HOLD-3. A service whose instances are all down is awaited for the first seconds of a restart, and then refused at once.
+ * - HOLD-4. While the primary of a required callee changes, all requests wait, so that none occupies a worker of the caller. If the
+ *   change takes too long they are sent, because some may not need the callee.
+ * - HOLD-5. An optional call is never held, and neither is any call that it causes.
+ * - HOLD-6. A call never waits for capacity that one of its callers occupies.
  */
 
 import type { InstantMs, SpanMs } from "../model/time.ts";
@@ -56,6 +60,14 @@ const defaultRestartMs: SpanMs = 5000;
 /** HOLD-3. Counted from the failure of the service, not from the arrival of a request. */
 export function restartWaitMs(rules: ServiceRules): SpanMs {
   return isAdaptive(rules, "holdMax") ? defaultRestartMs : rules.holdMaxMs;
+}
+
+/** Longer than the failover from a frozen primary, which is the slowest to detect. */
+const defaultCalleeWaitMs: SpanMs = 30_000;
+
+/** HOLD-4. Counted from the start of the change. */
+export function calleeWaitMs(rules: ServiceRules): SpanMs {
+  return Math.max(rules.holdMaxMs, isAdaptive(rules, "holdMax") ? defaultCalleeWaitMs : 0);
 }
 
 /** The pause before a resend that no event announces: 5, 10, 20, ... milliseconds, up to half a second. */

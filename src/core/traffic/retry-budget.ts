@@ -8,6 +8,8 @@
  * - BUDGET-3. At least `atLeast` retries per second are allowed. Otherwise a single client could never retry.
  * - BUDGET-4. A retry is exempt if the edge has itself seen the primary change or fail since the last try began, three times
  *   per request. A service's `x-holdfast-retry` alone exempts nothing.
+ * - BUDGET-5. The services on a chain of calls share one budget equally, exempt resends included. A call that a resend has
+ *   caused earns no budget. So retries add up along the chain instead of multiplying, and no service gets more than twice its load.
  */
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
@@ -23,6 +25,11 @@ export interface RetryBudget {
 
 /** BUDGET-4. One retry covers the outage, and the others cover dead connections in the service's pool. */
 export const exemptRetriesMax = 3;
+
+/** BUDGET-5. The minimum lets the few requests of a quiet service survive a failover, and the ratio leaves room for it. */
+export function chainBudgetOf(chainLength: number): RetryBudget {
+  return { ratio: 0.8 / chainLength, atLeast: 2 / chainLength };
+}
 
 /** BUDGET-1. A retry beyond the budget waits, since P5 promises clients a delay at worst. */
 export function isWithinRetryBudget(

@@ -8,7 +8,13 @@
 import type { ServiceName } from "../model/id.ts";
 import { groupBy } from "../model/primitives/group-by.ts";
 import type { Service } from "../model/topology.ts";
-import { hasPrefix, type Routed, routesInOrder } from "../model/traffic/routes.ts";
+import {
+  hasPrefix,
+  matchesRoute,
+  parentSegment,
+  type Routed,
+  routesInOrder,
+} from "../model/traffic/routes.ts";
 import { hostName } from "./sovereignty.ts";
 
 /** Returns null if no service matches. */
@@ -32,11 +38,23 @@ export function compileServiceFinder(services: readonly Routed[]): ServiceFinder
     const route = exact.get(name)?.find(({ prefix }) => hasPrefix(path, prefix));
     if (route) return route.service;
     if (withoutRoutes.has(name)) return name;
-    const wildcardRoute = wildcardRoutes.find(
-      ({ host = "*", prefix }) => name.endsWith(host.slice(1)) && hasPrefix(path, prefix),
-    );
+    const wildcardRoute = wildcardRoutes.find((wildcard) => matchesRoute(wildcard, name, path));
     return wildcardRoute?.service ?? byName(requestHost, path);
   };
+}
+
+/** Whether a client outside the internal networks may send this request to the service. */
+export function isPublicRequest(
+  { isInternal, routes }: Omit<Routed, "name">,
+  host: string,
+  path: string,
+): boolean {
+  if (!isInternal) return true;
+  const name = hostName(host);
+  return (
+    !parentSegment.test(path) &&
+    (routes ?? []).some((route) => route.isPublic && matchesRoute(route, name, path))
+  );
 }
 
 /**

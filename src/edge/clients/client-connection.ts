@@ -268,7 +268,7 @@ export class ClientConnection implements Responder {
     const buffered = this.#unread as Buffer;
     const header = parseProxyHeader(buffered);
     if (header.kind !== "parsed") return header.kind === "none";
-    if (header.client !== null) this.peer = this.#owner.networks.peer(header.client, this.peer.scheme);
+    if (header.client !== null) this.peer = this.#owner.networks.proxiedPeer(header.client, this.peer.scheme);
     this.#unread = header.bytes < buffered.length ? buffered.subarray(header.bytes) : null;
     return this.#unread !== null;
   }

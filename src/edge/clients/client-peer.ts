@@ -9,6 +9,8 @@ export interface ClientPeer {
   readonly scheme: Scheme;
   /** Whether the peer is a trusted balancer. The edge then keeps its `Forwarded` and `X-Forwarded-*` and appends to them. */
   readonly isTrusted: boolean;
+  /** A trusted balancer has named the address, by the PROXY protocol. */
+  readonly isProxied?: boolean;
   /** The address as a node of the `Forwarded` field (RFC 7239 section 6): IPv6 in brackets and quotes. */
   readonly node: string;
 }
@@ -38,6 +40,10 @@ export class TrustedNetworks {
     const address = unmapIpv4(remoteAddress ?? "unknown");
     const node = address.includes(":") ? `"[${address}]"` : address;
     return { address, scheme, isTrusted: this.has(address), node };
+  }
+
+  proxiedPeer(address: string, scheme: Scheme): ClientPeer {
+    return { ...this.peer(address, scheme), isProxied: true };
   }
 
   /** The client's address: behind trusted balancers the last one in the chain that is not trusted. */

@@ -168,7 +168,9 @@ export class HttpListener implements RequestOwner, SessionOwner {
 
   #peer(socket: Socket & { readonly _parent?: Socket }, scheme: Scheme): ClientPeer {
     const proxied = socket._parent && this.#proxiedAddresses.get(socket._parent);
-    return this.networks.peer(proxied ?? socket.remoteAddress, scheme);
+    return proxied
+      ? this.networks.proxiedPeer(proxied, scheme)
+      : this.networks.peer(socket.remoteAddress, scheme);
   }
 
   #acceptHttp1(socket: Socket, scheme: Scheme): void {

@@ -35,6 +35,8 @@ export interface RequestHead {
   readonly trace: string | null;
   /** The key of a valid WebSocket upgrade (RFC 6455); null for any other request. */
   readonly webSocketKey: string | null;
+  /** The fields that no client may set for a service. Those of an internal client have the context of its call. */
+  readonly strippedFields?: readonly string[] | undefined;
 }
 
 export interface RefusedHead {
@@ -123,6 +125,7 @@ export function parseRequestHead(
   let forwardedProto: string = peer.scheme;
   let trace: string | null = null;
   let upgrade: string | null = null;
+  let strippedFields: string[] | undefined;
   for (let fields = 0; 0 <= end; fields++) {
     if (fieldsMax <= fields) return { status: 431, because: `more than ${fieldsMax} header fields` };
     const begin = end + 2;
@@ -197,6 +200,10 @@ export function parseRequestHead(
       case "upgrade":
         upgrade = upgrade === null ? value : "";
         break;
+      case "strip":
+        strippedFields ??= [];
+        strippedFields.push(name, value);
+        break;
       case "pass":
       case "retry-after":
         headers.push(name, value);
@@ -246,6 +253,7 @@ export function parseRequestHead(
     forwardedFor,
     trace,
     webSocketKey,
+    strippedFields,
   };
 }
 

@@ -52,3 +52,23 @@ export interface RequestHandler {
   /** Responds to an invalid request, or to one that the edge does not forward. */
   refuse(status: number, because: string, responder: Responder): void;
 }
+
+/** Replaces a client that already has its response. It discards another one, and aborts a stream. */
+export function absentClient({ peer, protocol }: Responder): Responder {
+  const ignore = () => undefined;
+  return {
+    peer,
+    protocol,
+    onAbort: null,
+    onDrain: null,
+    interim: ignore,
+    respond: ignore,
+    begin() {
+      queueMicrotask(() => this.onAbort?.());
+    },
+    chunk: () => true,
+    end: ignore,
+    destroy: ignore,
+    switchProtocols: () => null,
+  };
+}

@@ -393,8 +393,8 @@ function isHttp2({ grpc, targets }: ServiceRoute): boolean {
 
 const exportGraceMs = 1000;
 
-/** The services whose writes go to one of these data stores. */
+/** The services that need one of these data stores. */
 function backendsUsing(stores: readonly string[], backends: ServiceBackends): ServiceBackend[] {
   if (stores.length === 0) return [];
-  return [...backends.all].filter(({ route }) => route.dataStores.some((name) => stores.includes(name)));
+  return [...backends.all].filter(({ neededStores }) => neededStores.some((name) => stores.includes(name)));
 }

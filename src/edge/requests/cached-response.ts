@@ -38,7 +38,7 @@ export class CachedResponse {
 
   /** Whether a complete response to this request may be stored in the cache. */
   get isCacheable(): boolean {
-    return this.#scope.request.upstream.method === "GET";
+    return this.#scope.request.safe && this.#scope.request.upstream.method === "GET";
   }
 
   /** Finds a cached response of any age up to `staleMaxMs`, from an allowed region. */

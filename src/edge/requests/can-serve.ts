@@ -5,10 +5,13 @@
  */
 
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import { hasPublicPart } from "../../core/model/traffic/routes.ts";
 import type { ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import type { ClientPeer } from "../clients/client-peer.ts";
 import type { PrimaryOutages } from "../upstreams/primary-outages.ts";
 import type { ServiceBackend, ServiceBackends } from "../upstreams/service-backend.ts";
+import { isInternalPeer } from "./call-context.ts";
 
 export type ServingStatus =
   | "ok"
@@ -45,9 +48,12 @@ export class ServingCheck {
   }
 
   /** If `service` is null, one working service is enough, so that a service that is down everywhere does not withdraw all edges. */
-  async check(service: string | null): Promise<ServingStatus> {
+  async check(service: string | null, peer: ClientPeer): Promise<ServingStatus> {
     if (!this.#backends.hasTable) return "no-table";
-    const matching = [...this.#backends.all].filter(({ name }) => service === null || name === service);
+    const matching = [...this.#backends.all].filter(
+      ({ name, route, table }) =>
+        (service === null || name === service) && (hasPublicPart(route) || isInternalPeer(peer, table)),
+    );
     const [first] = matching;
     if (first === undefined) return "unknown-service";
     const state = first.table.regions[this.#ownRegion] ?? "active";

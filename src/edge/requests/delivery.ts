@@ -5,7 +5,7 @@ import type { AllowedRegions } from "../../core/traffic/sovereignty.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { CacheHit } from "../cache/conditional-requests.ts";
 import { valuesOf } from "../clients/fields.ts";
-import type { Responder } from "../clients/responder.ts";
+import { absentClient, type Responder } from "../clients/responder.ts";
 import type { ParsedHead } from "../clients/response-head.ts";
 import type { WebSocketPeer } from "../clients/websocket.ts";
 import type { Attempt } from "../upstreams/attempt.ts";
@@ -18,7 +18,6 @@ import type { HeldRequest } from "./held-request.ts";
 import { logMalformedResponse } from "./malformed-responses.ts";
 import type { Measurement } from "./measurement.ts";
 import type { OutgoingRequest } from "./outgoing-request.ts";
-import { withPositionCookie } from "./own-writes.ts";
 import { type Problem, problemStatus } from "./problem.ts";
 import { refresh } from "./refresh.ts";
 import { contentHeaders, deadlineExceeded, outcomeUnknown, sendProblem } from "./refusals.ts";
@@ -28,6 +27,7 @@ import { livenessTimeoutMs, watchWebSocket } from "./streams.ts";
 import type { Tries } from "./tries.ts";
 import type { Try } from "./try.ts";
 import type { UserRegion } from "./user-region.ts";
+import { calleePositionFields, takePositions, withWritePositions } from "./write-positions.ts";
 
 const cancelledCall = outcomeOf("1");
 const unavailableCall = outcomeOf("14");
@@ -42,7 +42,9 @@ export class Delivery {
   readonly #tries: Tries;
   readonly #user: UserRegion;
   readonly #measurement: Measurement;
-  readonly #responder: Responder;
+  #responder: Responder;
+  /** The positions of the writes that the service's calls have made (OWNWRITES-6). */
+  #calleePositions = "";
   readonly #cache: CachedResponse;
   /** The try of a gRPC response whose status is still to come, and how long its head took. */
   #streaming: { readonly current: Try; readonly tookMs: SpanMs } | null = null;
@@ -63,12 +65,13 @@ export class Delivery {
     this.#user = parts.user;
     this.#measurement = parts.measurement;
     this.#cache = new CachedResponse(parts.scope, parts.outgoing, parts.afterWrite?.hasCookie);
-    this.#responder = withPositionCookie(parts.scope, responder, () => 0 < this.#accounting.tries);
+    this.#responder = withWritePositions(parts.scope, responder, () => 0 < this.#accounting.tries);
     this.#responder.onAbort = () => this.#onClientAbort();
     this.#request.call?.watch(() => this.#onGrpcDeadline());
   }
 
   deliver(attempt: Attempt, head: ParsedHead, body: Buffer | null): void {
+    this.#receive(attempt, head);
     this.#measurement.responded(head.status);
     const revalidated = this.#cache.revalidatedBy(head);
     if (revalidated !== null) {
@@ -88,6 +91,14 @@ export class Delivery {
     else this.#responder.respondTrailersOnly?.(head.headers);
   }
 
+  /** Runs before the cache sees the head, which must not keep one user's positions. */
+  #receive(attempt: Attempt, { headers }: ParsedHead): void {
+    if (this.#backend.table.internalNetworks === undefined) return;
+    this.#calleePositions = takePositions(headers);
+    if (this.#request.caller?.isOptional && !this.#scope.class.isLongRunning)
+      this.#backend.optionalBreaker.responded(this.#tries.of(attempt)?.waitedMs ?? 0);
+  }
+
   /** Serves a stale response instead of a status that `stale-if-error` covers (RFC 5861 section 4), if there is one. */
   #replacesError({ status }: ParsedHead): boolean {
     if (!this.#cache.isCacheable || status < 500 || 504 < status) return false;
@@ -100,6 +111,7 @@ export class Delivery {
   }
 
   head(attempt: Attempt, head: ParsedHead): void {
+    this.#receive(attempt, head);
     if (this.#replacesError(head)) return;
     const current = this.#tries.of(attempt);
     if (current !== null && this.#request.call !== null && head.status === 200) {
@@ -169,7 +181,7 @@ export class Delivery {
       return;
     }
     const isCausedByPrimary = this.#context.outages.hadOutageSince(
-      this.#backend.route.dataStores,
+      this.#backend.neededStores,
       this.#accounting.arrivedAt,
     );
     if (!isCausedByPrimary) this.#measurement.responded(problem.status);
@@ -202,14 +214,12 @@ export class Delivery {
     if (current !== null) this.#tries.recordResponse(current, isFinal ? status : null);
     if (current !== null && isFinal) this.countForCanary(current, status);
     if (current?.isWrite && status < 500) this.#backend.writes.succeeded(current, current.target.activeTries);
-    if (
-      this.held !== null &&
-      status < 500 &&
-      !this.#context.outages.hasOutage(this.#backend.route.dataStores)
-    )
+    if (this.held !== null && status < 500 && !this.#context.outages.hasOutage(this.#backend.neededStores))
       this.#backend.release.heldRequestSucceeded(monotonicNow());
     if (!this.#request.safe && 200 <= status && status < 400) this.#cache.invalidate(headers);
     if (current !== null) setRouteCookie(this.#scope, current.target, headers);
+    if (this.#calleePositions !== "")
+      headers.push(...calleePositionFields(this.#scope, this.#calleePositions, headers));
     this.#user.addCookie(attempt.upstream.region, headers);
     headers.push("x-holdfast-region", attempt.upstream.region);
     this.#accounting.addHeaders(headers);
@@ -278,6 +288,17 @@ export class Delivery {
     this.#accounting.setOutcome(problem.code === "HOLDFAST_SHED" ? "shed" : "refused", problem.code);
     this.#finish();
     sendProblem(this.#responder, problem, this.#request.requestId, head);
+  }
+
+  /** Refuses the request, but lets the exchange continue until the service's response begins. */
+  dismissClient(problem: Problem): void {
+    const client = this.#responder;
+    const head: string[] = [];
+    this.#accounting.addHeaders(head);
+    this.#responder = absentClient(client);
+    this.#responder.onAbort = client.onAbort;
+    client.onAbort = null;
+    sendProblem(client, problem, this.#request.requestId, head);
   }
 
   /** The client closed its connection. */

@@ -8,10 +8,15 @@ import { DownTargets } from "../upstreams/down-targets.ts";
 import type { ServiceBackend } from "../upstreams/service-backend.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import { timeLeftMs } from "./budgets.ts";
+import { deadlineOf, timeLeftMs } from "./budgets.ts";
 import type { Delivery } from "./delivery.ts";
 import { divertedPicker } from "./divert.ts";
-import type { ExchangeContext, ExchangeRequest, ExchangeScope } from "./exchange-context.ts";
+import {
+  type ExchangeContext,
+  type ExchangeRequest,
+  type ExchangeScope,
+  isPlainRead,
+} from "./exchange-context.ts";
 import type { ExchangeParts } from "./exchange-parts.ts";
 import { HeldRequest } from "./held-request.ts";
 import { type Hold, holds, restartHold, serviceHold } from "./hold-reasons.ts";
@@ -24,6 +29,7 @@ import {
   deadlineExceeded,
   jurisdictionUnavailable,
   noAllowedRegion,
+  optionalCallRefused,
   readOnlyWithoutPrimary,
   unavailable,
 } from "./refusals.ts";
@@ -72,7 +78,8 @@ export class Dispatch {
     if (this.#delivery.isFinished) return;
     this.#delivery.allowed = null;
     this.picker = this.#backend.picker;
-    if (this.#backend.rules !== defaultBackendRules && !this.#applyRules()) return;
+    const hasRules = this.#backend.rules !== defaultBackendRules || this.#request.caller !== null;
+    if (hasRules && !this.#applyRules()) return;
     const degradationAction = degradationActionOf(this.#scope.level.current, this.#scope.class.name);
     if (this.#admit(degradationAction)) this.#chooseTarget(degradationAction);
   }
@@ -103,9 +110,14 @@ export class Dispatch {
       return safe;
     }
     const hold = serviceHold(this.#scope, this.needsPrimary);
-    if (hold?.onlyPaces && this.#delivery.held?.skipsPacing) return true;
+    if (hold?.onlyPaces && this.#skipsPacing) return true;
     if (hold !== null) this.hold(hold);
     return hold === null;
+  }
+
+  /** An optional call cannot wait (HOLD-5), and pacing is no reason to refuse it. */
+  get #skipsPacing(): boolean {
+    return this.#request.caller?.isOptional === true || this.#delivery.held?.skipsPacing === true;
   }
 
   /** Chooses a target with free capacity and starts a try there, or holds the request. */
@@ -126,7 +138,7 @@ export class Dispatch {
       return;
     }
     const preferred = key === null ? this.picker.avoidBusy(drawn, tried) : drawn;
-    const upstream = targetWithCapacity(preferred, facts, this.#delivery.held?.skipsPacing);
+    const upstream = targetWithCapacity(preferred, facts, this.#skipsPacing);
     if (!upstream) {
       this.#handleOverload(degradationAction, preferred);
       return;
@@ -155,9 +167,23 @@ export class Dispatch {
     }
     const isPinned = upstream !== preferred || pinned !== null || this.#afterWrite !== null;
     const isFirst = this.#accounting.tries === 0;
+    if (isFirst && this.#request.caller?.isOptional && !this.#passesBreaker()) return;
     const target = isFirst ? this.#measurement.begin(upstream, this.picker, key, isPinned) : upstream;
     if (this.#delivery.held !== null) this.#delivery.held.skipsPacing = false;
     this.#tries.begin(target, this.picker, this.#afterWrite === null);
+  }
+
+  /** Returns false if it refused the optional call. A read that tests a hung service does so without its caller. */
+  #passesBreaker(): boolean {
+    if (this.#scope.class.isLongRunning || this.#request.upstream.webSocketKey) return true;
+    const verdict = this.#backend.optionalBreaker.admit(
+      this.#backend.route.rules.tryTimeoutMs,
+      monotonicNow(),
+    );
+    if (verdict === "refuse") this.hold(holds.hungService);
+    else if (verdict === "trial" && isPlainRead(this.#request) && this.#request.upstream.body === null)
+      this.#delivery.dismissClient(optionalCallRefused(holds.hungService.because));
+    return verdict !== "refuse";
   }
 
   /** Handles a request that has tried every target. */
@@ -205,14 +231,19 @@ export class Dispatch {
     if (this.#delivery.allowed?.size === 0) this.#delivery.fail(noAllowedRegion);
     else if (this.#delivery.allowed !== null && this.picker.ordered.length === 0)
       this.#delivery.fail(jurisdictionUnavailable(this.#delivery.allowed));
-    else if (rules.deadlineMs !== null && timeLeftMs(this.#backend, this.#accounting.arrivedAt) <= 0)
-      this.#delivery.fail(deadlineExceeded(rules.deadlineMs));
+    else if (timeLeftMs(this.#backend, this.#accounting) <= 0)
+      this.#delivery.fail(deadlineExceeded(deadlineOf(this.#backend, this.#accounting)));
     return !this.#delivery.isFinished;
   }
 
   /** `cause` separates requests that have the same reason but wait for different things, such as different regions. */
   hold(hold: Hold, cause = ""): void {
     if (this.#delivery.serveStale(hold.because)) return;
+    if (this.#request.caller?.isOptional) {
+      // HOLD-5
+      this.#delivery.fail(optionalCallRefused(hold.because));
+      return;
+    }
     this.#delivery.held ??= new HeldRequest(this.#scope, this.#accounting, (refusal) => {
       if (refusal === null) this.proceed();
       else this.#delivery.fail(refusal);
@@ -224,6 +255,7 @@ export class Dispatch {
       this.#scope.class.name,
       this.#request.safe,
       this.needsPrimary,
+      this.#request.caller?.chain,
       ...regions,
     ].join();
     const refusal = this.#delivery.held.wait(hold, lane);

@@ -15,6 +15,7 @@ import type { PrimaryOutages } from "../upstreams/primary-outages.ts";
 import type { ServiceBackend } from "../upstreams/service-backend.ts";
 import type { UpstreamRequest } from "../upstreams/upstream-connection.ts";
 import type { AccessRecord } from "./access-log.ts";
+import type { CallContext } from "./call-context.ts";
 import type { GrpcCall } from "./grpc-call.ts";
 import type { HoldQueues } from "./hold-queues.ts";
 import type { PositionCookies } from "./position-cookie.ts";
@@ -29,6 +30,8 @@ export interface ExchangeRequest {
   readonly idempotent: boolean;
   /** The client's address: the forwarded address if the peer is a trusted load balancer, otherwise the peer's. */
   readonly client: string;
+  /** Null unless the client is internal. */
+  readonly caller: CallContext | null;
   /** null if the request is not a gRPC call. */
   readonly call: GrpcCall | null;
   /** The value is null if the access log is off. */
@@ -64,8 +67,8 @@ export interface ExchangeScope {
 }
 
 /** Whether the request may be served from the cache or hedged: its method is safe, and it is no WebSocket upgrade. */
-export function isPlainRead({ upstream }: ExchangeRequest): boolean {
-  return isSafe(upstream.method) && !upstream.webSocketKey;
+export function isPlainRead({ upstream, safe }: ExchangeRequest): boolean {
+  return safe && isSafe(upstream.method) && !upstream.webSocketKey;
 }
 
 /** Whether the body is a stream, which can be read, and so sent, only once. */

@@ -5,7 +5,7 @@
  * - The edge retries a request that may have reached a service only if that is safe (`core/traffic/retry`).
  * - EXCHANGE-3. Every exchange terminates: no hold outlasts the request's hold time (HOLD-2), a try lasts at most
  *   `answerTimeoutMs` while its target is alive and `tryTimeoutMs` otherwise (`core/traffic/try-timeout`), and the exchange at
- *   most until the service's deadline. The exceptions are EXCHANGE-5, EXCHANGE-6 and a minute of stalled commits.
+ *   most until the service's deadline. The exceptions are EXCHANGE-5, EXCHANGE-6, HOLD-4 and a minute of stalled commits.
  * - EXCHANGE-4. A region restriction applies to every source of a response, including the cache.
  * - EXCHANGE-5. A request that was sent, and must not be retried or has no other target, depends on the response to that try.
  *   The edge therefore treats the target as alive for as long as it accepts connections.
@@ -94,6 +94,8 @@ export class Exchange implements AttemptListener {
     backend.active++;
     backend.requests++;
     backend.retryCounter.request(accounting.arrivedAt);
+    if (backend.route.graph && !request.caller?.isCausedByResend)
+      backend.chainCounter.request(accounting.arrivedAt);
   }
 
   proceed(): void {
@@ -118,13 +120,13 @@ export class Exchange implements AttemptListener {
 
   /** A request waits for the retry budget only around an outage, or in the first seconds. Otherwise its client gets the service's response. */
   #mayHonourHint(): boolean {
-    const { route, retryCounter } = this.#backend;
-    if (holdLeftMs(this.#backend, this.#accounting) <= 0) return false;
+    const { route, retryCounter, neededStores } = this.#backend;
+    if (this.#request.caller?.isOptional || holdLeftMs(this.#backend, this.#accounting) <= 0) return false;
     if (this.#tries.mayResend) return true;
     return (
       retryCounter.denied(monotonicNow()) < restartWaitMs(route.rules) ||
-      this.#context.outages.areCommitsStalled(route.dataStores) ||
-      this.#context.outages.sawOutageSince(route.dataStores, this.#accounting.arrivedAt)
+      this.#context.outages.areCommitsStalled(neededStores) ||
+      this.#context.outages.sawOutageSince(neededStores, this.#accounting.arrivedAt)
     );
   }
 
@@ -197,6 +199,7 @@ export class Exchange implements AttemptListener {
         current.target.succeeded();
         if (!this.#backend.writes.isBeforeChange(current) && this.#backend.writes.tryLowerLimit(current))
           this.#context.primaries.reportFailing(this.#backend.route.dataStores);
+        this.#context.primaries.suspect(this.#backend.route.graph?.requiredStores ?? []);
         this.#resendWithPrimary({ because: next.because, kind: "pause" });
         return;
       case "fail":
@@ -214,15 +217,15 @@ export class Exchange implements AttemptListener {
   /** Most frameworks respond with 500 when their SQL connection breaks, and do not say so in `x-holdfast-retry`. */
   get #mayRetryAfterOutage(): boolean {
     const request = this.#request;
-    if (!request.safe || hasStreamedBody(request) || this.#backend.route.dataStores.length === 0)
-      return false;
+    if (request.caller?.isOptional) return false;
+    if (!request.safe || hasStreamedBody(request) || this.#backend.neededStores.length === 0) return false;
     return this.#outageRetries < exemptRetriesMax && 0 < holdLeftMs(this.#backend, this.#accounting);
   }
 
   #hasFailedInOutage(current: Try | null): boolean {
     return (
       this.#mayRetryAfterOutage &&
-      this.#context.outages.hadOutageSince(this.#backend.route.dataStores, current?.since ?? 0) &&
+      this.#context.outages.hadOutageSince(this.#backend.neededStores, current?.since ?? 0) &&
       this.#tries.mayResend
     );
   }
@@ -248,7 +251,7 @@ export class Exchange implements AttemptListener {
   complete(attempt: Attempt, head: ParsedHead, body: Buffer | null): void {
     const current = 500 <= head.status && !this.#tries.isHedged ? this.#tries.of(attempt) : null;
     const probe =
-      current && this.#mayRetryAfterOutage && this.#context.outages.probe(this.#backend.route.dataStores);
+      current && this.#mayRetryAfterOutage && this.#context.outages.probe(this.#backend.neededStores);
     if (!current || !probe) {
       this.#delivery.deliver(attempt, head, body);
       return;

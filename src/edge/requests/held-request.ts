@@ -62,7 +62,7 @@ export class HeldRequest implements Waiter {
     const now = monotonicNow();
     this.#isFree = kind === "free";
     const allowedMs = this.#isFree
-      ? timeLeftMs(backend, this.arrivedAt)
+      ? timeLeftMs(backend, this.#accounting)
       : holdLeftMs(backend, this.#accounting);
     const leftMs = Math.min(allowedMs, until - now);
     if (leftMs <= 0) return this.#refusal(`${because}; held for ${Math.round(this.#accounting.heldMs)} ms`);

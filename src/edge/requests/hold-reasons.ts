@@ -6,7 +6,7 @@
  */
 import type { InstantMs } from "../../core/model/time.ts";
 import { drainName } from "../../core/model/traffic/drain.ts";
-import { restartWaitMs } from "../../core/traffic/hold.ts";
+import { calleeWaitMs, restartWaitMs } from "../../core/traffic/hold.ts";
 import { holdForPrimary } from "../../core/traffic/mode.ts";
 import type { ExchangeScope } from "./exchange-context.ts";
 
@@ -33,6 +33,7 @@ export const holds = {
   fullTargets: { because: "every target is full" },
   silentRegion: { because: "the region is silent" },
   laggingStandby: { because: "the standby may lack the user's last write", kind: "paced" },
+  hungService: { because: "the service has stopped responding" },
   retryBudget: { because: "the retry budget is spent" },
 } as const satisfies Record<string, Hold>;
 
@@ -40,12 +41,33 @@ export const holds = {
 export function serviceHold(scope: ExchangeScope, needsPrimary: boolean): Hold | null {
   const { table, route, writes } = scope.backend;
   const { safe, idempotent } = scope.request;
+  const forCallee = calleeHold(scope) ?? optionalReadHold(scope);
+  if (forCallee !== null) return forCallee;
   const primaryFailing = needsPrimary && waitsForPrimary(scope);
   const admission = holdForPrimary(table, route, { safe: !needsPrimary, idempotent, primaryFailing });
   if (admission.kind === "hold") return { because: admission.because };
   if (safe) return null;
   if (waitsForCommits(scope)) return holds.stalledCommits;
-  return writes.hasCapacity ? null : holds.writeRamp;
+  // The first edge has already paced a call, and its caller may hold the place that it would wait for (HOLD-6).
+  return writes.hasCapacity || scope.request.caller?.chain ? null : holds.writeRamp;
+}
+
+/** HOLD-4 */
+export function calleeHold({ context, backend: { route } }: ExchangeScope): Hold | null {
+  if (route.graph === undefined) return null;
+  const waitMs = calleeWaitMs(route.rules);
+  const store = route.graph.requiredStores.find(
+    (name) => (context.outages.changingMs(name) ?? waitMs) < waitMs,
+  );
+  return store === undefined ? null : { because: `the primary of ${store} is changing`, kind: "free" };
+}
+
+/** HOLD-5. An optional read would wait inside its service for the primary, unless that service reads from standbys. */
+function optionalReadHold({ context, backend, request }: ExchangeScope): Hold | null {
+  if (!request.caller?.isOptional || backend.route.traffic?.balance?.regions === "writes-follow-primary")
+    return null;
+  const store = backend.route.dataStores.find((name) => context.outages.isChanging(name));
+  return store === undefined ? null : { because: `the primary of ${store} is changing` };
 }
 
 /** HOLD-3. A failover or the end of a drain (DRAIN-5) may bring other targets, and gets the full hold time. */
@@ -75,7 +97,6 @@ export function waitsForPrimary({ context, backend }: ExchangeScope): boolean {
  * stays free for other reasons, and further requests are sent.
  */
 function waitsForCommits({ context: { outages, holdQueues }, backend }: ExchangeScope): boolean {
-  const { dataStores, rules } = backend.route;
-  if (!outages.areCommitsStalled(dataStores)) return false;
-  return 0 < rules.holdMaxMs && !holdQueues.isHalfFull(backend);
+  if (!outages.areCommitsStalled(backend.neededStores)) return false;
+  return 0 < backend.route.rules.holdMaxMs && !holdQueues.isHalfFull(backend);
 }

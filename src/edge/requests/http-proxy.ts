@@ -2,9 +2,11 @@
 
 import { randomUUID } from "node:crypto";
 import type { Readable } from "node:stream";
+import { chainLengthMax } from "../../core/model/traffic/call-graph.ts";
 import { classOf } from "../../core/traffic/classes.ts";
 import { methodKindOf } from "../../core/traffic/endpoints/grpc.ts";
 import { isIdempotent, isSafe } from "../../core/traffic/retry.ts";
+import { isPublicRequest } from "../../core/traffic/service.ts";
 import type { Challenges } from "../acme/account.ts";
 import { HttpListener, type ListenerOptions } from "../clients/http-listener.ts";
 import { commonMethods, type RequestHead } from "../clients/request-head.ts";
@@ -13,12 +15,13 @@ import type { RequestSpans } from "../telemetry/request-spans.ts";
 import { newTraceparent } from "../telemetry/trace-ids.ts";
 import type { ServiceBackends } from "../upstreams/service-backend.ts";
 import { type AccessLog, AccessRecord } from "./access-log.ts";
+import { type CallContext, callContextOf, isInternalPeer } from "./call-context.ts";
 import type { ServingCheck } from "./can-serve.ts";
 import { Exchange } from "./exchange.ts";
 import type { ExchangeContext } from "./exchange-context.ts";
 import { GrpcCall } from "./grpc-call.ts";
 import type { Problem } from "./problem.ts";
-import { contentHeaders, sendProblem } from "./refusals.ts";
+import { callLoop, contentHeaders, deadlineExceeded, internalOnly, sendProblem } from "./refusals.ts";
 
 export interface ProxyOptions extends ListenerOptions {
   readonly traceparent: "pass" | "begin";
@@ -75,6 +78,17 @@ export class HttpProxy implements RequestHandler {
       reject(responder, this.#backends.hasTable ? unknownService : noTable, requestId, record);
       return;
     }
+    const { peer } = responder;
+    const caller = isInternalPeer(peer, backend.table) ? callContextOf(head, backend, this.#backends) : null;
+    if (caller === null && !isPublicRequest(backend.route, head.host, path)) {
+      reject(responder, internalOnly(peer), requestId, record);
+      return;
+    }
+    const refusal = caller && callRefusal(caller, backend.name);
+    if (refusal) {
+      reject(responder, refusal, requestId, record);
+      return;
+    }
     const call = responder.call ? new GrpcCall(responder.call, headers) : null;
     if (
       call !== null &&
@@ -107,13 +121,26 @@ export class HttpProxy implements RequestHandler {
     const trafficClass = classOf(backend.route.classes, head);
     const callKind = call === null ? "write" : methodKindOf(backend.route.grpc, path);
     const kind = trafficClass.isReadOnly ? "read-only" : callKind;
-    const safe = kind === "read-only" || isSafe(method);
-    const idempotent = kind !== "write" || isIdempotent(method, head.hasIdempotencyKey);
+    const safe = !trafficClass.isWrite && (kind === "read-only" || isSafe(method));
+    const idempotent = trafficClass.isWrite
+      ? head.hasIdempotencyKey
+      : kind !== "write" || isIdempotent(method, head.hasIdempotencyKey);
     const bodyLength = head.contentLength;
     const httpRequest = { method, path, headers, body, bodyLength, isAtMostOnce: !idempotent, webSocketKey };
     const upstream = call === null ? httpRequest : { ...httpRequest, isGrpc: true, call: call.body };
-    const client = this.listener.networks.clientOf(responder.peer, head.forwardedFor);
-    const request = { upstream, host: head.host, requestId, safe, idempotent, client, call, record, span };
+    const client = this.listener.networks.clientOf(peer, head.forwardedFor);
+    const request = {
+      upstream,
+      host: head.host,
+      requestId,
+      safe,
+      idempotent,
+      client,
+      caller,
+      call,
+      record,
+      span,
+    };
     new Exchange(this.#context, backend, request, trafficClass, responder).proceed();
   }
 
@@ -138,7 +165,7 @@ export class HttpProxy implements RequestHandler {
       responder.onAbort = () => {
         isAborted = true;
       };
-      void this.#serving.check(servez[1] ?? null).then((result) => {
+      void this.#serving.check(servez[1] ?? null, responder.peer).then((result) => {
         if (isAborted) return;
         const errorStatus = result === "unknown-service" ? 404 : 503;
         sendLine(responder, result === "ok" || result === "read-only" ? 200 : errorStatus, result);
@@ -150,6 +177,17 @@ export class HttpProxy implements RequestHandler {
     else if (this.#backends.hasTable) sendLine(responder, 200, "ok");
     else sendLine(responder, 503, "no routing table yet");
   }
+}
+
+/** Neither refusal counts against the callee's objectives, because the fault is its caller's. */
+function callRefusal({ callers, deadlineMs }: CallContext, callee: string): Problem | null {
+  if (chainLengthMax <= callers.length) return callLoop([...callers, callee]);
+  if (deadlineMs === null || 0 < deadlineMs) return null;
+  return {
+    ...deadlineExceeded(0),
+    detail: "The caller's deadline had passed before this call.",
+    retryAfterS: 0,
+  };
 }
 
 /** `fields`: alternating names and values. */

@@ -57,7 +57,7 @@ export class Measurement {
     if (!backend.isPartlyDrained && !backend.sampler.isSuspicious(this.#startedAt)) return chosen;
     // A WebSocket would stay in the other region.
     if (isPinned || request.upstream.webSocketKey) return chosen;
-    if (this.#scope.context.outages.hadOutageSince(backend.route.dataStores, this.#startedAt)) return chosen;
+    if (this.#scope.context.outages.hadOutageSince(backend.neededStores, this.#startedAt)) return chosen;
     const isSpreadOverRegions = picker.spreadsOverRegions(affinityHash !== null);
     const alternative =
       isSpreadOverRegions || affinityHash !== null || !this.#user.mayBeCompared
@@ -89,10 +89,7 @@ export class Measurement {
     if (this.#succeededUpstream === null || truncationWindowMs < this.#tookMs(monotonicNow())) return;
     this.#upstream = this.#succeededUpstream;
     this.#region = backend.versions === null ? this.#succeededUpstream.region : null;
-    this.failed(
-      { kind: "no-answer" },
-      context.outages.hadOutageSince(backend.route.dataStores, this.#startedAt),
-    );
+    this.failed({ kind: "no-answer" }, context.outages.hadOutageSince(backend.neededStores, this.#startedAt));
   }
 
   #ifResponsive(upstream: Upstream | null): Upstream | null {
@@ -137,7 +134,7 @@ export class Measurement {
     const hasHung = this.headAt === null && hangsAfterMs < this.#tookMs(monotonicNow());
     this.#recordOutcome(
       "open",
-      hasHung && !context.outages.hadOutageSince(backend.route.dataStores, this.#startedAt),
+      hasHung && !context.outages.hadOutageSince(backend.neededStores, this.#startedAt),
     );
   }
 

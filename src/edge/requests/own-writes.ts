@@ -4,42 +4,15 @@ import type { WalPosition } from "../../core/model/database/lsn.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { StoreRoute } from "../../core/model/routing.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import { carriesCookies, hasReplayed, sharedCookieScope } from "../../core/traffic/distance/own-writes.ts";
+import { hasReplayed } from "../../core/traffic/distance/own-writes.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
-import type { Responder } from "../clients/responder.ts";
 import type { GatePosition } from "../sql/position-wire.ts";
-import { DelayedResponder } from "./delayed-responder.ts";
 import type { ExchangeScope } from "./exchange-context.ts";
+import { lastWriteOf, primaryPosition, storeNameOf } from "./write-positions.ts";
 
 /** About what the way to the primary's region costs. A streaming standby usually has the write before the client has its cookie. */
 const replayWaitMs: SpanMs = 60;
 const replayPollMs: SpanMs = 5;
-
-/** OWNWRITES-1. Adds the cookie whatever the status is, because a request that fails may have committed. */
-export function withPositionCookie(
-  scope: ExchangeScope,
-  responder: Responder,
-  wasSent: () => boolean,
-): Responder {
-  const { context, backend, request } = scope;
-  const name = storeNameOf(scope);
-  if (name === null || request.safe || request.call !== null) return responder;
-  const { writer, localReads } = backend.table.stores[name] ?? {};
-  if (!localReads) return responder;
-  // A client with a token is not made to wait for a position that it may never send back.
-  const needsPosition = carriesCookies(request.upstream.headers);
-  if (needsPosition && writer) context.positions.prepare(writer);
-  const cookieFields = async (headers: readonly string[], isComplete: () => Promise<boolean>) => {
-    const isStreaming = needsPosition && !(await isComplete());
-    const position =
-      needsPosition && !isStreaming ? await primaryPosition(scope, backend.table.stores[name]) : null;
-    if (needsPosition) context.counters.positionCookie(backend.name, position !== null);
-    const sharedScope = sharedCookieScope(request.upstream.headers, headers);
-    const terms = { maxAgeMs: localReads.cookieMaxAgeMs, isStreaming, sharedScope };
-    return context.positionCookies.format(name, position, terms);
-  };
-  return new DelayedResponder(responder, (...response) => (wasSent() ? cookieFields(...response) : null));
-}
 
 /** A read whose client may have written recently (OWNWRITES-2). */
 export class ReadAfterWrite {
@@ -57,20 +30,11 @@ export class ReadAfterWrite {
 
   /** Returns null if the request may be served anywhere. */
   static of(scope: ExchangeScope): ReadAfterWrite | null {
-    const { context, request } = scope;
     const name = storeNameOf(scope);
-    if (name === null || !request.safe) return null;
-    const { headers, webSocketKey } = request.upstream;
-    const cookie = context.positionCookies.parse(name, headers);
-    // A WebSocket may carry writes, for which no response can set a cookie.
-    const mayUseCookie = request.call === null && !webSocketKey && carriesCookies(headers);
-    if (mayUseCookie && cookie === null) return null;
-    return new ReadAfterWrite(
-      scope,
-      name,
-      cookie !== null,
-      mayUseCookie && cookie !== "unknown" ? cookie : null,
-    );
+    if (name === null || !scope.request.safe) return null;
+    const { position, hasWritten } = lastWriteOf(scope, name);
+    if (position === "none") return null;
+    return new ReadAfterWrite(scope, name, hasWritten, position === "unknown" ? null : position);
   }
 
   private constructor(
@@ -158,17 +122,4 @@ export class ReadAfterWrite {
     if (!this.#isCounted) this.#scope.context.counters.readAfterWrite(this.#scope.backend.name, outcome);
     this.#isCounted = true;
   }
-}
-
-/** Returns null if the service has no `readYourWrites`. */
-function storeNameOf({ backend: { route } }: ExchangeScope): string | null {
-  return route.traffic?.balance?.readYourWrites ? (route.dataStores[0] ?? null) : null;
-}
-
-async function primaryPosition(
-  { context }: ExchangeScope,
-  store: StoreRoute | undefined,
-): Promise<WalPosition | null> {
-  const reading = store?.writer ? await context.positions.read(store.writer) : null;
-  return reading?.position?.isPrimary ? reading.position : null;
 }

@@ -24,8 +24,7 @@ export class PositionCookies {
 
   /** Alternating names and values of response headers. The services of a data store share the cookies. */
   format(store: StoreName, position: WalPosition | null, terms: CookieTerms): readonly string[] {
-    const text = position && `${position.epoch}.${position.lsn.toString(16)}`;
-    const value = text && this.#key ? `${text}.${sign(this.#key, store, text)}` : "unknown";
+    const value = this.encode(store, position);
     // A stream has its own name, so that a write that finishes meanwhile does not replace its cookie.
     const name = `${nameOf(store)}${terms.isStreaming ? ".stream" : ""}`;
     const rest = `${value}; Path=/; Max-Age=${Math.ceil(terms.maxAgeMs / 1000)}; HttpOnly`;
@@ -39,10 +38,21 @@ export class PositionCookies {
     const name = nameOf(store);
     const cookies = fieldOf(headers, "cookie");
     if (!cookies?.includes(name)) return null;
+    const pairs = cookies.split(";").map((pair) => pair.trim().split("="));
+    return this.latestOf(
+      store,
+      pairs.flatMap(([key = "", value = ""]) => (key === name || key.startsWith(`${name}.`) ? value : [])),
+    );
+  }
+
+  encode(store: StoreName, position: WalPosition | null): string {
+    const text = position && `${position.epoch}.${position.lsn.toString(16)}`;
+    return text && this.#key ? `${text}.${sign(this.#key, store, text)}` : "unknown";
+  }
+
+  latestOf(store: StoreName, values: readonly string[]): WalPosition | "unknown" | null {
     let latest: WalPosition | null = null;
-    for (const pair of cookies.split(";")) {
-      const [key = "", value = ""] = pair.trim().split("=");
-      if (key !== name && !key.startsWith(`${name}.`)) continue;
+    for (const value of values) {
       const position = this.#verify(store, value);
       if (position === "unknown") return position;
       if (latest === null || 0 < (position.epoch - latest.epoch || position.lsn - latest.lsn))

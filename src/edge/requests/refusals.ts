@@ -115,3 +115,28 @@ export function deadlineExceeded(deadlineMs: number): Problem {
     retryAfterS: 1,
   };
 }
+
+export function internalOnly({ address, isTrusted, isProxied }: Responder["peer"]): Problem {
+  const origin = isTrusted || isProxied ? "through a load balancer" : `from ${address}`;
+  return {
+    status: 403,
+    code: "HOLDFAST_INTERNAL_ONLY",
+    title: "The service is internal",
+    detail: `Only the topology's internalNetworks may send this request, and it came ${origin}.`,
+    retryAfterS: 0,
+  };
+}
+
+export function callLoop(chain: readonly string[]): Problem {
+  return {
+    status: 508,
+    code: "HOLDFAST_CALL_LOOP",
+    title: "The services call each other in a loop",
+    detail: `The request has passed through too many services: ${chain.join(" -> ")}. Check the Host header and the path of these calls.`,
+    retryAfterS: 0,
+  };
+}
+
+export function optionalCallRefused(because: string): Problem {
+  return unavailable("HOLDFAST_OPTIONAL_CALL", `${because}, and an optional call does not wait`);
+}

@@ -54,6 +54,14 @@ export class RequestAccounting implements PendingRequest {
     this.#pending.arrived(this);
   }
 
+  get callerDeadlineMs(): SpanMs {
+    return this.#scope.request.caller?.deadlineMs ?? Number.POSITIVE_INFINITY;
+  }
+
+  get isCall(): boolean {
+    return this.#scope.request.caller !== null;
+  }
+
   get isRead(): boolean {
     return this.#scope.request.safe;
   }

@@ -12,7 +12,8 @@ type Scope = Pick<ExchangeScope, "context" | "backend">;
 
 /** There is no limit while a primary is missing or changing, because all workers of a healthy instance may be waiting for it. */
 export function livenessTimeoutMs({ context, backend }: Scope): SpanMs {
-  const { dataStores, rules, traffic } = backend.route;
+  const { rules, traffic } = backend.route;
+  const dataStores = backend.neededStores;
   const isChanging = dataStores.some((name) => backend.table.stores[name]?.changing);
   if (isChanging || context.outages.hadOutageSince(dataStores, monotonicNow()))
     return Number.POSITIVE_INFINITY;

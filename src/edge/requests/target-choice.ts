@@ -63,6 +63,9 @@ export function targetWithCapacity(
   const { method, path } = scope.request.upstream;
   if (preferred.hasCapacity(priority) || preferred.acceptsLongPoll(requestKindOf(method, path)))
     return preferred;
+  // HOLD-6
+  if (scope.request.caller?.callerBackends.some(({ upstreams }) => upstreams.includes(preferred)))
+    return preferred;
   const isBinding = !preferred.isBelowBulkhead || (skipsPacing ? shedsLoad(scope) : isLimitBinding(facts));
   if (!isBinding && key !== null) return preferred;
   const sibling = key === null ? picker.chooseIn(preferred.region, tried, priority) : null;
@@ -105,8 +108,10 @@ export function shedsLoad({ context, backend: { route } }: ExchangeScope): boole
  */
 function isLimitBinding({ scope, arrival }: ChoiceFacts): boolean {
   if (shedsLoad(scope)) return true;
-  const { context, backend } = scope;
-  const { dataStores } = backend.route;
+  const { context, backend, request } = scope;
+  // The first edge has already paced the request, which now occupies a worker of its caller.
+  if (request.caller?.chain) return false;
+  const dataStores = backend.neededStores;
   return (
     (backend.hasFailoverBacklog || context.outages.hadOutageSince(dataStores, arrival.arrivedAt)) &&
     lastChanceMs < holdLeftMs(backend, arrival)

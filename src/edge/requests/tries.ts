@@ -12,14 +12,16 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import type { Attempt, AttemptListener } from "../upstreams/attempt.ts";
 import type { TargetPicker } from "../upstreams/target-picker.ts";
 import type { Upstream } from "../upstreams/upstream.ts";
-import { holdLeftMs, mayResendNow, mayRetryNow, timeLeftMs } from "./budgets.ts";
+import { holdLeftMs, mayChainResend, mayResendNow, mayRetryNow, timeLeftMs } from "./budgets.ts";
+import { callFields, chainThrough } from "./call-context.ts";
 import { type ExchangeScope, hasStreamedBody, isPlainRead } from "./exchange-context.ts";
-import { waitsForPrimary } from "./hold-reasons.ts";
+import { calleeHold, waitsForPrimary } from "./hold-reasons.ts";
 import type { OutgoingRequest } from "./outgoing-request.ts";
 import type { RequestAccounting } from "./request-accounting.ts";
 import { livenessTimeoutMs } from "./streams.ts";
 import { Try } from "./try.ts";
 import { isCutOffFromPrimary, isRegionAlive, isRegionSilent } from "./unresponsive-region.ts";
+import { positionsForCalls } from "./write-positions.ts";
 
 /** EXCHANGE-8. The first two tries may each have reached an instance that was just shutting down. */
 const droppedMax = 3;
@@ -50,6 +52,8 @@ export class Tries {
   /** When the last try began. */
   #beganAt: InstantMs = 0;
   #exemptRetries = 0;
+  /** Whether any try may have reached an instance. */
+  #wasSent = false;
   /** Whether the request has reached one of the `tried` targets. */
   hasReachedTarget = false;
   #onTable: (() => void) | null = null;
@@ -96,17 +100,19 @@ export class Tries {
 
   /** Whether the retry budget covers the next try. */
   get mayBegin(): boolean {
+    if (this.#wasSent && !mayChainResend(this.#scope.backend)) return false;
     return !this.#nextIsRetry || this.#isExempt || mayRetryNow(this.#scope.backend, this.#nextIsResend);
   }
 
   /** Whether the retry budget would cover a resend of the current try. */
   get mayResend(): boolean {
-    return this.#isExempt || mayResendNow(this.#scope.backend);
+    const { backend } = this.#scope;
+    return mayChainResend(backend) && (this.#isExempt || mayResendNow(backend));
   }
 
   /** Requests with the same value get the same result from `mayBegin`. */
   get budgetLane(): string {
-    return `${this.#nextIsResend} ${this.#exemptRetries < exemptRetriesMax}`;
+    return `${this.#wasSent} ${this.#nextIsResend} ${this.#exemptRetries < exemptRetriesMax}`;
   }
 
   /** BUDGET-4 */
@@ -114,7 +120,7 @@ export class Tries {
     const { context, backend } = this.#scope;
     return (
       this.#exemptRetries < exemptRetriesMax &&
-      context.outages.sawOutageSince(backend.route.dataStores, this.#beganAt)
+      context.outages.sawOutageSince(backend.neededStores, this.#beganAt)
     );
   }
 
@@ -142,7 +148,7 @@ export class Tries {
    */
   #watchFailover(): void {
     const { context, backend, request } = this.#scope;
-    if (this.#onTable !== null || !context.primaries.isFailing(backend.route.dataStores)) return;
+    if (this.#onTable !== null || !context.primaries.isFailing(backend.neededStores)) return;
     if (!isPlainRead(request) || !this.#mayRetry || backend.rules.affinity?.kind === "cookie") return;
     this.#onTable = () => {
       const current = this.#main;
@@ -164,6 +170,7 @@ export class Tries {
     const { context, backend } = this.#scope;
     if (this.#isFinished || this.#main === null || this.#hedged !== null || !mayRetryNow(backend, true))
       return;
+    if (!mayChainResend(backend)) return;
     const { affinity } = backend.rules;
     if (this.#main.isLongPoll || (affinity !== null && this.#outgoing.keyHash(affinity) !== null)) return;
     const upstream = this.#picker?.chooseWithCapacity(this.#tried, "sheddable", null) ?? null;
@@ -189,10 +196,19 @@ export class Tries {
     const isWrite = !request.safe;
     let sent = this.#outgoing.forRegion(upstream.region, { backend, level: level.current, isFirst });
     let timeoutMs = tryTimeoutMs;
-    if (backend.rules.deadlineMs !== null) {
-      const leftMs = timeLeftMs(backend, this.#accounting.arrivedAt);
+    if (backend.table.internalNetworks !== undefined) {
+      const isRepeated = isResend || this.#wasSent;
+      if (isRepeated) backend.chainCounter.resent(monotonicNow());
+      const chain = chainThrough(backend.name, request.caller, isRepeated);
+      sent = {
+        ...sent,
+        headers: [...sent.headers, callFields.chain, chain, ...positionsForCalls(this.#scope)],
+      };
+    }
+    const leftMs = timeLeftMs(backend, this.#accounting);
+    if (Number.isFinite(leftMs)) {
       timeoutMs = tryTimeoutWithin(tryTimeoutMs, leftMs);
-      sent = { ...sent, headers: [...sent.headers, "x-holdfast-deadline-ms", formatRemaining(leftMs)] };
+      sent = { ...sent, headers: [...sent.headers, callFields.deadline, formatRemaining(leftMs)] };
     }
     if (request.call !== null) sent = request.call.withTimeLeft(sent);
     return new Try(backend, upstream, sent, timeoutMs, this.#listener, context, {
@@ -209,6 +225,7 @@ export class Tries {
   release(current: Try): void {
     current.release();
     this.hasReachedTarget ||= current.wasSent;
+    this.#wasSent ||= current.wasSent;
     if (current === this.#hedged) this.#hedged = null;
     else if (current === this.#main) {
       this.#main = this.#hedged;
@@ -238,7 +255,7 @@ export class Tries {
     if (request.record !== null) request.record.upstreamMs = current.elapsedMs;
     // A refusal may be one client's rate limit, and its time says nothing about capacity.
     if (status !== 503 && status !== 429) current.recordLatency(false);
-    if (!context.outages.hadOutageSince(backend.route.dataStores, current.since))
+    if (!context.outages.hadOutageSince(backend.neededStores, current.since))
       backend.recordResponse(current, status);
     if (status !== null) current.target.recordStatus(status);
   }
@@ -247,10 +264,14 @@ export class Tries {
   timedOut(attempt: Attempt): SpanMs | TryOutcome {
     const current = this.of(attempt);
     const { context, backend } = this.#scope;
-    const leftMs = timeLeftMs(backend, this.#accounting.arrivedAt);
+    const leftMs = timeLeftMs(backend, this.#accounting);
+    const { callerDeadlineMs } = this.#accounting;
+    // A caller that had little time left says nothing about the target.
+    if (leftMs <= 0 && callerDeadlineMs < (backend.rules.deadlineMs ?? Number.POSITIVE_INFINITY))
+      return { kind: "too-slow", afterMs: callerDeadlineMs };
     if (current === null || leftMs <= 0) return attempt.timeoutOutcome;
     const { tryTimeoutMs } = backend.route.rules;
-    const { dataStores } = backend.route;
+    const dataStores = backend.neededStores;
     this.#watchFailover();
     const hasTimedOut = isOverdue(backend.route.rules, current.elapsedMs);
     if (!attempt.wasSent)
@@ -289,21 +310,21 @@ export class Tries {
   #isBlockedByPrimary(current: Try): boolean {
     const { context, backend } = this.#scope;
     return (
-      !current.isLongPoll &&
-      (current.hasAwaitedFailover || context.primaries.isFailing(backend.route.dataStores))
+      !current.isLongPoll && (current.hasAwaitedFailover || context.primaries.isFailing(backend.neededStores))
     );
   }
 
   /** The failover that a try waits for, within the hold time. */
   #failoverOf(current: Try): WaitFacts["failover"] {
     const { context, backend } = this.#scope;
-    const { dataStores, rules } = backend.route;
+    const { rules } = backend.route;
+    const dataStores = backend.neededStores;
     if (current.isLongPoll && !current.hasAwaitedFailover) return undefined;
     if (holdLeftMs(backend, this.#accounting) <= 0) return undefined;
     context.primaries.suspect(dataStores);
     const isFailing = context.primaries.isFailing(dataStores);
     const isWaiting = isFailing
-      ? waitsForPrimary(this.#scope)
+      ? waitsForPrimary(this.#scope) || calleeHold(this.#scope) !== null
       : context.outages.sawOutageSince(dataStores, monotonicNow() - rules.tryTimeoutMs) ||
         (backend.hasFailoverBacklog && current.isInMovingQueue);
     if (!isWaiting) return undefined;
@@ -325,7 +346,7 @@ export class Tries {
   /** EXCHANGE-8. Counts a try that lost its connection, and returns whether to stop retrying. */
   isPoisonRequest({ target }: Try): boolean {
     const { context, backend } = this.#scope;
-    const { dataStores } = backend.route;
+    const dataStores = backend.neededStores;
     if (this.#dropped++ === 0) this.#firstDroppedAt = monotonicNow();
     target.liveness.probe(probeTimeoutMs);
     context.primaries.suspect(dataStores);
@@ -352,7 +373,7 @@ export class Tries {
   isCausedByPrimary(current: Try): boolean {
     if (this.#abandonedForPrimary === current) return true;
     const { context, backend } = this.#scope;
-    const { dataStores } = backend.route;
+    const dataStores = backend.neededStores;
     if (!current.isWrite || dataStores.length === 0) return false;
     if (backend.writes.isBeforeChange(current)) return true;
     context.primaries.suspect(dataStores);

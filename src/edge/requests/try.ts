@@ -163,12 +163,12 @@ export class Try extends Attempt {
         tracker.record({ since: this.#requestSentAt, now, isSlow, isPassive });
       this.#untrack();
     }
-    const { route, release } = this.#backend;
+    const { neededStores, release } = this.#backend;
     const isInRelease = release.isRunning(now);
     // Health checks wait in the same queue.
     if (isInRelease && !dropped && !isPassive && healthTimeoutMs / 2 < tookMs) this.target.reportBusy();
     // The time without a primary says nothing about the capacity that the backlog will need.
-    if (this.#context.outages.sawOutageSince(route.dataStores, this.since, 0)) return;
+    if (this.#context.outages.sawOutageSince(neededStores, this.since, 0)) return;
     // A slow try that was alone at its target cannot have been queued.
     const isSlowWithoutLoad = isSlow && this.#concurrency === 1;
     // Neither a response before the end of the request body nor a long poll indicates the target's capacity.

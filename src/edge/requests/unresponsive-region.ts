@@ -58,7 +58,7 @@ export function checkResponsiveness(
   const { context, backend, request } = scope;
   const since = probeIfUnresponsive(scope, upstream);
   if (since === null) return "send";
-  context.primaries.suspect(backend.route.dataStores);
+  context.primaries.suspect(backend.neededStores);
   if (since + silentAfterMs <= monotonicNow()) return "avoid";
   return request.safe || holdLeftMs(backend, arrival) <= silentAfterMs ? "send" : "hold";
 }

@@ -14,6 +14,7 @@ const trafficClass = z.object({
   header: z.object({ name: z.string().lowercase(), value: z.string().nullable() }).optional(),
   isLongRunning: z.boolean().optional(),
   isReadOnly: z.boolean().optional(),
+  isWrite: z.boolean().optional(),
   latencyTargetMs: z.number().positive().optional(),
   divertTo: z.array(z.string()).optional(),
 });

@@ -81,7 +81,19 @@ const serviceRoute = z.object({
   drained: z.array(target).optional(),
   relayed: z.array(target).optional(),
   versions: z.record(z.string(), z.string()).optional(),
-  routes: z.array(z.object({ host: z.string().optional(), prefix: z.string() })).optional(),
+  routes: z
+    .array(z.object({ host: z.string().optional(), prefix: z.string(), isPublic: z.boolean().optional() }))
+    .optional(),
+  isInternal: z.boolean().optional(),
+  graph: z
+    .object({
+      requiredStores: z.array(z.string()),
+      optionalStores: z.array(z.string()),
+      optionalCallees: z.array(z.string()),
+      isOptional: z.boolean(),
+      chainLength: z.number().int().positive(),
+    })
+    .optional(),
   grpc: z.object({ readOnly: z.array(z.string()), idempotent: z.array(z.string()) }).optional(),
   allow: z.array(z.string()),
   rules: z.object({
@@ -124,6 +136,7 @@ const signedTable = z.object({
         }),
       )
       .optional(),
+    internalNetworks: z.array(z.string()).optional(),
     // `readRoute` validates the services one by one, so that unchanged ones are skipped.
     services: z.record(z.string(), z.unknown()),
   }),

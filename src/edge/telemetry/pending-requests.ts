@@ -13,6 +13,8 @@ export interface PendingRequest {
   readonly waitingSince: InstantMs;
   readonly isRead: boolean;
   readonly wasHeld: boolean;
+  /** Its client is another service. */
+  readonly isCall?: boolean;
   /** Its index in `PendingRequests`, which sets it. */
   slot?: number;
 }
@@ -20,6 +22,8 @@ export interface PendingRequest {
 /** Just under the common client timeouts of 1 s and 5 s. */
 const stalledAbandonedAfterMs: SpanMs = 900;
 const overdueAfterMs: SpanMs = 4000;
+/** Services have shorter timeouts than users. A hung callee would otherwise show no error, and its callers would be blamed. */
+const callAbandonedAfterMs: SpanMs = 90;
 
 export class PendingRequests {
   readonly #abandoned: Counter;
@@ -46,7 +50,8 @@ export class PendingRequests {
   /** The client has left before the response began. Returns whether the request counts as abandoned. */
   left(request: PendingRequest, now: InstantMs): boolean {
     if (!this.#remove(request)) return false;
-    const limitMs = this.#isStalled(request) ? stalledAbandonedAfterMs : overdueAfterMs;
+    const stalledLimitMs = request.isCall ? callAbandonedAfterMs : stalledAbandonedAfterMs;
+    const limitMs = this.#isStalled(request) ? stalledLimitMs : overdueAfterMs;
     if (now - request.waitingSince < limitMs) return false;
     this.#abandoned.add();
     return true;

@@ -22,6 +22,7 @@ export class PrimaryOutages {
   readonly #endedAt = new Map<string, InstantMs>();
   readonly #lostSessionAt = new Map<string, InstantMs>();
   readonly #failingSince = new Map<string, InstantMs>();
+  readonly #changingSince = new Map<string, InstantMs>();
   readonly #stalledSince = new Map<string, InstantMs>();
   /** Callbacks of reads that wait in a service for the next primary. They run after each new table. */
   readonly waitingReads = new Set<() => void>();
@@ -33,6 +34,7 @@ export class PrimaryOutages {
 
   applyTable({ stores }: RoutingTable): void {
     for (const [name, { stalled }] of Object.entries(stores)) {
+      if (!this.isChanging(name)) this.#changingSince.delete(name);
       if (!stalled) this.#stalledSince.delete(name);
       else if (!this.#stalledSince.has(name)) this.#stalledSince.set(name, monotonicNow());
     }
@@ -49,6 +51,7 @@ export class PrimaryOutages {
   ended(store: string): void {
     this.#endedAt.set(store, monotonicNow());
     this.#failingSince.delete(store);
+    this.#changingSince.delete(store);
   }
 
   /** The primary ended a SQL session without notice. That is the first sign of an outage. */
@@ -72,10 +75,24 @@ export class PrimaryOutages {
   sawOutageSince(stores: readonly string[], since: InstantMs, graceMs = recoveryGraceMs): boolean {
     return stores.some(
       (name) =>
-        since <= (this.#endedAt.get(name) ?? Number.NEGATIVE_INFINITY) + graceMs ||
-        ((this.#tableOf()?.stores[name]?.changing === true || this.#primaries.isUnreachable(name)) &&
-          !this.#primaries.isReadOnly(name)),
+        since <= (this.#endedAt.get(name) ?? Number.NEGATIVE_INFINITY) + graceMs || this.isChanging(name),
     );
+  }
+
+  /** Whether a routing table or a failed probe shows that the data store awaits a primary. */
+  isChanging(name: string): boolean {
+    return (
+      (this.#tableOf()?.stores[name]?.changing === true || this.#primaries.isUnreachable(name)) &&
+      !this.#primaries.isReadOnly(name)
+    );
+  }
+
+  /** For how long `isChanging` has held, counted from the first call that observed it. Null if it does not hold. */
+  changingMs(name: string): SpanMs | null {
+    if (!this.isChanging(name)) return null;
+    const since = this.#changingSince.get(name) ?? monotonicNow();
+    this.#changingSince.set(name, since);
+    return monotonicNow() - since;
   }
 
   /** Probes the primaries' gates, and resolves when all have responded or one has failed. Returns null if all responded recently. */

@@ -7,6 +7,7 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { busyTimeoutMs } from "../../core/model/traffic/health.ts";
 import { rulesOf, type ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { BusyInstances } from "../../core/traffic/busy-instances.ts";
+import { OptionalBreaker } from "../../core/traffic/calls/optional-breaker.ts";
 import { canonicalJson } from "../../core/traffic/canonical.ts";
 import { drainedTargets, mayServe } from "../../core/traffic/choose.ts";
 import { type ConcurrencyRules, concurrencyRules } from "../../core/traffic/concurrency.ts";
@@ -49,6 +50,8 @@ export class ServiceBackend {
   /** The route as declared in the routing table. */
   declaredRoute: ServiceRoute;
   rules: BackendRules;
+  /** Its own data stores, and those of its required callees. An outage of any of them explains its errors. */
+  neededStores: readonly string[];
   /** The target picker for requests without region restrictions. */
   readonly picker: TargetPicker;
   readonly #context: PickerContext;
@@ -61,6 +64,9 @@ export class ServiceBackend {
   requests = 0;
   successes = 0;
   readonly retryCounter = new RetryCounter();
+  /** BUDGET-5 */
+  readonly chainCounter = new RetryCounter();
+  readonly optionalBreaker = new OptionalBreaker();
   /** The estimated latency percentile after which a request is hedged; 0 while unknown. */
   hedgeAfterMs = 0;
   readonly writes = new WriteLimiter();
@@ -93,6 +99,7 @@ export class ServiceBackend {
     this.isPartlyDrained = isPartlyDrained(route);
     this.name = name;
     this.route = route;
+    this.neededStores = neededStoresOf(route);
     this.declaredRoute = route;
     this.versions = versionsOf(route);
     this.#versionedTargets = route.targets.filter(({ version }) => version);
@@ -235,6 +242,7 @@ export class ServiceBackend {
     if (this.#sampler) this.#sampler.rules = rulesOf(route);
     this.isPartlyDrained = isPartlyDrained(route);
     this.route = route;
+    this.neededStores = neededStoresOf(route);
     this.versions = versionsOf(route);
     this.#versionedTargets = route.targets.filter(({ version }) => version);
     this.rules = backendRules(route.traffic);
@@ -289,6 +297,10 @@ export class ServiceBackend {
     this.#restrictedPickers.set(allowedRegions, picker);
     return picker;
   }
+}
+
+function neededStoresOf({ dataStores, graph }: ServiceRoute): readonly string[] {
+  return graph ? [...new Set([...dataStores, ...graph.requiredStores])] : dataStores;
 }
 
 function isPartlyDrained({ targets }: ServiceRoute): boolean {
@@ -369,6 +381,10 @@ export class ServiceBackends {
   injectFault(fault: TimedFault): void {
     const backend = this.#backends.get(fault.service);
     if (backend) backend.fault = fault;
+  }
+
+  named(name: string): ServiceBackend | undefined {
+    return this.#backends.get(name);
   }
 
   /** Returns null if no service has this host and path. */

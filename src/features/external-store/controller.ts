@@ -2,6 +2,7 @@
 
 import { drainsOf } from "../../core/machine/drains.ts";
 import type { AgentEventBody } from "../../core/machine/event.ts";
+import { groupRegionsOf } from "../../core/machine/placement/group-regions.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ExternalStore } from "../../core/model/database/external.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
@@ -185,6 +186,7 @@ function evidenceOf(
     voters: vantageGroupsOf(topology)
       .map((hosts) => hosts.filter((host) => !agents[host]?.record.isExcluded))
       .filter((hosts) => hosts.length > 0),
+    groupRegions: groupRegionsOf(options.state(), store.name, record.writer ?? undefined),
     drained: drainsOf(options.state()).flatMap(({ region, service }) => (service === null ? region : [])),
   };
 }

@@ -113,6 +113,10 @@ export function beginRollout(
     return conflict(
       'an ExternalDataStore needs version 0.8.0 of every agent and edge: "holdfast status" shows which to upgrade',
     );
+  if (isTooNew(hasServiceCalls, "service-calls"))
+    return conflict(
+      'internalNetworks, calls, internal services and classes with "writes" need version 0.8.0 of every agent and edge: "holdfast status" shows which to upgrade',
+    );
   const loser = serviceLosingRequests(topology.services, next.services);
   if (loser !== null)
     return conflict(
@@ -156,6 +160,13 @@ function hasMemberTargets({ dataStores }: Topology): boolean {
 
 function hasDeclaredRoutes({ services }: Topology): boolean {
   return services.some(({ classes }) => classes?.some((one) => one.isLongRunning || one.isReadOnly));
+}
+
+/** Calls and internal services are valid only with `internalNetworks`. */
+function hasServiceCalls({ internalNetworks, services }: Topology): boolean {
+  return (
+    internalNetworks !== undefined || services.some(({ classes }) => classes?.some((one) => one.isWrite))
+  );
 }
 
 function hasInstances({ services }: Topology): boolean {

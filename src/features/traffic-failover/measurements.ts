@@ -5,6 +5,7 @@ import type { HostName, RegionName, ServiceName, StoreName } from "../../core/mo
 import type { StatusView } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Service, Topology } from "../../core/model/topology.ts";
+import { type CallGraph, callGraphOf } from "../../core/model/traffic/call-graph.ts";
 import {
   type ClientResults,
   mergeTraffic,
@@ -34,6 +35,7 @@ export class Measurements {
   readonly #region: RegionName;
   readonly #parts: Pick<TrafficParts, "planes" | "clock">;
   readonly #services: ReadonlyMap<ServiceName, Service>;
+  readonly #graph: CallGraph;
   readonly #edges: Topology["edges"];
   /** Region of the edges -> service -> traffic. */
   #byEdges = new Map<RegionName, ReadonlyMap<ServiceName, ServiceTraffic>>();
@@ -47,6 +49,7 @@ export class Measurements {
   constructor(topology: Topology, host: HostName, parts: Pick<TrafficParts, "planes" | "clock">) {
     this.#region = regionOfHost(topology, host);
     this.#parts = parts;
+    this.#graph = callGraphOf(topology);
     this.#services = new Map(topology.services.map((service) => [service.name, service]));
     // Every agent manages the edges of regions without one; the first region judges them.
     const isFirst = hostsOf(topology)[0]?.name === host;
@@ -153,7 +156,8 @@ export class Measurements {
     }
   }
 
-  databaseStableMs({ dataStores }: Service): SpanMs {
+  databaseStableMs(service: Service): SpanMs {
+    const dataStores = this.#graph.storesNeededBy(service.name);
     const since = dataStores.flatMap((name) => this.#stores.get(name)?.calmSince ?? []);
     return this.#parts.clock.now() - Math.max(Number.NEGATIVE_INFINITY, ...since);
   }

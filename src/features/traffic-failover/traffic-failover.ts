@@ -8,6 +8,7 @@ import type { StatusView, SyntheticCheckView } from "../../core/model/status.ts"
 import { hostViews } from "../../core/model/status.ts";
 import { httpEndpointOf } from "../../core/model/synthetic-check.ts";
 import type { Service, Topology } from "../../core/model/topology.ts";
+import { callGraphOf } from "../../core/model/traffic/call-graph.ts";
 import { drainName, isActiveDrain } from "../../core/model/traffic/drain.ts";
 import {
   type BlockedEvacuation,
@@ -24,6 +25,7 @@ import {
 import { ServiceShifts, type Shift } from "../../core/traffic/failover/service-shifts.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { type DrainState, evacuationLimitFactsOf, writeDrain } from "./automatic-drains.ts";
+import { CalleeWatch } from "./callees.ts";
 import { createDependencyChecks } from "./dependency-checks.ts";
 import { Measurements } from "./measurements.ts";
 import type { TrafficParts } from "./parts.ts";
@@ -60,6 +62,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
   const measurements = new Measurements(topology, host, parts);
   const checkJourneys = createSyntheticChecks(self, parts);
   const dependencies = createDependencyChecks(self, parts);
+  const callees = new CalleeWatch();
   const hasEntrance = httpEndpointOf(topology, host) !== null;
   /** Has an entry for each service whose traffic is shifted. */
   const shifted = new Map<ServiceName, ServiceShifts>();
@@ -90,7 +93,8 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
       clock,
     );
 
-  const primaryDistanceMs = ({ dataStores }: Service, region: RegionName) => {
+  const primaryDistanceMs = (service: Service, region: RegionName) => {
+    const dataStores = callGraphOf(topology).storesNeededBy(service.name);
     const primaries = dataStores.map((name) => state().routing.signed?.table.stores[name]?.writer?.region);
     const links = (parts.links?.() ?? []).filter(({ from, to }) => {
       const there = regionOfHost(topology, from);
@@ -154,12 +158,17 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
     return new Map(results.filter(([, result]) => result !== passing));
   };
 
-  const considerLeaving = async (service: Service, facts: RegionFacts): Promise<BlockedEvacuation | null> => {
+  const considerLeaving = async (
+    service: Service,
+    facts: RegionFacts,
+    { outcomes }: Probed,
+  ): Promise<BlockedEvacuation | null> => {
     const { region, traffic } = facts;
     const known = state();
     const decision = decideEvacuation(facts, () => ({
       ...brakesOf(service, region),
       isSurge: measurements.isSurge(service.name),
+      callees: callees.factsOf(service, region, outcomes, clock.now()),
     }));
     if (decision.kind === "stay") return null;
     const { cause, evidence } = decision.finding;
@@ -235,7 +244,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
       if (isEvacuated) found.push(await considerStep(service, facts, doPass && isUp));
       // A region that fails its health check loses its traffic by that, and gets it back without a hold-down.
       else if (isUp && targetsOf(service).some((target) => target.region === region))
-        found.push(await considerLeaving(service, facts));
+        found.push(await considerLeaving(service, facts, probed));
     }
     return found.filter((one) => one !== null);
   };
@@ -259,6 +268,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
       liveRegions: live,
       liveHosts,
       sees,
+      outcomes: view.outcomes,
       primaries: checkPrimaries(live),
     };
     const found: BlockedEvacuation[] = [];
@@ -316,5 +326,6 @@ interface Probed {
   readonly liveRegions: readonly RegionName[];
   readonly liveHosts: readonly HostName[];
   readonly sees: Readonly<Record<string, string>>;
+  readonly outcomes: StatusView["outcomes"];
   readonly primaries: ReadonlyMap<StoreName, CheckResult>;
 }

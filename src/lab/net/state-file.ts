@@ -84,7 +84,7 @@ function isState(state: Partial<LabState> | null): boolean {
 export function runningDemoOf(file: string): number | null {
   if (!isLabState(resolve(file))) return null;
   const { pid } = JSON.parse(readFileSync(resolve(file), "utf8")) as LabState;
-  // Another process may have its id by now.
+  // Another process may have its id by now. `local/main.ts` runs an example.
   const words = commandLineOf(pid);
-  return ["demo", "dev", "lab"].some((name) => words.includes(name)) ? pid : null;
+  return words.some((word) => /^(demo|dev|lab)$|\blocal\/main\.ts$/.test(word)) ? pid : null;
 }

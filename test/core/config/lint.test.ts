@@ -1,6 +1,7 @@
 /** The findings that `holdfast check` computes from the topology alone. */
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import fc from "fast-check";
 import { type FindingCode, findingCodes } from "../../../src/core/config/analysis/finding.ts";
@@ -529,6 +530,40 @@ test("check states the loss for a host, a zone and a region, and warns of a regi
   assert.deepEqual(losses(text), ["host-loss info 0", "zone-loss info 0", "region-loss info 5000"]);
   assert.equal(losses(edit(text, "survive: zone, rpo: 5s", "survive: region")).at(-1), "region-loss info 0");
   assert.equal(losses(edit(text, "east-b, zone: b", "east-b, zone: a"))[0], "zone-loss warning 5000");
+});
+
+const shop = readFileSync(new URL("../../../examples/shop/holdfast.yaml", import.meta.url), "utf8");
+
+test("config check lists what is public", () => {
+  assert.deepEqual(
+    findings(shop).flatMap(({ code, subject }) => (code.startsWith("service-") ? `${code}/${subject}` : [])),
+    [
+      "service-public/Service/storefront",
+      "service-public/Service/login",
+      "service-internal/Service/recommendations",
+    ],
+  );
+});
+
+test("config check compares a service with its required callees only", () => {
+  const withoutNorth = shop.replace(/.*127\.0\.1\.3:18002.*\n/, "");
+  const rows = [
+    [shop, []],
+    [edit(shop, ", optional: true", ""), ["callee-objectives"]],
+    [edit(shop, "99.9%", "99.95%"), ["callee-objectives"]],
+    [edit(shop, "rto: 30s", "rto: 20s"), ["callee-objectives"]],
+    [
+      edit(withoutNorth, "[login-db]\n", "[login-db]\n  sovereignty: { regions: [eu-west, eu-central] }\n"),
+      ["callee-region", "stack-apart"],
+    ],
+    [edit(shop, "127.0.1.3, ", ""), ["caller-outside"]],
+    [shop.replace(/(.*login-west.*\n)(.*login-central.*\n)/, "$2$1"), ["homes-apart"]],
+  ] as const;
+  for (const [text, codes] of rows)
+    assert.deepEqual(
+      findings(text).flatMap(({ code, severity }) => (severity === "info" ? [] : code)),
+      codes,
+    );
 });
 
 test("the tests trigger exactly the registered finding codes", () => {

@@ -3,14 +3,17 @@
  * reports the members' positions in place of the agents.
  */
 import assert from "node:assert/strict";
-import type { ServerResponse } from "node:http";
+import { once } from "node:events";
+import { type IncomingMessage, request, type ServerResponse } from "node:http";
+import { text as textOf } from "node:stream/consumers";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { EdgeGate } from "../../../src/adapters/edge/edge-gate.ts";
 import type { MemberPosition } from "../../../src/core/model/database/lsn.ts";
-import type { ServiceRoute, StoreRoute } from "../../../src/core/model/routing.ts";
+import type { RoutingTable, ServiceRoute, StoreRoute } from "../../../src/core/model/routing.ts";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
 import type { PositionReading } from "../../../src/ports/router.ts";
+import { nodeContext, tracedFetch } from "../../../src/sdk/sdk.ts";
 import { edgeConfig, folder, startHere, startProcess, until } from "../parts/edges.ts";
 import { startOrigin } from "../parts/origins.ts";
 import { adminToken, patient, service, signed, table, target } from "../parts/tables.ts";
@@ -90,7 +93,11 @@ async function startRegions(stack: AsyncDisposableStack, processes = 1) {
   const west = await startRegion(stack, "west", false, processes);
   const central = await startRegion(stack, "central", true, processes);
   let generation = 0;
-  const apply = async (route: Partial<ServiceRoute> = {}, store: Partial<StoreRoute> = {}) => {
+  const apply = async (
+    route: Partial<ServiceRoute> = {},
+    store: Partial<StoreRoute> = {},
+    more: Partial<RoutingTable> = {},
+  ) => {
     const prefer = { regions: ["central"], writesOnly: true };
     const orders = service([west.target, central.target], {
       rules: patient,
@@ -101,7 +108,14 @@ async function startRegions(stack: AsyncDisposableStack, processes = 1) {
     });
     const localReads = { members: [west.location, central.location], cookieMaxAgeMs: 60_000 };
     const db = { epoch: 1, writer: central.location, changing: false, localReads, ...store };
-    const next = signed(table(++generation, { epoch: db.epoch, services: { orders }, stores: { db } }));
+    const next = signed(
+      table(++generation, {
+        epoch: db.epoch,
+        ...more,
+        services: { orders, ...more.services },
+        stores: { db },
+      }),
+    );
     for (const { edge } of [west, central]) assert.equal((await edge.apply(next)).kind, "applied");
   };
   await apply();
@@ -308,4 +322,61 @@ test("without the setting, the edge sets no cookie and ignores one", async () =>
   const { cookie } = await write();
   await apply({ traffic: { balance: { ...balance, readYourWrites: false } } });
   assert.deepEqual([(await write()).cookie, await read({ cookie })], ["", "west"]);
+});
+
+test("a GET of a class with `writes` goes to the primary's region, gets the cookie, and is not cached", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { west, central, apply, read } = await startRegions(stack);
+  const classes = [{ name: "callback", priority: "standard", paths: ["/cached"], isWrite: true }] as const;
+  await apply({ classes, rules: { ...patient, staleMaxMs: 60_000 } });
+  central.setPosition(500);
+  await read({}, "/cached");
+  const response = await fetch(`${west.edge.http}/cached`);
+  assert.deepEqual([await response.text(), response.headers.get("x-holdfast-tries")], ["central", "1"]);
+  assert.equal(await read({ cookie: jarOf(response.headers.getSetCookie()) }), "central");
+});
+
+test("OWNWRITES-6: positions travel down to a callee and back up, and a call without them reads beside the primary", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { west, central, apply } = await startRegions(stack);
+  // `/web/sdk/POST/GET` makes these calls, and responds with the region that served the last.
+  const web = await startOrigin((incoming, response) =>
+    nodeContext(incoming, response, async () => {
+      const [, , client, ...methods] = incoming.url?.split("/") ?? [];
+      let region = "";
+      for (const method of methods)
+        region = await (
+          await (client === "sdk" ? tracedFetch : fetch)(`${west.edge.http}/orders`, { method })
+        ).text();
+      response.end(region);
+    }),
+  );
+  const graph = {
+    requiredStores: ["db"],
+    optionalStores: [],
+    optionalCallees: [],
+    isOptional: false,
+    chainLength: 2,
+  };
+  const services = { web: service([target("west", stack.use(web).port)], { rules: patient, graph }) };
+  await apply({}, {}, { services, internalNetworks: ["127.0.0.1"] });
+  const visit = async (path: string, cookie = "", method = "GET") => {
+    const sent = request(`${west.edge.http}/web/${path}`, {
+      method,
+      headers: { cookie },
+      localAddress: "127.0.0.9",
+      agent: false,
+    });
+    const [response] = (await once(sent.end(), "response")) as [IncomingMessage];
+    assert.equal(response.headers["x-holdfast-positions"], undefined);
+    return { region: await textOf(response), cookie: jarOf(response.headers["set-cookie"] ?? []) };
+  };
+  central.setPosition(500);
+  assert.deepEqual(await visit("sdk/GET"), { region: "west", cookie: "" });
+  assert.deepEqual(await visit("plain/GET"), { region: "central", cookie: "" });
+  for (const { region, cookie } of [await visit("sdk/POST/GET"), await visit("plain/POST", "", "POST")])
+    assert.deepEqual([region, (await visit("sdk/GET", cookie)).region], ["central", "central"]);
+  west.setPosition(500);
+  const afterWrite = async () => visit("sdk/GET", (await visit("sdk/POST")).cookie);
+  await until(async () => (await afterWrite()).region === "west", "the call stays local after the replay");
 });

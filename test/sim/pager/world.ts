@@ -134,7 +134,7 @@ function startEdges(service: Service, { level = 0 }: Situation, time: VirtualTim
     send: (_from: number, _request: null, respond: () => void) => time.after(1, respond),
   }));
   const network = new Network(instances as unknown as Instance[], time);
-  const edges = regions.map(edgeIn);
+  const edges = regions.map((region) => edgeIn(region));
   let table: ReturnType<typeof compile> | null = null;
   const publish = (ordered: number) => {
     table = compile({
@@ -210,7 +210,7 @@ function startLoad(load: Load, { backends, context }: Edge, time: VirtualTime): 
           });
     const backend = backends.find("orders", path)!;
     const trafficClass = classOf(backend.route.classes, upstream);
-    const untraced = { ...request, call: null, record: null, span: null };
+    const untraced = { ...request, caller: null, call: null, record: null, span: null };
     new Exchange(context, backend, untraced, trafficClass, responder).proceed();
   };
   const work = () => send(work);

@@ -10,6 +10,13 @@ export const findingCodes = {
   "hold-too-short": "Edges stop holding requests before a worst-case failover ends.",
   "availability-budget": "The downtime per month that the availability objective allows.",
   "availability-below-one-failover": "One failover can use up more than a month's error budget.",
+  "callee-objectives": "A service promises more than a service that it requires.",
+  "callee-region": "A service runs in a region where a service that it requires may not, or does not.",
+  "caller-outside":
+    "Edges would not count a calling service, or a synthetic check of an internal one, as internal.",
+  "homes-apart": "Data stores that required calls connect have their home in different regions.",
+  "service-public": "The routes of a service that every client can reach.",
+  "service-internal": "A service that only the internal networks reach.",
   "capacity-short": "The demand exceeds the capacity, with all regions or without one of them.",
   "capacity-degraded":
     "Without one region the demand fits only at a degradation level, which edges choose on their own.",
@@ -54,3 +61,7 @@ export type FindingCode = keyof typeof findingCodes;
 
 /** Severity `error`: the file cannot meet an objective. `warning`: it can, at a cost. `info`: a figure to know. */
 export const finding = diagnostic<FindingCode>;
+
+export function percent(share: number): string {
+  return `${Number((share * 100).toPrecision(12))} %`;
+}

@@ -16,9 +16,10 @@ import {
   type Topology,
 } from "../../model/topology.ts";
 import { hasAgent, hasNonVotingRegion, majorityOf, votingHosts, votingRegions } from "../../model/voters.ts";
-import { hostKey, parseOrigin } from "../decoding/units.ts";
+import { hostKey, isLocal, parseOrigin } from "../decoding/units.ts";
+import { callFindings } from "./calls.ts";
 import { dnsFindings } from "./dns-losses.ts";
-import { type FindingCode, finding } from "./finding.ts";
+import { type FindingCode, finding, percent } from "./finding.ts";
 import { hostLossFindings } from "./host-losses.ts";
 import { lossFindings } from "./losses.ts";
 import { type Assumptions, recoveryFrom } from "./recovery.ts";
@@ -32,6 +33,7 @@ export function lint(topology: Topology, assumptions: Assumptions): readonly Dia
     ...topology.dataStores.flatMap(additions),
     ...topology.dataStores.flatMap((store) => publishing(store, assumptions)),
     ...topology.dataStores.flatMap((store) => hostLossFindings(topology, store, assumptions)),
+    ...callFindings(topology),
     ...voters(topology),
     ...storeOutsideVoters(topology),
     ...lossFindings(topology),
@@ -399,7 +401,9 @@ function controlStore(topology: Topology, { roundTripMs }: Assumptions): readonl
   const { store, profile } = topology;
   const subject = `Topology/${topology.name}`;
   if (store.kind === "embedded") {
-    const hosts = new Set(hostsOf(topology).map(({ agent }) => agent.host.toLowerCase()));
+    const hosts = new Set(
+      hostsOf(topology).map(({ agent }) => (isLocal(agent.host) ? "" : hostKey(agent.host))),
+    );
     if (hosts.size <= 1) return [];
     return [
       finding(
@@ -446,10 +450,6 @@ function mode({ name, mode }: Topology): readonly Diagnostic[] {
   }[mode];
   const subject = `Topology/${name}`;
   return [finding("mode-waits", subject, "info", sentence)];
-}
-
-function percent(share: number): string {
-  return `${Number((share * 100).toPrecision(12))} %`;
 }
 
 function minutes(ms: number): string {

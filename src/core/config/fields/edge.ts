@@ -66,6 +66,16 @@ const minVersion = byDefault(
   "Oldest version of TLS that the edge accepts.",
 );
 
+export const networkList = list(
+  {
+    kind: "text",
+    pattern: "^[0-9A-Fa-f:.]{2,45}(/[0-9]{1,3})?$",
+    expected: "an address or a network",
+    example: "10.0.0.0/8",
+  },
+  1,
+);
+
 export const servingFields = {
   processes: optional(
     { kind: "count", min: 1, max: 64, or: "auto", example: 4 },
@@ -113,15 +123,7 @@ export const servingFields = {
     "Bounds of the concurrency limit that the edge learns for each upstream.",
   ),
   trustedProxies: optional(
-    list(
-      {
-        kind: "text",
-        pattern: "^[0-9A-Fa-f:.]{2,45}(/[0-9]{1,3})?$",
-        expected: "an address or a network",
-        example: "10.0.0.0/8",
-      },
-      1,
-    ),
+    networkList,
     "Load balancers in front of the edge. The edge trusts their `Forwarded` and `X-Forwarded-*` headers and their PROXY protocol, and replaces the headers of all other clients.",
   ),
   dns: optional(

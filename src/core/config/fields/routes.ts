@@ -16,6 +16,10 @@ export const routesField = optional(
     object({
       host: optional(host, "Requested host; `*.example.com` for all hosts below it. Absent: any."),
       path: byDefault(prefix, "/", "Beginning of the path, in whole segments. It is not removed."),
+      public: optional(
+        { kind: "boolean" },
+        "Whether every client may use this route of an `internal` service.",
+      ),
     }),
     1,
   ),
@@ -25,8 +29,13 @@ export const routesField = optional(
 export function assembleRoute(route: {
   readonly host?: string | null | undefined;
   readonly path: string;
+  readonly public?: boolean | null | undefined;
 }): HttpRoute {
-  return { ...(route.host && { host: route.host }), prefix: route.path.replace(/\/+$/, "") };
+  return {
+    ...(route.host && { host: route.host }),
+    prefix: route.path.replace(/\/+$/, ""),
+    ...(route.public && { isPublic: true }),
+  };
 }
 
 /** A host by which these routes select a request for `path`, if they need one. */

@@ -89,6 +89,10 @@ const trafficClass = object({
     flag,
     "The requests change nothing, whatever their method. Edges retry them like a GET, and do not hold them with the writes.",
   ),
+  writes: optional(
+    flag,
+    "The requests change data, whatever their method, as a login callback does. Edges route, hold and retry them like a POST.",
+  ),
   latencyTarget: optional(
     duration("300ms"),
     "Edges count responses that take longer, and refuse a request that has waited this long for capacity.",
@@ -168,6 +172,26 @@ export const serviceKind = object({
     list(dataStore),
     "[]",
     "Data stores that the service's unsafe requests (such as POST) write to.",
+  ),
+  calls: optional(
+    list(
+      object({
+        service: required(
+          { kind: "reference", to: "Service" },
+          "Service that this one calls through an edge.",
+        ),
+        optional: byDefault(
+          flag,
+          "false",
+          "Whether this service works without it. Edges refuse an optional call instead of holding it.",
+        ),
+      }),
+    ),
+    "[Services that this one calls](../guide/service-calls.md). Required calls keep primaries together, hold requests at the first edge, and decide which service an alert names.",
+  ),
+  internal: optional(
+    flag,
+    "Whether only the topology's `internalNetworks` reach the service, except by routes with `public`. Absent: false.",
   ),
   sovereignty: byDefault(
     object({

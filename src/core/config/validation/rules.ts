@@ -8,6 +8,7 @@ import { lacksAgent } from "../draft.ts";
 import { planViolations } from "../plans/violations.ts";
 import { activeActiveViolations } from "./active-active-rules.ts";
 import { archiveViolations } from "./archive-rules.ts";
+import { callViolations } from "./call-rules.ts";
 import { degradationViolations } from "./degradation-rules.ts";
 import { directoryConflicts } from "./directory-conflicts.ts";
 import { dnsViolations } from "./dns-rules.ts";
@@ -45,6 +46,7 @@ export function findViolations(drafts: Drafts, baseDir: string): readonly Violat
     ...serviceViolations(drafts),
     ...endpointViolations(drafts),
     ...routeViolations(drafts),
+    ...callViolations(drafts),
     ...degradationViolations(drafts),
     ...edgeViolations(drafts),
     ...dnsViolations(drafts),

@@ -24,6 +24,8 @@ export interface TrafficClass {
   readonly isLongRunning?: boolean;
   /** The requests are safe (RFC 9110 section 9.2.1), whatever their method. */
   readonly isReadOnly?: boolean;
+  /** The requests are treated like a POST, whatever their method. */
+  readonly isWrite?: boolean;
   /** Slower responses are counted as late, and a request waits at most this long for capacity. */
   readonly latencyTargetMs?: SpanMs;
   /** The regions that serve this class under the treatment `divert`. */

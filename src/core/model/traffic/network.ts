@@ -30,6 +30,10 @@ export function inNetwork(network: Network, address: string): boolean {
   return true;
 }
 
+export function inAnyNetwork(networks: readonly string[], address: string): boolean {
+  return networks.map(parseNetwork).some((network) => network !== null && inNetwork(network, address));
+}
+
 /** Parses an IP address into eight 16-bit words, as in `Network`. Returns null if the text is not an address. */
 export function parseIp(text: string): readonly number[] | null {
   const address = text.replace(/%.*$/, "");

@@ -6,12 +6,15 @@ export interface HttpRoute {
   readonly host?: string | undefined;
   /** Whole path segments without a trailing slash. An empty prefix matches every path. */
   readonly prefix: string;
+  /** Every client may use this route of an internal service. */
+  readonly isPublic?: boolean | undefined;
 }
 
 export interface Routed {
   readonly name: ServiceName;
   /** If this field is absent, the service is selected by its name. */
   readonly routes?: readonly HttpRoute[] | undefined;
+  readonly isInternal?: boolean | undefined;
 }
 
 /** The routes of all services. The first that matches decides: exact hosts, then wildcards, then any host; within each, the longest. */
@@ -33,3 +36,16 @@ export function hasPrefix(path: string, prefix: string): boolean {
 export function hasRoutes({ services }: { readonly services: readonly Routed[] }): boolean {
   return services.some(({ routes }) => routes !== undefined);
 }
+
+/** Whether the route matches a host name in lower case, and a path. */
+export function matchesRoute({ host = "*", prefix }: HttpRoute, name: string, path: string): boolean {
+  return (host.startsWith("*") ? name.endsWith(host.slice(1)) : name === host) && hasPrefix(path, prefix);
+}
+
+/** Whether clients outside the internal networks reach any part of the service. */
+export function hasPublicPart({ isInternal, routes = [] }: Omit<Routed, "name">): boolean {
+  return !isInternal || routes.some(({ isPublic }) => isPublic);
+}
+
+/** Any spelling of a `..` segment, by which a server would leave the prefix of a route. HAProxy uses the same expression. */
+export const parentSegment = /^[^?]*([/\x5c]|%(25)*(2f|5c))([.]|%(25)*2e){2}/i;

@@ -123,6 +123,7 @@ export type EvacuationBlocker =
   | "one-client"
   | "one-route"
   | "database"
+  | "callee"
   | "surge"
   | "backlog"
   | "sovereignty"

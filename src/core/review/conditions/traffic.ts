@@ -25,8 +25,8 @@ export function describeResults({ responses, failed, meanMs, overMs = totalsOver
   return `${failed} of ${responses} requests failed in the last ${describeSpan(overMs)}, mean ${describeSpan(meanMs)}`;
 }
 
-/** These do not page: the other users are served well, or the change of primary has its own alert. */
-const quiet: readonly string[] = ["one-client", "one-route", "database", "backlog"];
+/** These do not page: the other users are served well, or the change of primary or the callee has its own alert. */
+const quiet: readonly string[] = ["one-client", "one-route", "database", "callee", "backlog"];
 
 function ofHeld({ service, region, brake, evidence, because }: BlockedEvacuation): Diagnostic {
   const isQuiet = quiet.includes(brake);
@@ -36,6 +36,7 @@ function ofHeld({ service, region, brake, evidence, because }: BlockedEvacuation
     sovereignty: `repair ${service} in ${region}`,
     capacity: `repair ${service} in ${region}, or add capacity`,
     database: "",
+    callee: "",
   };
   return diagnostic(
     isQuiet ? "requests-differ" : "region-worse",

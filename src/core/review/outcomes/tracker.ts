@@ -17,6 +17,7 @@ import {
 import { type DataStoreView, lacksPrimary } from "../../model/status.ts";
 import type { InstantMs, WallMs } from "../../model/time.ts";
 import type { Objectives, Topology } from "../../model/topology.ts";
+import { callGraphOf } from "../../model/traffic/call-graph.ts";
 import { minuteMs } from "./buckets.ts";
 import { burnsOf } from "./burn.ts";
 import { advance, budgetLeft, type Ledger, noteFailover, prune } from "./ledger.ts";
@@ -38,10 +39,10 @@ const sqlObjectives = { availability: 0.999, rtoMs: 30_000 };
 
 export function subjectsOf({ services, dataStores }: Topology): readonly TrackedSubject[] {
   return [
-    ...services.map(({ name, dataStores, objectives }) => ({
+    ...services.map(({ name, objectives }) => ({
       kind: "http" as const,
       name,
-      dataStores,
+      dataStores: callGraphOf({ services }).storesNeededBy(name),
       objectives,
     })),
     ...dataStores.map(({ name }) => ({

@@ -9,6 +9,8 @@
  * - OWNWRITES-4. Read-only SQL sessions use the primary, or a standby of their own region if the primary is elsewhere. Otherwise
  *   OWNWRITES-2 would check the wrong members.
  * - OWNWRITES-5. The position reaches the frames and hosts that the service's own session cookie reaches.
+ * - OWNWRITES-6. Positions travel with calls between services. The position of a call that lacks one is unknown, and an unsafe request
+ *   counts as a write to the data stores of all its service's callees.
  */
 import type { WalPosition } from "../../model/database/lsn.ts";
 import type { StoreName } from "../../model/id.ts";

@@ -23,6 +23,7 @@ import type {
   TrafficFailoverRules,
 } from "../../model/traffic/traffic-failover.ts";
 import { mayHaveBacklog } from "./backlog.ts";
+import { type CalleeFacts, calleeOutcomesWithinMs, faultyCallee } from "./callee-fault.ts";
 import { compareRegion, evacuationStrictness, type RegionComparison, type Strictness } from "./compare.ts";
 
 /** Why a region is worse than another. */
@@ -72,6 +73,8 @@ export interface EvacuationLimitFacts {
    */
   readonly operatorOrder: "none" | "stands" | "ended";
   readonly doAgentsReadDrains: boolean;
+  /** Omitted for a service that calls no other. */
+  readonly callees?: CalleeFacts | undefined;
 }
 
 export type EvacuationDecision =
@@ -207,6 +210,17 @@ function findBlocker(
   if (source === "one-route")
     return [source, "one rarely used route causes the problem, and other routes are served well"];
   if (databaseStableMs < settleMs) return ["database", "a data store of the service is changing its primary"];
+  if (facts.callees) {
+    // EVACUATE-6
+    const callee = faultyCallee(facts.callees, {
+      region,
+      cause,
+      totals: totalsIn(regionFacts.traffic, region),
+    });
+    if (callee) return ["callee", `its calls to ${callee} cause the problem`];
+    if (facts.callees.suspectedMs < calleeOutcomesWithinMs)
+      return ["callee", "the outcomes of its calls to other services are not known yet"];
+  }
   if (mayHaveBacklog(samples, region, rules.slowdown))
     return [
       "backlog",

@@ -24,6 +24,8 @@ export interface Evidence {
   readonly able: readonly HostName[];
   /** The regions that an operator has drained. */
   readonly drained: readonly RegionName[];
+  /** GROUP-1 */
+  readonly groupRegions?: readonly RegionName[];
 }
 
 export interface Watch {
@@ -99,7 +101,7 @@ export interface Successor {
 
 /** The replicas of the writer, the best first. */
 export function successorsOf(evidence: Evidence): readonly Successor[] {
-  const { store, record, reports, drained } = evidence;
+  const { store, record, reports, drained, groupRegions = [] } = evidence;
   const witnesses = reports.filter((report) =>
     isDown(evidence) ? report.isDown : report.members[record.writer ?? ""]?.role === "primary",
   );
@@ -124,7 +126,7 @@ export function successorsOf(evidence: Evidence): readonly Successor[] {
       (region) =>
         region !== record.writer && !record.stale[region] && observed(evidence, region).role === "replica",
     )
-    .sort((a, b) => rank(a) - rank(b))
+    .sort((a, b) => rank(a) - rank(b) || groupRegions.indexOf(a) - groupRegions.indexOf(b))
     .map((region) => ({ region, risk: lagOf(region) <= store.rpoMs ? "" : riskOf(region, lagOf(region)) }));
 }
 

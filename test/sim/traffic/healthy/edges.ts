@@ -73,6 +73,7 @@ export function startEdges(world: HealthyWorld, instances: readonly Instance[], 
       safe,
       idempotent: safe,
       client,
+      caller: null,
       call: null,
       record: null,
       span: null,
@@ -83,20 +84,17 @@ export function startEdges(world: HealthyWorld, instances: readonly Instance[], 
   };
 }
 
-export function edgeIn(region: string) {
+export function edgeIn(region: string, tableOf: () => RoutingTable | null = () => null) {
   const metrics = new Metrics();
   const backends = new ServiceBackends(region, metrics, drainMs);
   // Without a table, no gate is probed, and no primary counts as failing.
-  const primaries = new PrimaryWatch(
-    () => null,
-    () => undefined,
-  );
+  const primaries = new PrimaryWatch(tableOf, () => undefined);
   const context: Omit<ExchangeContext, "webSockets" | "positions" | "positionCookies"> = {
     edge: region,
     hasConcurrencySetting: false,
     holdQueues: new HoldQueues(metrics, { requests: 17_000, bytes: 2 ** 30 }),
     primaries,
-    outages: new PrimaryOutages(primaries, () => null),
+    outages: new PrimaryOutages(primaries, tableOf),
     readOnly: new ReadOnlyStores(primaries, metrics, () => undefined),
     paths: new Paths(new RelayClient(new LiveTrust(null))),
     counters: new TrafficCounters(metrics),
