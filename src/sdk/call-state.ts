@@ -9,6 +9,8 @@ const fields = {
 /** Beyond this many positions of one data store, `unknown` replaces them, so that the header stays small. */
 const positionsMax = 8;
 
+export const isSafe = (method: string) => /^(GET|HEAD|OPTIONS)$/i.test(method);
+
 export class CallState {
   readonly #chain: string;
   readonly #endsAt: number;
@@ -17,6 +19,9 @@ export class CallState {
   readonly #written = new Map<string, Set<string>>();
   /** Sets a header of the request's response. */
   onPositions: ((name: string, value: string) => void) | null = null;
+
+  /** Work that continues after the response has no deadline, and its positions may be outdated. */
+  hasResponded = () => false;
 
   /** Returns null unless the request came through an edge of a topology with `internalNetworks`. */
   static of(get: (name: string) => string | null): CallState | null {
@@ -31,6 +36,7 @@ export class CallState {
   }
 
   get requestHeaders(): Record<string, string> {
+    if (this.hasResponded()) return { [fields.chain]: this.#chain };
     const positions = [...(this.#received ? [this.#received] : []), ...this.#entries].join();
     const leftMs = Math.max(0, Math.floor(this.#endsAt - performance.now()));
     return {
@@ -38,6 +44,22 @@ export class CallState {
       ...(Number.isFinite(leftMs) && { [fields.deadline]: String(leftMs) }),
       ...(positions !== "" && { [fields.positions]: positions }),
     };
+  }
+
+  /** Replaces the context that a gateway has copied from its request. Only a shorter deadline stays. */
+  applyTo(headers: Headers, method: string): void {
+    const { [fields.deadline]: leftMs, [fields.positions]: positions } = this.requestHeaders;
+    headers.set(fields.chain, this.#chain);
+    if (leftMs !== undefined && !(Number(headers.get(fields.deadline) ?? leftMs) < Number(leftMs)))
+      headers.set(fields.deadline, leftMs);
+    // A redirect would carry the positions from before this write to the next read.
+    if (positions !== undefined && isSafe(method)) headers.set(fields.positions, positions);
+    else headers.delete(fields.positions);
+  }
+
+  /** For a call that may have written, but whose response headers were not seen. */
+  recordUnknown(): void {
+    this.record(() => this.requestHeaders[fields.positions]?.replaceAll(/=[\w.-]+/g, "=unknown") ?? null);
   }
 
   get responseHeaders(): Record<string, string> {

@@ -28,6 +28,7 @@ function returnPositionsIn(response: unknown): void {
   const calls = callState();
   const target = response as Partial<ServerResponse> | undefined;
   if (calls === undefined) return;
+  calls.hasResponded = () => target?.writableEnded === true;
   calls.onPositions = (name, value) => {
     if (!target?.headersSent) target?.setHeader?.(name, value);
   };
@@ -43,8 +44,10 @@ export function honoContext(
 ): Promise<void> {
   return runInContext(context.req.raw.headers, async () => {
     await next();
-    for (const [name, value] of Object.entries(callState()?.responseHeaders ?? {}))
-      context.header?.(name, value);
+    const calls = callState();
+    if (calls === undefined) return;
+    for (const [name, value] of Object.entries(calls.responseHeaders)) context.header?.(name, value);
+    calls.hasResponded = () => true;
   });
 }
 

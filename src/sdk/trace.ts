@@ -1,4 +1,6 @@
 /** Propagates the current request's trace and call context to outgoing requests. */
+
+import { isSafe } from "./call-state.ts";
 import { callState, edgeFields, type IncomingFields, readerOf, requestContext } from "./context.ts";
 
 /**
@@ -19,7 +21,7 @@ export function traceHeaders(): Record<string, string> {
 }
 
 /**
- * A `fetch` that propagates the trace and the call context. It keeps the caller's headers, and adds `tracestate` only with its own
+ * A `fetch` that propagates the trace and the call context. It keeps the caller's other headers, and adds `tracestate` only with its own
  * `traceparent`.
  */
 export async function tracedFetch(input: string | URL | Request, init: RequestInit = {}): Promise<Response> {
@@ -31,7 +33,14 @@ export async function tracedFetch(input: string | URL | Request, init: RequestIn
     delete propagated.tracestate;
   }
   for (const [name, value] of Object.entries(propagated)) if (!headers.has(name)) headers.set(name, value);
-  const response = await fetch(input, { ...init, headers });
+  const calls = callState();
+  const method = init.method ?? (input instanceof Request ? input.method : "GET");
+  calls?.applyTo(headers, method);
+  const response = await fetch(input, { ...init, headers }).catch((error: unknown) => {
+    if (!isSafe(method)) calls?.recordUnknown();
+    throw error;
+  });
+  if (response.redirected) calls?.recordUnknown();
   recordPositions(response.headers);
   return response;
 }

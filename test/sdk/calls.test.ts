@@ -7,9 +7,11 @@ import { Hono } from "hono";
 import {
   fastifyContext,
   honoContext,
+  nodeContext,
   positionHeaders,
   recordPositions,
   runInContext,
+  tracedFetch,
   traceHeaders,
 } from "../../src/sdk/sdk.ts";
 
@@ -46,3 +48,30 @@ test("the middleware of Fastify and Hono returns the positions", async () => {
     ["db=1.a.x", "db=1.a.x"],
   );
 });
+
+test("copied headers, a redirect or a lost response never leave a call with outdated positions", async (context) => {
+  for (const outcome of ["redirect", "lost"]) {
+    const sent: Headers[] = [];
+    context.mock.reset();
+    context.mock.method(globalThis, "fetch", async (_url: string, init: RequestInit) => {
+      sent.push(init.headers as Headers);
+      if (init.method === "POST" && outcome === "lost") throw new Error("reset");
+      return { headers: new Headers(), redirected: init.method === "POST" };
+    });
+    await runInContext(headers, async () => {
+      await tracedFetch("http://127.0.0.1/", { method: "POST", headers }).catch(() => undefined);
+      await tracedFetch("http://127.0.0.1/", { headers });
+      assert.deepEqual(positionHeaders(), { [positions]: "db=unknown" });
+    });
+    assert.deepEqual(
+      sent.map((one) => one.get(positions)),
+      [null, "db=none,db=unknown"],
+    );
+    assert.ok(Number(sent[1]?.get("x-holdfast-deadline-ms")) < 2000);
+  }
+});
+
+test("work after the response has neither the request's deadline nor its positions", () =>
+  nodeContext({ headers }, { writableEnded: true }, () =>
+    assert.deepEqual(traceHeaders(), { "x-holdfast-chain": "/web" }),
+  ));

@@ -27,7 +27,12 @@ import { livenessTimeoutMs, watchWebSocket } from "./streams.ts";
 import type { Tries } from "./tries.ts";
 import type { Try } from "./try.ts";
 import type { UserRegion } from "./user-region.ts";
-import { calleePositionFields, takePositions, withWritePositions } from "./write-positions.ts";
+import {
+  calleePositionFields,
+  hasWrittenInGraph,
+  takePositions,
+  withWritePositions,
+} from "./write-positions.ts";
 
 const cancelledCall = outcomeOf("1");
 const unavailableCall = outcomeOf("14");
@@ -64,7 +69,11 @@ export class Delivery {
     this.#tries = parts.tries;
     this.#user = parts.user;
     this.#measurement = parts.measurement;
-    this.#cache = new CachedResponse(parts.scope, parts.outgoing, parts.afterWrite?.hasCookie);
+    this.#cache = new CachedResponse(
+      parts.scope,
+      parts.outgoing,
+      parts.afterWrite?.hasCookie || hasWrittenInGraph(parts.scope),
+    );
     this.#responder = withWritePositions(parts.scope, responder, () => 0 < this.#accounting.tries);
     this.#responder.onAbort = () => this.#onClientAbort();
     this.#request.call?.watch(() => this.#onGrpcDeadline());

@@ -32,6 +32,11 @@ export function lastWriteOf(scope: ExchangeScope, store: StoreName): LastWrite {
   return { position: carriesCookies(upstream.headers) ? (cookie ?? "none") : "unknown", hasWritten };
 }
 
+/** A cached response may then lack the user's write, even if only a callee has the data store. */
+export function hasWrittenInGraph(scope: ExchangeScope): boolean {
+  return trackedStoresOf(scope).some((store) => lastWriteOf(scope, store).hasWritten);
+}
+
 /** The header that the service passes on to its callees. An unsafe request gets none, because its own writes would outdate it. */
 export function positionsForCalls(scope: ExchangeScope): readonly string[] {
   if (!scope.request.safe) return [];

@@ -71,6 +71,16 @@ test("BLAME-1: neither an optional callee nor a few errors of a required one hid
   assert.deepEqual(blamed([failing("web"), failing("login", 10, "lasting")]), ["service-failing/web"]);
 });
 
+test("BLAME-1: held writes of a callee explain requests that wait, but not the caller's own outage", () => {
+  const dataStores = [{ ...store, frozen: true }];
+  const held = `writes-held/${store.name}`;
+  const down = services.map((one) => ({ ...one, isDown: one.name === "web" }));
+  const waiting = outcomesOf("web", { ...failing("web").regions[0], failed: 0, abandoned: 100 });
+  assert.deepEqual(blamed([waiting], { dataStores }), [held, "web < login"]);
+  assert.deepEqual(blamed([failing("web")], { dataStores }), [held, "service-failing/web"]);
+  assert.deepEqual(blamed([], { dataStores, services: down }), [held, "service-down/web"]);
+});
+
 test("BLAME-2: a callee that would not page does so for its caller", () => {
   for (const level of ["brief", "lasting"] as const)
     assert.deepEqual(blamed([failing("web"), failing("login", 100, level)]), [

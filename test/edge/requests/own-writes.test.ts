@@ -348,6 +348,7 @@ test("OWNWRITES-6: positions travel down to a callee and back up, and a call wit
         region = await (
           await (client === "sdk" ? tracedFetch : fetch)(`${west.edge.http}/orders`, { method })
         ).text();
+      if (methods.join() === "GET,GET") response.setHeader("cache-control", "public, max-age=60");
       response.end(region);
     }),
   );
@@ -358,7 +359,9 @@ test("OWNWRITES-6: positions travel down to a callee and back up, and a call wit
     isOptional: false,
     chainLength: 2,
   };
-  const services = { web: service([target("west", stack.use(web).port)], { rules: patient, graph }) };
+  const services = {
+    web: service([target("west", stack.use(web).port)], { rules: { ...patient, staleMaxMs: 60_000 }, graph }),
+  };
   await apply({}, {}, { services, internalNetworks: ["127.0.0.1"] });
   const visit = async (path: string, cookie = "", method = "GET") => {
     const sent = request(`${west.edge.http}/web/${path}`, {
@@ -376,6 +379,12 @@ test("OWNWRITES-6: positions travel down to a callee and back up, and a call wit
   assert.deepEqual(await visit("plain/GET"), { region: "central", cookie: "" });
   for (const { region, cookie } of [await visit("sdk/POST/GET"), await visit("plain/POST", "", "POST")])
     assert.deepEqual([region, (await visit("sdk/GET", cookie)).region], ["central", "central"]);
+  assert.equal((await visit("sdk/GET/GET")).region, "west");
+  assert.equal(
+    (await visit("sdk/GET/GET", (await visit("sdk/POST")).cookie)).region,
+    "central",
+    "not cached",
+  );
   west.setPosition(500);
   const afterWrite = async () => visit("sdk/GET", (await visit("sdk/POST")).cookie);
   await until(async () => (await afterWrite()).region === "west", "the call stays local after the replay");

@@ -85,15 +85,19 @@ function causeAt(
   symptom: Diagnostic,
   { view, graph, byKey }: Facts,
 ): Diagnostic | undefined {
-  const [stopped] = graph
-    .storesNeededBy(callee)
-    .flatMap((store) => storeCodes.flatMap((code) => byKey.get(`${code}/${store}`) ?? []));
-  if (stopped) return stopped;
+  const [stopped] = storeCodes.flatMap((code) =>
+    graph.storesNeededBy(callee).flatMap((store) => byKey.get(`${code}/${store}`) ?? []),
+  );
+  if (stopped?.code === "writes-stopped") return stopped;
   const down = byKey.get(`service-down/${callee}`);
   if (down && down.params.variant !== "serving") return down;
   if (symptom.code === "service-down" && symptom.params.variant !== "serving") return undefined;
   // BLAME-1
-  if (2 * badRequestsOf(view, callee) < badRequestsOf(view, serviceOf(symptom))) return undefined;
+  const own = badRequestsOf(view, serviceOf(symptom));
+  // Reads still work, and writes wait at the caller's edge without reaching the callee.
+  const waiting = stopped ? own.waiting : 0;
+  if (2 * (badRequestsOf(view, callee).all + waiting) < own.all) return undefined;
+  if (stopped) return stopped;
   const failing = byKey.get(`service-failing/${callee}`) ?? byKey.get(`service-errors/${callee}`);
   if (failing) return failing;
   // A burn rate outlasts the errors, and a synthetic check fails without any user.
@@ -103,10 +107,13 @@ function causeAt(
   return [...byKey.values()].find((one) => one.code === "journey" && serviceOf(one) === callee);
 }
 
-function badRequestsOf({ outcomes }: StatusView, service: ServiceName): number {
+function badRequestsOf({ outcomes }: StatusView, service: ServiceName): { all: number; waiting: number } {
   const { regions = [] } =
     outcomes?.subjects.find(({ kind, name }) => kind === "http" && name === service) ?? {};
-  return regions.reduce((sum, region) => sum + errorsIn(region) + region.waiting, 0);
+  return {
+    all: regions.reduce((sum, region) => sum + errorsIn(region) + region.waiting, 0),
+    waiting: regions.reduce((sum, region) => sum + region.abandoned + region.waiting, 0),
+  };
 }
 
 /** BLAME-2. The text of a data store's condition stays, because it may end in a command. */
