@@ -128,7 +128,7 @@ python=/opt/holdfast-hosts/apt/python
 if $lifecycle && [ ! -d $python ]; then
   mkdir -p $python.new/partial
   apt-get install -qq --download-only --no-install-recommends -o Dir::State::status=/opt/holdfast-hosts/disk/var/lib/dpkg/status \
-    -o Dir::Cache::archives=$python.new python3 python3-apt
+    -o Dir::Cache::archives=$python.new python3
   mv $python.new $python
 fi
 $kubernetes || exit 0

@@ -4,7 +4,7 @@
  * The same sources give the same bytes: versions come from package-lock.json, and every time of a file is that of the commit.
  */
 
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import {
   chmodSync,
   cpSync,
@@ -65,7 +65,8 @@ if (builds.length < Math.max(1, asked.length)) process.exit(1);
 // Of what is committed; a package made of an export has none, and says when it was made.
 const madeAt =
   process.env.SOURCE_DATE_EPOCH ??
-  execFileSync("git", ["log", "-1", "--format=%ct"], { cwd: root, encoding: "utf8" }).trim();
+  (spawnSync("git", ["log", "-1", "--format=%ct"], { cwd: root, encoding: "utf8" }).stdout?.trim() ||
+    String(Math.floor(Date.now() / 1000)));
 
 const work = mkdtempSync(join(tmpdir(), "holdfast-package-"));
 process.umask(0o022);

@@ -8,7 +8,7 @@ write_files:
       #!/bin/sh -e
       install -d -m 700 /root/holdfast && cd /root/holdfast
       # Replace these two lines with your own sources. Keep secrets out of user data, which any process on the host can request.
-      curl -fsS --retry 10 --remote-name-all https://files.example.com/holdfast.deb https://files.example.com/holdfast.yaml
-      vault kv get -field=pem "secret/holdfast/$(hostname -s)" > host.pem
+      curl -fsS --retry 10 --remote-name-all https://files.example.com/holdfast.deb https://files.example.com/holdfast.yaml || [ -s holdfast.yaml ]
+      vault kv get -field=pem "secret/holdfast/$(hostname -s)" > new.pem && mv new.pem host.pem || [ -s host.pem ]
       command -v holdfast || apt-get install -y -o DPkg::Lock::Timeout=300 ./holdfast.deb
       holdfast install holdfast.yaml --secrets host.pem --install --wait 24h

@@ -60,16 +60,16 @@ export function hasOwnState(input: InstallInput, topology = input.topology): boo
   return problem === null ? false : refuse(problem, "other-data");
 }
 
-/** Exists from a founding beside an archive until its restore. */
+/** Exists from a founding beside a used or unreadable archive until its restore. */
 const restoreMarker = ({ given }: InstallInput) => join(given.stateDir, "restore-pending");
 
-export async function found(input: InstallInput, hasArchive: boolean): Promise<void> {
+export async function found(input: InstallInput, mayHaveArchive: boolean): Promise<void> {
   const { given, topology, secrets } = input;
   const directory = filesIn(given.configDir).secrets;
   const member = runsEtcd(input) ? localEtcdMember(topology, secrets.host) : null;
   await requirePrograms(input, topology, member, {});
   prepareHost(withUser(given));
-  if (hasArchive) replaceFile(restoreMarker(input), "", 0o644);
+  if (mayHaveArchive) replaceFile(restoreMarker(input), "", 0o644);
   writeSecretsBundle(directory, secrets.initial);
   await createSecrets(directory, topology, member !== null);
   await makeEtcdCertificate(directory, topology, secrets.host);
@@ -124,7 +124,7 @@ export function saveIdentity(input: InstallInput, topology: Topology): void {
   );
   if (existsSync(restoreMarker(input)) && !isRestored)
     refuse(
-      `the database would start empty beside its archive: run "holdfast restore --to latest --as-first" first, or delete ${restoreMarker(input)} to start empty`,
+      `the database would start empty, although its archive has data or could not be read: run "holdfast restore --to latest --as-first" first, or delete ${restoreMarker(input)} to start empty`,
       "restore-needed",
     );
   rmSync(restoreMarker(input), { force: true });

@@ -1,7 +1,9 @@
 /** Takes a host that is not set up into its installation: asks the other hosts, decides, and founds or joins. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { votersOf } from "../../core/model/voters.ts";
 import { decideInstall, type InstallFacts } from "../../features/installation/decisions.ts";
+import { printStep } from "../setup/print-step.ts";
 import { found, hasOwnState, joinThrough } from "./configure.ts";
 import { type InstallInput, possibleFounders } from "./input.ts";
 import { askPeer, reportToPeers } from "./peers.ts";
@@ -18,7 +20,9 @@ export async function enterInstallation(
   for (;;) {
     const { decision, peers, own } = await awaitDecision(input, founders[0] ?? "", wait);
     if (decision.kind === "found") {
-      await found(input, own.kind === "empty" && own.traces.some(({ kind }) => kind === "archive"));
+      const traces = own.kind === "empty" ? own.traces : [];
+      for (const { because } of traces) printStep("risk", because);
+      await found(input, traces.length > 0);
       return decision.kind;
     }
     const seen = peers.find(({ name }) => name === decision.through)?.installation;

@@ -4,7 +4,7 @@ import { join, relative } from "node:path";
 import { createCa, issueLeaf, loadOrMakePasswords } from "../../adapters/adapters.ts";
 import { filesNamedIn } from "../../agent/prepared-edge.ts";
 import { identityTls, identityValidityMs } from "../../agent/process/join/host-identity.ts";
-import { readSecretsBundle } from "../../agent/process/secrets-bundle.ts";
+import { readSecretsBundle, writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
@@ -18,11 +18,12 @@ import { exit, fail } from "../exit.ts";
 import { defaultConfigDir, filesIn } from "../setup/host.ts";
 import { printStep } from "../setup/print-step.ts";
 import { readInstallTopology } from "./input.ts";
-import { readSecretsFile, secretsFileText } from "./secrets-file.ts";
+import { readSecretsFile, type SecretsFile, secretsFileText } from "./secrets-file.ts";
 
 export async function generateSecrets(file: string, directory: string): Promise<void> {
   const { topology } = readInstallTopology(file, defaultConfigDir);
   const authority = await loadOrMakeAuthority(directory, topology);
+  ignoreInGit(directory);
   const hosts = votersOf(topology).map((name) => {
     const path = join(directory, `${name}.pem`);
     const kept = existsSync(path) ? readSecretsFile(path) : null;
@@ -38,9 +39,7 @@ export async function generateSecrets(file: string, directory: string): Promise<
     return { name, path, kept };
   });
   const initialDir = join(directory, "initial");
-  makeDirectorySync(initialDir, 0o700);
-  loadOrMakePasswords(initialDir);
-  const initial = readSecretsBundle(initialDir);
+  const initial = completeInitial(initialDir, Object.assign({}, ...hosts.map(({ kept }) => kept?.initial)));
   const issue = async (name: string) => {
     const request = { identity: agentOf(topology.name, name), hosts: [], forMs: identityValidityMs };
     const { key, certificate } = await issueLeaf(authority, request);
@@ -58,9 +57,37 @@ export async function generateSecrets(file: string, directory: string): Promise<
     if (!name.startsWith("..") && !(name in initial))
       printStep(
         "missing",
-        `the topology names ${path}: save it as ${join(initialDir, name)}, and run this command again`,
+        `the topology names ${path}: save it as ${join(initialDir, name)}, and run this command again. If the hosts run already, also copy it to them`,
       );
   }
+}
+
+/** The envelopes of ansible-vault, sops, age, PGP and git-crypt. */
+const encrypted =
+  /^(\$ANSIBLE_VAULT;|age-encryption\.org\/|-----BEGIN (AGE ENCRYPTED FILE|PGP MESSAGE)|.GITCRYPT)|ENC\[AES256_GCM,/;
+
+/** `included`: what the hosts' files have now. They may be the only copy, so none of it is dropped. */
+function completeInitial(directory: string, included: SecretsFile["initial"]): SecretsFile["initial"] {
+  makeDirectorySync(directory, 0o700);
+  const present = readSecretsBundle(directory);
+  for (const [name, text] of Object.entries(present))
+    if (encrypted.test(text))
+      fail(`${join(directory, name)} is encrypted: decrypt it, and run this command again`, exit.invalid);
+  for (const [name, text] of Object.entries(included)) {
+    if (!(name in present)) {
+      writeSecretsBundle(directory, { [name]: text });
+      printStep("written", `${join(directory, name)}, from the hosts' files`);
+    } else if (present[name] !== text) printStep("found", `a new version of ${join(directory, name)}`);
+  }
+  loadOrMakePasswords(directory);
+  return readSecretsBundle(directory);
+}
+
+function ignoreInGit(directory: string): void {
+  const file = join(directory, ".gitignore");
+  const lines = readTextIfAny(file)?.trimEnd().split("\n") ?? [];
+  const missing = ["/installation.key", "/*.pem", "/initial/"].filter((line) => !lines.includes(line));
+  if (missing.length > 0) replaceFile(file, `${[...lines, ...missing].join("\n")}\n`, 0o644);
 }
 
 async function loadOrMakeAuthority(directory: string, { name }: Topology) {
@@ -72,10 +99,7 @@ async function loadOrMakeAuthority(directory: string, { name }: Topology) {
         exit.refused,
       );
     const { key, certificate } = await createCa(`hosts-${name}`);
-    if (!existsSync(directory)) {
-      makeDirectorySync(directory, 0o700);
-      replaceFile(join(directory, ".gitignore"), "*\n", 0o644);
-    }
+    makeDirectorySync(directory, 0o700);
     replaceFile(path, key + certificate);
     printStep("created", `${path}: keep it in your vault, and copy it to no host`);
   }

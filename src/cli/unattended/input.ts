@@ -71,7 +71,7 @@ export const isSetUp = (configDir: string) =>
   regionOf(configDir) !== null && existsSync(filesIn(configDir).token);
 
 function requireSameHost(
-  { configDir, stateDir, secrets: path }: InstallArguments,
+  { configDir, stateDir, secrets: path, alone }: InstallArguments,
   secrets: SecretsFile,
 ): void {
   const files = filesIn(configDir);
@@ -79,6 +79,7 @@ function requireSameHost(
   if (host !== secrets.host || name !== secrets.topology)
     refuse(`this host is ${host} of ${name}, but ${path} is for ${secrets.host} of ${secrets.topology}`);
   const own = readTextIfAny(join(files.secrets, identityFile));
+  if (own !== null && alone) refuse(`this host is ${host} of ${name} already: omit --alone`, "exists");
   if (own !== null && installationOf(own) !== secrets.installation)
     refuse(
       `${path} belongs to the installation ${secrets.installation}, but this host to ${installationOf(own)}: use the file with which it was installed`,

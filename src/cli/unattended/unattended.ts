@@ -1,12 +1,15 @@
 /** The steps of `holdfast install`: the same idempotent command on every host (ADR 0075). */
-import { existsSync, openSync } from "node:fs";
+
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { createServer } from "node:net";
 import { hasManagedEtcd } from "../../agent/process/local-etcd-member.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
 import { livenessOf } from "../../core/model/liveness.ts";
 import { hostViews } from "../../core/model/status.ts";
 import type { Host, Topology } from "../../core/model/topology.ts";
-import { lockOpenFile } from "../../host/files/lock.ts";
+import { digest } from "../../host/digest.ts";
 import { exit, exitWith, reportError } from "../exit.ts";
 import { describeFailure } from "../failure.ts";
 import { statusAt } from "../fetch-status.ts";
@@ -44,9 +47,7 @@ export async function install(file: string, given: InstallArguments): Promise<vo
     findings.host = input.secrets.host;
     findings.installation = input.secrets.installation;
     const wait = waitAtMost(given.wait);
-    // A boot script and a playbook may overlap. A lock file would be a change.
-    const descriptor = openSync(given.secrets, "r");
-    while (!(await lockOpenFile(given.secrets, descriptor, 0)))
+    while (!(await lockInstall(given.configDir)))
       await wait("busy", "another run of this command has not finished");
     before = footprintOf(given);
     const message = await converge(file, input, wait, findings);
@@ -62,6 +63,18 @@ export async function install(file: string, given: InstallArguments): Promise<vo
     const code = error instanceof InstallStop ? error.reason : undefined;
     if (given.json) printJson({ outcome, changed: hasChanged(), ...findings, code, message: failure.text });
     reportError(failure.text, failure.code);
+  }
+}
+
+/** A boot script and a playbook may overlap. An abstract socket is held until this process exits, and leaves no file. */
+async function lockInstall(configDir: string): Promise<boolean> {
+  const server = createServer((socket) => socket.destroy()).unref();
+  try {
+    await once(server.listen(`\0holdfast-install-${digest(configDir)}`), "listening");
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "EADDRINUSE") return false;
+    throw error;
   }
 }
 

@@ -16,7 +16,8 @@ function exampleIn(guide: string, words: string) {
 const generalized = (line: string) =>
   line
     .replace(/holdfast-[\w-]{30,}/g, "TOKEN")
-    .replace(/\d+(\.\d+)*( ?(ms|s|bytes|kB|MB)\b)?/g, "N")
+    .replace(/request \w+/, "request ID")
+    .replace(/\d+(\.\d+)*( ?(ms|s|bytes|KiB|MiB)\b)?/g, "N")
     .replace(/ +/g, " ")
     .trim();
 
@@ -56,6 +57,8 @@ export async function followGuide(): Promise<void> {
   for (const words of ["psql", "holdfast switchover"]) await follow(west, words);
   await within(60, async () => assert.match(await west.read("holdfast status"), /pg-west .* streaming /));
   await follow(west, "holdfast failback");
-  await within(60, async () => assert.match(await west.read("holdfast status"), /^OK.* streaming /s));
+  await within(60, async () =>
+    assert.match(await west.read("holdfast status"), /^OK(.* streaming ){2}.*east takes over/s),
+  );
   await follow(west, "holdfast status");
 }

@@ -246,5 +246,6 @@ async function restore(site: LayoutSite): Promise<void> {
   await east.run("holdfast restore --to latest --as-first");
   await Promise.all(hosts.map((host) => host.run(bootScript(host.name))));
   await site.untilProtected();
+  assert.equal((await east.attempt(`${installCommand("east")} --alone`)).code, exit.refused);
   assert.equal(await query("select answer from kept"), "42");
 }

@@ -44,6 +44,12 @@ test("a second generation keeps the identities, and gives the operator's files o
     initial: { ...first.initial, "archive.key": "key" },
   });
   assert.deepEqual(inputOf("north").secrets.initial, {});
+  const second = inputOf("west").secrets;
+  writeFileSync(join(home, "ours/initial/archive.key"), "$ANSIBLE_VAULT;1.1;AES256\n6162");
+  await assert.rejects(generateSecrets(file, join(home, "ours")), { exitCode: 3 });
+  for (const name of ["initial", ".gitignore"]) rmSync(join(home, "ours", name), { recursive: true });
+  await generateSecrets(file, join(home, "ours"));
+  assert.deepEqual([inputOf("west").secrets, existsSync(join(home, "ours/.gitignore"))], [second, true]);
   rmSync(join(home, "other/installation.key"));
   await assert.rejects(generateSecrets(file, join(home, "other")), { exitCode: 5 });
 });

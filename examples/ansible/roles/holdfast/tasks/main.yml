@@ -6,9 +6,11 @@
   loop: ["{{ holdfast_package }}", "{{ holdfast_topology }}", "{{ holdfast_secrets }}"]
   diff: false
 
-- name: Install the package
-  ansible.builtin.apt:
-    deb: /root/holdfast/{{ holdfast_package | basename }}
+# To upgrade, follow docs/guide/upgrades.md.
+- name: Install the package on a new host
+  ansible.builtin.command:
+    cmd: apt-get install -y -o DPkg::Lock::Timeout=300 /root/holdfast/{{ holdfast_package | basename }}
+    creates: /usr/bin/holdfast
 
 - name: Found, join or rejoin the installation
   ansible.builtin.command:
