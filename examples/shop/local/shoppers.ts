@@ -62,6 +62,14 @@ export function percentileMs(visits: readonly Visit[], share: number): number {
 }
 
 export function describeVisits(visits: readonly Visit[]): string {
-  const failed = visits.filter(hasFailed).length;
-  return `${visits.length} requests, ${failed} failed, median ${percentileMs(visits, 0.5)} ms, longest ${percentileMs(visits, 1)} ms`;
+  const failures = visits
+    .filter(hasFailed)
+    .map(
+      ({ method, status, body }) =>
+        `${method} ${status} ${/"detail":"([^";]*)/.exec(body)?.[1] ?? body.trim().slice(0, 80)}`,
+    );
+  const kinds = [...new Set(failures)]
+    .slice(0, 3)
+    .map((kind) => `\n  ${failures.filter((one) => one === kind).length} times ${kind}`);
+  return `${visits.length} requests, ${failures.length} failed, median ${percentileMs(visits, 0.5)} ms, longest ${percentileMs(visits, 1)} ms${kinds.join("")}`;
 }

@@ -10,6 +10,8 @@
  *   per request. A service's `x-holdfast-retry` alone exempts nothing.
  * - BUDGET-5. The services on a chain of calls share one budget equally, exempt resends included. A call that a resend has
  *   caused earns no budget. So retries add up along the chain instead of multiplying, and no service gets more than twice its load.
+ * - BUDGET-6. A user's request that was in flight when the edge noticed the loss of a primary is resent once outside that shared budget.
+ *   All requests of the seconds before that fail together, and none has had the chance to wait (HOLD-4).
  */
 import type { InstantMs, SpanMs } from "../model/time.ts";
 

@@ -226,7 +226,7 @@ export class Exchange implements AttemptListener {
     return (
       this.#mayRetryAfterOutage &&
       this.#context.outages.hadOutageSince(this.#backend.neededStores, current?.since ?? 0) &&
-      this.#tries.mayResend
+      this.#tries.mayResendLater
     );
   }
 

@@ -54,6 +54,8 @@ export class Tries {
   #exemptRetries = 0;
   /** Whether any try may have reached an instance. */
   #wasSent = false;
+  /** Whether the last try was a user's request to a service of the call graph, sent while no outage was known. */
+  #beganBeforeOutage = false;
   /** Whether the request has reached one of the `tried` targets. */
   hasReachedTarget = false;
   #onTable: (() => void) | null = null;
@@ -100,19 +102,33 @@ export class Tries {
 
   /** Whether the retry budget covers the next try. */
   get mayBegin(): boolean {
-    if (this.#wasSent && !mayChainResend(this.#scope.backend)) return false;
+    if (this.#wasSent && !this.#mayChainResend) return false;
     return !this.#nextIsRetry || this.#isExempt || mayRetryNow(this.#scope.backend, this.#nextIsResend);
   }
 
   /** Whether the retry budget would cover a resend of the current try. */
   get mayResend(): boolean {
-    const { backend } = this.#scope;
-    return mayChainResend(backend) && (this.#isExempt || mayResendNow(backend));
+    return this.#mayChainResend && this.mayResendLater;
+  }
+
+  /** Like `mayResend`, but the resend may have to wait for its chain's budget. */
+  get mayResendLater(): boolean {
+    return this.#isExempt || mayResendNow(this.#scope.backend);
+  }
+
+  get #mayChainResend(): boolean {
+    return this.#wasCaughtByOutage || mayChainResend(this.#scope.backend);
+  }
+
+  /** BUDGET-6 */
+  get #wasCaughtByOutage(): boolean {
+    const { context, backend } = this.#scope;
+    return this.#beganBeforeOutage && context.outages.sawOutageSince(backend.neededStores, this.#beganAt, 0);
   }
 
   /** Requests with the same value get the same result from `mayBegin`. */
   get budgetLane(): string {
-    return `${this.#wasSent} ${this.#nextIsResend} ${this.#exemptRetries < exemptRetriesMax}`;
+    return `${this.#wasSent} ${this.#wasCaughtByOutage} ${this.#nextIsResend} ${this.#exemptRetries < exemptRetriesMax}`;
   }
 
   /** BUDGET-4 */
@@ -136,6 +152,10 @@ export class Tries {
     this.#picker = picker;
     this.#main = this.#createTry(upstream, isCharged, isCharged && isResend);
     this.#beganAt = this.#main.since;
+    this.#beganBeforeOutage =
+      backend.route.graph !== undefined &&
+      !this.#scope.request.caller?.chain &&
+      !this.#scope.context.outages.sawOutageSince(backend.neededStores, this.#beganAt, 0);
     this.#watchFailover();
     this.#start(this.#main);
     if (afterMs <= 0 || isRetry || !mayUseAnyTarget || !this.#mayHedge || this.#main === null) return;
@@ -198,7 +218,7 @@ export class Tries {
     let timeoutMs = tryTimeoutMs;
     if (backend.table.internalNetworks !== undefined) {
       const isRepeated = isResend || this.#wasSent;
-      if (isRepeated) backend.chainCounter.resent(monotonicNow());
+      if (isRepeated && !this.#wasCaughtByOutage) backend.chainCounter.resent(monotonicNow());
       const chain = chainThrough(backend.name, request.caller, isRepeated);
       sent = {
         ...sent,

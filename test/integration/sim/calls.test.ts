@@ -121,6 +121,18 @@ test("HOLD-4: requests wait at the first edge for the primary of an indirect cal
   );
 });
 
+test("BUDGET-6: no read fails that was sent before the edge noticed the loss of a callee's primary", async () => {
+  const faults = [
+    { service: "s1", kind: "hung", fromMs: 1000, forMs: 2900 },
+    { service: "s1", kind: "failover", fromMs: 3900, forMs: 4000 },
+  ] as const;
+  for (const length of [2, 5]) {
+    const { results } = await runCalls({ ...defaults, services: chain(length, "500"), faults });
+    const reads = results.filter(({ sentAt }) => sentAt % 500 !== 0);
+    assert.equal(reads.filter(({ status, tookMs }) => status !== 200 || 8000 < tookMs).length, 0);
+  }
+});
+
 test("HOLD-4: requests are sent when the callee's primary stays away", async () => {
   const faults = [{ service: "s1", kind: "failover", fromMs: 0, forMs: 200_000 }] as const;
   const { work } = await runCalls({ ...defaults, services: chain(2, "500"), faults });
