@@ -467,10 +467,12 @@ export class Operations {
         this.#member.kill();
         const { effect: killCount } = this.#member;
         this.#schedule(50, 300, () => {
-          if (killCount !== this.#member.effect || this.#member.process.alive) return;
-          this.#member.start(as);
           // For a primary, a failure would mean that it was never stopped.
-          this.#afterWork(succeed, as === "standby" ? fail : () => {});
+          const failStart: Fail = as === "standby" ? fail : () => {};
+          if (killCount !== this.#member.effect || this.#member.process.alive)
+            return failStart("it did not start");
+          this.#member.start(as);
+          this.#afterWork(succeed, failStart);
         });
       };
       if (as === "primary") this.#shutDown(poll);

@@ -28,6 +28,10 @@ test("a backlog that appears just before the failure prolongs no outage", () => 
     assert.equal(run(sizePlan(firstSizeSeed + index)).violation, null);
 });
 
+test("a standby that is killed during its restart streams again", () => {
+  assert.equal(run(sizePlan(firstSizeSeed + 1_004_371)).violation, null);
+});
+
 test("random sizes and faults break no rule", () => {
   for (let index = 0; index < (isThorough ? 500 : 10); index++)
     assert.equal(run(sizePlan(firstSizeSeed + index)).violation, null, `seed ${firstSizeSeed + index}`);
