@@ -49,7 +49,10 @@ export async function measureThroughput(system: System, options: ThroughputOptio
     const before = Math.round(mean(clients.samples.slice(-20)));
     const results = [];
     for (const fault of ["region-kill", "switchover", "primary-crash"] as const) {
+      // A former primary's crash recovery is not measured, and would take ten minutes.
+      throttle(0);
       await untilReplayed(running, signal);
+      throttle(options.readsPerSecond);
       results.push({
         system: system.name,
         fault,
