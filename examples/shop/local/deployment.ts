@@ -77,7 +77,11 @@ export async function startShop(
     if (!edge) throw new Error("no region is running");
     const client = new pg.Client(databaseUrl(edge, store, postgres.app)).on("error", () => undefined);
     await client.connect();
-    await client.query(text).finally(() => client.end());
+    try {
+      await client.query(text);
+    } finally {
+      await client.end();
+    }
   };
   const createTables = async () => {
     await untilRedundant(observer, topology, 300_000, signal);

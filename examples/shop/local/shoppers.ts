@@ -50,7 +50,10 @@ async function visit(edge: string, method: Visit["method"], cookie: string): Pro
     signal: AbortSignal.timeout(30_000),
   })
     .then(async (response) => ({ status: response.status, body: await response.text() }))
-    .catch((error: Error) => ({ status: 0, body: String(error.cause ?? error) }));
+    .catch((error: Error) => ({
+      status: 0,
+      body: String(error.cause instanceof Error ? error.cause : error),
+    }));
   return { method, ...result, tookMs: performance.now() - sentAt };
 }
 

@@ -61,7 +61,8 @@ async function inStore({ topology, secrets }: InstallInput, secretsDir: string):
   const title = describeStore(topology.store);
   try {
     const store = await openMarkedStore(topology, secretsDir, readWithinMs);
-    const { records } = await store.list("", AbortSignal.timeout(readWithinMs)).finally(() => store.close());
+    await using _closing = { [Symbol.asyncDispose]: () => store.close() };
+    const { records } = await store.list("", AbortSignal.timeout(readWithinMs));
     return records.length > 0
       ? [{ kind: "control-store", because: `${title} has records of ${topology.name}` }]
       : [];

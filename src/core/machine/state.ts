@@ -10,6 +10,7 @@ import type { Symptom } from "../decide/usability.ts";
 import type { Move } from "../decide/voluntary-move.ts";
 import { type Delays, delaysFrom, type StoredDelays } from "../lease/fit.ts";
 import type { ObservedLease } from "../lease/lease.ts";
+import type { CatchUp } from "../model/database/catch-up.ts";
 import type { CutoverRequest } from "../model/database/cutover.ts";
 import type { ExternalWriter } from "../model/database/external.ts";
 import type { Lsn } from "../model/database/lsn.ts";
@@ -49,7 +50,6 @@ import type { StorageWatch } from "../observe/storage.ts";
 import type { Observation, Window } from "../observe/window.ts";
 import type { IncidentRecord } from "../review/incident.ts";
 import type { MemberOp } from "./command.ts";
-import type { CatchUp } from "./progress/catch-up.ts";
 import { type Timing, timing } from "./timing.ts";
 
 export type Draft<T> = { -readonly [K in keyof T]: T[K] };

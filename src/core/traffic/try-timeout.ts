@@ -75,7 +75,8 @@ export function decideWait(rules: ServiceRules, facts: WaitFacts): WaitDecision 
   if (!isOverdue(rules, quietMs))
     return { kind: "wait", forMs: Math.min(everyMs, rules.tryTimeoutMs - quietMs) };
   const responseTimeoutMs = responseTimeoutOf(rules);
-  if (responseTimeoutMs <= quietMs + timerToleranceMs) return { kind: "too-slow", afterMs: responseTimeoutMs };
+  if (responseTimeoutMs <= quietMs + timerToleranceMs)
+    return { kind: "too-slow", afterMs: responseTimeoutMs };
   const forMs = Math.min(everyMs, responseTimeoutMs - quietMs);
   const isAlive = target === "answers" || (target === "accepts" && failover?.mayBeFrozen === false);
   // An abandoned read would complete too: it occupies a worker, and may consume a one-time message.

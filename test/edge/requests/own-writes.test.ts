@@ -340,8 +340,8 @@ test("OWNWRITES-6: positions travel down to a callee and back up, and a call wit
   await using stack = new AsyncDisposableStack();
   const { west, central, apply } = await startRegions(stack);
   // `/web/sdk/POST/GET` makes these calls, and responds with the region that served the last.
-  const web = await startOrigin((incoming, response) =>
-    nodeContext(incoming, response, async () => {
+  const web = await startOrigin((incoming, response) => {
+    const respond = async () => {
       const [, , client, ...methods] = incoming.url?.split("/") ?? [];
       let region = "";
       for (const method of methods)
@@ -350,8 +350,9 @@ test("OWNWRITES-6: positions travel down to a callee and back up, and a call wit
         ).text();
       if (methods.join() === "GET,GET") response.setHeader("cache-control", "public, max-age=60");
       response.end(region);
-    }),
-  );
+    };
+    nodeContext(incoming, response, () => void respond());
+  });
   const graph = {
     requiredStores: ["db"],
     optionalStores: [],

@@ -57,9 +57,17 @@ async function status(): Promise<StatusView> {
 async function visitsDuring(act: () => Promise<unknown>): Promise<readonly Visit[]> {
   const edges = regionNames.filter((region) => region !== primaries()[0]).map(edgeOf);
   const visits: Visit[] = [];
-  await act().finally(
-    startShoppers({ edges: () => edges, cookie, perSecond: 25, onVisit: (visit) => void visits.push(visit) }),
-  );
+  const stop = startShoppers({
+    edges: () => edges,
+    cookie,
+    perSecond: 25,
+    onVisit: (visit) => void visits.push(visit),
+  });
+  try {
+    await act();
+  } finally {
+    await stop();
+  }
   return visits;
 }
 

@@ -4,6 +4,7 @@
  * TIMELIMIT-1. The time limit of such work counts from its last progress. Leases and fencing keep their fixed deadlines.
  */
 
+import { observeCatchUp } from "../../model/database/catch-up.ts";
 import { isReadyToServe, type TimeToServe } from "../../model/database/time-to-serve.ts";
 import type { MemberReport } from "../../model/record.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
@@ -11,7 +12,6 @@ import { replayAdvancedAt } from "../../observe/replay.ts";
 import type { MemberOp } from "../command.ts";
 import { type DataStoreDraft, patchHolderState, type TransitionContext } from "../context.ts";
 import type { LocalMemberState } from "../state.ts";
-import { observeCatchUp } from "./catch-up.ts";
 
 const fixedLimits: ReadonlySet<MemberOp["kind"]> = new Set(["end", "freeze", "thaw", "drain", "set-quorum"]);
 

@@ -1,6 +1,6 @@
 /** When standbys last gained on their primaries, for the time limit of a wait for them (TIMELIMIT-1). */
 
-import { type CatchUp, observeCatchUp } from "../../../core/machine/progress/catch-up.ts";
+import { type CatchUp, observeCatchUp } from "../../../core/model/database/catch-up.ts";
 import type { StatusView } from "../../../core/model/status.ts";
 import type { InstantMs } from "../../../core/model/time.ts";
 

@@ -1,7 +1,7 @@
 /** What counts as progress while the holder waits for a standby's replay (TIMELIMIT-1). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { type CatchUp, observeCatchUp } from "../../../src/core/machine/progress/catch-up.ts";
+import { type CatchUp, observeCatchUp } from "../../../src/core/model/database/catch-up.ts";
 
 /** The second at which a wait with a limit of 30 s times out, or null if it lasts for ten minutes. */
 function timesOutAt(backlogAt: (second: number) => number): number | null {

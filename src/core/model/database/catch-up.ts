@@ -1,5 +1,5 @@
 /** Tells a backlog that is being worked off from one that only fluctuates. */
-import type { InstantMs, SpanMs } from "../../model/time.ts";
+import type { InstantMs, SpanMs } from "../time.ts";
 
 export interface CatchUp {
   readonly progressAt: InstantMs;
