@@ -12,6 +12,9 @@ import { caughtUpBytes } from "./followers.ts";
 import { reportOf } from "./reports.ts";
 import { isRestoring } from "./restore.ts";
 
+/** A second on a link of 1 Gbit/s. */
+const missingMaxBytes = 128 * 2 ** 20;
+
 /**
  * Chooses among the other published standbys, and the old primary if it shut down cleanly. They need not be trusted: a write
  * is acknowledged only after they flush it, and a standby below the position of the promotion proves nothing (PROOF-3).
@@ -59,8 +62,9 @@ function initialStandbys(
       continue;
     const isStoppedPrimary = durable.final && name === primary.member;
     if (!isStoppedPrimary && (report.state !== "standby" || name === before?.holder)) continue;
-    // A standby streams only when it has replayed its own WAL, and commits would wait for that.
-    if (!isStoppedPrimary && !dataStore.strict && isDelayed(report)) continue;
+    // A standby streams only when it has replayed its own WAL, and then receives what it lacks. Commits would wait for both.
+    const isFarBehind = isDelayed(report) || report.position + missingMaxBytes < walEnd;
+    if (!isStoppedPrimary && !dataStore.strict && isFarBehind) continue;
     // The member may have fetched WAL after its seal (PROOF-8).
     const isSealed = isSealedAt(report, sealRevision) && report.seal.position <= walEnd;
     const isPrefix = report.position <= walEnd && (durable.final || isSealed);

@@ -24,7 +24,7 @@ test("an asynchronous standby fetches the newer writes of a slow one before it t
 });
 
 test("a backlog that appears just before the failure prolongs no outage", () => {
-  for (const index of [133, 161, 372, 203_886, 402_555, 501_033])
+  for (const index of [133, 161, 372, 203_886, 402_555, 501_033, 1_011_756])
     assert.equal(run(sizePlan(firstSizeSeed + index)).violation, null);
 });
 
