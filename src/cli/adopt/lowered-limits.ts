@@ -1,5 +1,5 @@
 /** Finds the limits that the topology would lower in an adopted database. `init` may have chosen them without knowing of it. */
-import type { Survey } from "../../adapters/postgres/adopt/survey.ts";
+import type { Survey } from "../../adapters/adapters.ts";
 import type { DataStore } from "../../core/model/topology.ts";
 
 export function loweredLimits(

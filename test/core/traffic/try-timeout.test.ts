@@ -33,7 +33,9 @@ test("an unresponsive target is abandoned after tryTimeout, and a slow response 
     [{ target: "silent" }, "leave"],
     [{ target: "accepts" }, "leave"],
     [{}, "wait"],
-    [{ quietMs: 59_999 }, "wait"],
+    [{ quietMs: 59_900 }, "wait"],
+    // A timer may fire slightly early.
+    [{ quietMs: 59_999 }, "too-slow"],
     [{ quietMs: 60_000 }, "too-slow"],
     // The write may be lost with the primary, and has to reach the next one.
     [{ isPrimaryLost: true }, "leave"],
@@ -44,7 +46,7 @@ test("an unresponsive target is abandoned after tryTimeout, and a slow response 
     [{ isPrimaryLost: true, failover: { mayBeFrozen: false }, target: "silent" }, "leave"],
     // A service with one worker responds to no other request meanwhile.
     [{ target: "accepts", hasOtherTarget: false }, "doubt"],
-    [{ target: "accepts", mayRetry: false, quietMs: 59_999 }, "doubt"],
+    [{ target: "accepts", mayRetry: false, quietMs: 59_900 }, "doubt"],
     [{ target: "silent", hasOtherTarget: false }, "leave"],
     // EXCHANGE-5: there is no other target, and the network may have been down only briefly.
     [{ target: "silent", mayRetry: false }, "doubt"],

@@ -43,7 +43,7 @@ for (const [ms, isBacklog] of [
       class: { priority: "standard" },
       request: { upstream: { method: "GET", path: "/" } },
     };
-    const arrival = { arrivedAt: monotonicNow(), stalledMs: 0 };
+    const arrival = { arrivedAt: monotonicNow(), stalledMs: 0, callerDeadlineMs: Number.POSITIVE_INFINITY };
     const facts = { scope, picker: backend.picker, tried: [], key: null, arrival } as unknown as ChoiceFacts;
     assert.equal(targetWithCapacity(central, facts), isBacklog ? null : central);
     clock.now += backend.route.rules.holdMaxMs;
