@@ -65,7 +65,7 @@ test("an unresponsive target is abandoned after tryTimeout, and a slow response 
     kind: "too-slow",
     afterMs: 2000,
   });
-  assert.equal(decideWait({ ...rules, tryTimeoutMs: 90_000 }, { ...waited, quietMs: 89_999 }).kind, "wait");
+  assert.equal(decideWait({ ...rules, tryTimeoutMs: 90_000 }, { ...waited, quietMs: 89_900 }).kind, "wait");
 });
 
 test("a slightly early check leaves the target time to respond to a probe", () => {

@@ -91,6 +91,9 @@ describe("the example shop", { skip, timeout: 1_500_000 }, () => {
     });
     cookie = await logIn(edgeOf("eu-west"));
     await visitsDuring(() => sleep(5000));
+    // The first clones may take long enough to page, and later problems would join that alert.
+    await eventually("no alert is open", 200_000, () => (pages.at(-1)?.about ?? "over") === "over");
+    pages.length = 0;
   });
   after(() => stack.disposeAsync());
 
