@@ -4,10 +4,13 @@
  *
  * PACING-1. A hold that only spreads the load refuses no request. One that cannot wait, or wait any longer, is sent.
  */
+
 import type { InstantMs } from "../../core/model/time.ts";
 import { drainName } from "../../core/model/traffic/drain.ts";
+import { isAdaptive, responseTimeoutOf } from "../../core/model/traffic/rules.ts";
 import { calleeWaitMs, restartWaitMs } from "../../core/traffic/hold.ts";
 import { holdForPrimary } from "../../core/traffic/mode.ts";
+import { monotonicNow } from "../../host/monotonic.ts";
 import type { ExchangeScope } from "./exchange-context.ts";
 
 export interface Hold {
@@ -56,9 +59,14 @@ export function serviceHold(scope: ExchangeScope, needsPrimary: boolean): Hold |
 export function calleeHold({ context, backend: { route } }: ExchangeScope): Hold | null {
   if (route.graph === undefined) return null;
   const waitMs = calleeWaitMs(route.rules);
-  const store = route.graph.requiredStores.find(
-    (name) => (context.outages.changingMs(name) ?? waitMs) < waitMs,
-  );
+  const { requiredStores } = route.graph;
+  const { outages } = context;
+  const isAwaited = (name: string) => (outages.changingMs(name) ?? waitMs) < waitMs;
+  // Requests that left with the first of two new primaries would all fail at the second.
+  const wasLostWithCallee = (name: string) =>
+    isAwaited(name) &&
+    outages.sawOutageSince(requiredStores, monotonicNow() - (outages.changingMs(name) ?? 0));
+  const store = requiredStores.find(isAwaited) ?? route.dataStores.find(wasLostWithCallee);
   return store === undefined ? null : { because: `the primary of ${store} is changing`, kind: "free" };
 }
 
@@ -68,6 +76,16 @@ function optionalReadHold({ context, backend, request }: ExchangeScope): Hold | 
     return null;
   const store = backend.route.dataStores.find((name) => context.outages.isChanging(name));
   return store === undefined ? null : { because: `the primary of ${store} is changing` };
+}
+
+/** BUDGET-5. A chain's budget also limits the resends that a failover causes. That delays them, but should not fail them. */
+export function budgetHold({ context, backend }: ExchangeScope, arrivedAt: InstantMs): Hold {
+  const { graph, rules } = backend.route;
+  return graph &&
+    isAdaptive(rules, "holdMax") &&
+    context.outages.sawOutageSince(backend.neededStores, arrivedAt)
+    ? { ...holds.retryBudget, kind: "free", until: arrivedAt + responseTimeoutOf(rules) }
+    : holds.retryBudget;
 }
 
 /** HOLD-3. A failover or the end of a drain (DRAIN-5) may bring other targets, and gets the full hold time. */

@@ -121,6 +121,16 @@ test("HOLD-4: requests wait at the first edge for the primary of an indirect cal
   );
 });
 
+test("HOLD-4: requests also wait for their own primary if it was lost with the callee's, and returns later", async () => {
+  const faults = [
+    { service: "s0", kind: "failover", fromMs: 2050, forMs: 9000 },
+    { service: "s1", kind: "failover", fromMs: 2050, forMs: 6000 },
+  ] as const;
+  const { results, work } = await runCalls({ ...defaults, services: chain(2, "500"), faults });
+  assert.equal(results.filter(({ status }) => status !== 200).length, 0);
+  assert.equal(work.get("s0")?.filter((at) => 2050 < at && at < 11_050).length, 0);
+});
+
 test("BUDGET-6: no read fails that was sent before the edge noticed the loss of a callee's primary", async () => {
   const faults = [
     { service: "s1", kind: "hung", fromMs: 1000, forMs: 2900 },
