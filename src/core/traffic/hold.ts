@@ -8,6 +8,8 @@
  *   change takes too long they are sent, because some may not need the callee.
  * - HOLD-5. An optional call is never held, and neither is any call that it causes.
  * - HOLD-6. A call never waits for capacity that one of its callers occupies.
+ * - HOLD-7. A caller may time out before agents have found that its callee's primary hangs. So the slow error of a user's read waits
+ *   for their verdict.
  */
 
 import type { InstantMs, SpanMs } from "../model/time.ts";
@@ -68,6 +70,16 @@ const defaultCalleeWaitMs: SpanMs = 30_000;
 /** HOLD-4. Counted from the start of the change. */
 export function calleeWaitMs(rules: ServiceRules): SpanMs {
   return Math.max(rules.holdMaxMs, isAdaptive(rules, "holdMax") ? defaultCalleeWaitMs : 0);
+}
+
+/** Few timeouts are shorter, and a quick error has another cause. */
+const slowErrorMs: SpanMs = 900;
+/** With the default lease, edges know of a hung primary by then. */
+const hangKnownAfterMs: SpanMs = 7000;
+
+/** HOLD-7. How much longer an error waits that took `elapsedMs`. */
+export function verdictWaitMs(elapsedMs: SpanMs): SpanMs {
+  return elapsedMs < slowErrorMs ? 0 : Math.max(0, hangKnownAfterMs - elapsedMs);
 }
 
 /** The pause before a resend that no event announces: 5, 10, 20, ... milliseconds, up to half a second. */

@@ -18,7 +18,7 @@
 
 import type { SpanMs } from "../../core/model/time.ts";
 import type { TrafficClass } from "../../core/model/traffic/degradation.ts";
-import { restartWaitMs } from "../../core/traffic/hold.ts";
+import { restartWaitMs, verdictWaitMs } from "../../core/traffic/hold.ts";
 import { decideRetry, type RetryHint, type TryOutcome } from "../../core/traffic/retry.ts";
 import { exemptRetriesMax } from "../../core/traffic/retry-budget.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -250,8 +250,7 @@ export class Exchange implements AttemptListener {
   /** A 5xx may be this process's first sign of an outage, so the primary is probed before the response is forwarded. */
   complete(attempt: Attempt, head: ParsedHead, body: Buffer | null): void {
     const current = 500 <= head.status && !this.#tries.isHedged ? this.#tries.of(attempt) : null;
-    const probe =
-      current && this.#mayRetryAfterOutage && this.#context.outages.probe(this.#backend.neededStores);
+    const probe = current && this.#mayRetryAfterOutage && this.#lookForOutage(current);
     if (!current || !probe) {
       this.#delivery.deliver(attempt, head, body);
       return;
@@ -263,6 +262,20 @@ export class Exchange implements AttemptListener {
       if (this.#hasFailedInOutage(current)) this.#retryAfterOutage(current);
       else this.#delivery.deliver(attempt, head, bodyCopy);
     });
+  }
+
+  #lookForOutage({ since, elapsedMs }: Try): Promise<void> | null {
+    const { outages } = this.#context;
+    const { route, neededStores } = this.#backend;
+    // HOLD-7
+    const waitMs =
+      route.graph?.requiredStores.length && !this.#request.caller?.chain ? verdictWaitMs(elapsedMs) : 0;
+    if (waitMs === 0) return outages.probe(neededStores);
+    return outages.awaitOutage(
+      neededStores,
+      since,
+      Math.min(waitMs, holdLeftMs(this.#backend, this.#accounting)),
+    );
   }
 
   interim(head: ParsedHead): void {

@@ -110,6 +110,17 @@ export class PrimaryOutages {
     })();
   }
 
+  /** Resolves when `hadOutageSince` holds, or after `withinMs`. A gate also responds to probes while its PostgreSQL hangs. */
+  async awaitOutage(stores: readonly string[], since: InstantMs, withinMs: SpanMs): Promise<void> {
+    const deadline = monotonicNow() + withinMs;
+    while (!this.hadOutageSince(stores, since) && monotonicNow() < deadline) {
+      this.#primaries.suspect(stores);
+      await new Promise((resolve) =>
+        setTimeout(resolve, Math.min(probeTimeoutMs, Math.ceil(deadline - monotonicNow()))),
+      );
+    }
+  }
+
   /** The longest time that any of the data stores has had no reachable primary, counted from the first call that observed it. */
   outageMs(stores: readonly string[]): SpanMs {
     const now = monotonicNow();

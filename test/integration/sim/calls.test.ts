@@ -131,6 +131,15 @@ test("HOLD-4: requests also wait for their own primary if it was lost with the c
   assert.equal(work.get("s0")?.filter((at) => 2050 < at && at < 11_050).length, 0);
 });
 
+test("HOLD-7: no read fails whose call timed out before the callee's primary was known to hang", async () => {
+  const faults = [
+    { service: "s1", kind: "hung", fromMs: 1000, forMs: 4500 },
+    { service: "s1", kind: "failover", fromMs: 5500, forMs: 4000 },
+  ] as const;
+  const { results } = await runCalls({ ...defaults, services: chain(2, "500"), faults });
+  assert.equal(results.filter(({ sentAt, status }) => sentAt % 500 !== 0 && status !== 200).length, 0);
+});
+
 test("BUDGET-6: no read fails that was sent before the edge noticed the loss of a callee's primary", async () => {
   const faults = [
     { service: "s1", kind: "hung", fromMs: 1000, forMs: 2900 },

@@ -71,7 +71,11 @@ export async function runCalls(world: CallWorld) {
       );
     });
   time.after(300_000, () => undefined);
-  await time.runUntil(() => 300_000 <= time.now || (results.length === users && system.active === 0));
+  await time.runUntil(() => {
+    // Any timer of the edge may settle a promise.
+    time.hasSettled = true;
+    return 300_000 <= time.now || (results.length === users && system.active === 0);
+  });
   return { users, results, work: system.work, active: system.active };
 }
 
