@@ -19,7 +19,7 @@ import {
 } from "./exchange-context.ts";
 import type { ExchangeParts } from "./exchange-parts.ts";
 import { HeldRequest } from "./held-request.ts";
-import { budgetHold, type Hold, holds, restartHold, serviceHold } from "./hold-reasons.ts";
+import { type Hold, holds, restartHold, serviceHold } from "./hold-reasons.ts";
 import type { Measurement } from "./measurement.ts";
 import type { OutgoingRequest } from "./outgoing-request.ts";
 import type { ReadAfterWrite } from "./own-writes.ts";
@@ -162,7 +162,7 @@ export class Dispatch {
     // The standby has caught up, so the next request may find out too.
     if (this.#delivery.held?.isPaced) this.#context.holdQueues.wake(this.#backend);
     if (!this.#tries.mayBegin) {
-      this.hold(budgetHold(this.#scope, arrival.arrivedAt), this.#tries.budgetLane);
+      this.hold(holds.retryBudget, this.#tries.budgetLane);
       return;
     }
     const isPinned = upstream !== preferred || pinned !== null || this.#afterWrite !== null;

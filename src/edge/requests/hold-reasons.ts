@@ -7,7 +7,6 @@
 
 import type { InstantMs } from "../../core/model/time.ts";
 import { drainName } from "../../core/model/traffic/drain.ts";
-import { isAdaptive, responseTimeoutOf } from "../../core/model/traffic/rules.ts";
 import { calleeWaitMs, restartWaitMs } from "../../core/traffic/hold.ts";
 import { holdForPrimary } from "../../core/traffic/mode.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -76,16 +75,6 @@ function optionalReadHold({ context, backend, request }: ExchangeScope): Hold | 
     return null;
   const store = backend.route.dataStores.find((name) => context.outages.isChanging(name));
   return store === undefined ? null : { because: `the primary of ${store} is changing` };
-}
-
-/** BUDGET-5. A chain's budget also limits the resends that a failover causes. That delays them, but should not fail them. */
-export function budgetHold({ context, backend }: ExchangeScope, arrivedAt: InstantMs): Hold {
-  const { graph, rules } = backend.route;
-  return graph &&
-    isAdaptive(rules, "holdMax") &&
-    context.outages.sawOutageSince(backend.neededStores, arrivedAt)
-    ? { ...holds.retryBudget, kind: "free", until: arrivedAt + responseTimeoutOf(rules) }
-    : holds.retryBudget;
 }
 
 /** HOLD-3. A failover or the end of a drain (DRAIN-5) may bring other targets, and gets the full hold time. */
