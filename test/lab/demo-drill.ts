@@ -22,10 +22,13 @@ export async function assertDrill(fault: string, more: readonly string[] = []): 
   assert.ok(0 < requests.held, "writes that arrived without a primary were held");
   assert.ok(0 < requests.longestWaitMs && 0 <= requests.unsafeFailed && 0 < report.writeGapMs);
   assert.equal(writers.overlapUnexplainedMs, 0);
-  const marks = ["t0", "t1", "t2", "t3", "t4", "t5", "t6", "t7", "t8"] as const;
-  const reached = marks.map((mark) => chronicle[mark] ?? Number.NaN);
-  const forward = [...reached].sort((a, b) => a - b);
-  assert.deepEqual(reached, forward, `every mark is reached, in order: ${JSON.stringify(chronicle)}`);
+  // The edges get the new table while the first standby attaches, so either may finish first.
+  for (const concurrent of ["t5", "t6"] as const) {
+    const marks = ["t0", "t1", "t2", "t3", "t4", concurrent, "t7", "t8"] as const;
+    const reached = marks.map((mark) => chronicle[mark] ?? assert.fail(`${mark} was not reached`));
+    const forward = reached.toSorted((a, b) => a - b);
+    assert.deepEqual(reached, forward, `the marks are in order: ${JSON.stringify(chronicle)}`);
+  }
   assert.equal(chronicle.t0, 0);
   assert.match(told, /promoted: \S+ is primary .*the fault is over/s);
   assert.ok(epoch.before + 2 <= epoch.after, "taken over, and handed back");

@@ -7,7 +7,7 @@ import type { Violation } from "../oracle/evidence.ts";
 import type { Findings, WindowFigures } from "../oracle/oracle.ts";
 import { type Series, seriesOf } from "./series.ts";
 
-/** The marks of an incident, in order. */
+/** The marks of an incident, in order, except that `t6` may precede `t5`. */
 export const marks = {
   t0: "impact",
   t1: "detected",
