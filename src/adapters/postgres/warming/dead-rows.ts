@@ -23,8 +23,14 @@ const databasesQuery = `${requireHoldfastSchema}
   select datname as name, extract(epoch from at)::float8 as since from pg_database, holdfast.epoch
   where datallowconn and not datistemplate and datconnlimit <> -2 and current_setting('autovacuum')::bool order by 1`;
 
+/**
+ * `relpages` dates from the last VACUUM or ANALYZE, so it misses a recent bulk load. The size of the table's first file shows that,
+ * and unlike `pg_relation_size` needs no lock.
+ */
+const pages = `greatest(relpages, (pg_stat_file(pg_relation_filepath(oid), true)).size / current_setting('block_size')::int)`;
+
 /** Bloat in a table below 1 MB does no harm. ANALYZE of a parent would also read its children, which may be foreign tables. */
-const isDue = `relkind in ('r', 'm') and relpersistence = 'p' and relpages >= 128 and not relhassubclass and oid <> 'pg_statistic'::regclass
+const isDue = `relkind in ('r', 'm') and relpersistence = 'p' and not relhassubclass and oid <> 'pg_statistic'::regclass and ${pages} >= 128
   and greatest(pg_stat_get_last_analyze_time(oid), pg_stat_get_last_autoanalyze_time(oid), '-infinity') < to_timestamp($1)
   and not exists (select from pg_options_to_table(reloptions) where case option_name when 'autovacuum_enabled' then not option_value::bool end)`;
 
@@ -49,7 +55,7 @@ export function countDeadRows(
         const dueTables = (oid: number | null) => {
           signal.throwIfAborted();
           return session.query<{ oid: number; name: string }>(
-            `select oid, oid::regclass::text as name from pg_class where ($2::oid is null or oid = $2) and ${isDue} order by relpages desc`,
+            `select oid, oid::regclass::text as name from pg_class where ($2::oid is null or oid = $2) and ${isDue} order by ${pages} desc`,
             [since, oid],
             queryTimeoutMs,
           );

@@ -114,4 +114,27 @@ for (const { name, binDir } of await installations()) {
     assert.deepEqual(await b.countDeadRows?.(within(30_000)), { analyzed: 2, skipped: 0 });
     assert.deepEqual(await counted(), ["bloated 30", "locked 0", "slow 0"]);
   });
+
+  test(`${name}: a promoted standby analyzes a table that has grown past 1 MB since its last analysis`, async () => {
+    await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
+    const [a, b] = await lab.cluster(1);
+    assert.ok(a && b);
+    const before = await lab.client("pg-a");
+    // Too few rows for autovacuum to visit them.
+    const options = "fillfactor = 10, autovacuum_analyze_threshold = 9999";
+    const rows = (count: number) => `select n, repeat('x', 500) from generate_series(1, ${count}) n`;
+    await before.query(`create table loaded with (${options}) as ${rows(200)};
+      create table small with (${options}) as ${rows(100)};
+      create table grown with (${options}) as ${rows(1)}; analyze grown; insert into grown ${rows(300)}`);
+    ok(await a.end(within(5000)));
+    ok(await b.seal({ basis: 1 }, within(10_000)));
+    ok(await b.promote({ epoch: 2, ...alone }, within(10_000)));
+
+    assert.deepEqual(await b.countDeadRows?.(within(30_000)), { analyzed: 2, skipped: 0 });
+    const admin = await lab.admin("pg-b");
+    const analyzed = await admin.query(
+      "select relname from pg_stat_user_tables where last_analyze is not null order by last_analyze",
+    );
+    assert.deepEqual(analyzed.rows, [{ relname: "grown" }, { relname: "loaded" }]);
+  });
 }
