@@ -181,7 +181,8 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   opened(packet: Buffer, isCancel: boolean): void {
     if (!isCancel) this.#listener.logins.began(this);
-    if (this.#refusal !== null) {
+    // Like PostgreSQL, a full edge accepts a cancel request, which needs no session.
+    if (this.#refusal !== null && !isCancel) {
       this.willClose({ reason: "limit" });
       return this.#closeWith(this.#refusal);
     }

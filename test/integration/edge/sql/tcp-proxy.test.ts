@@ -3,6 +3,10 @@ import assert from "node:assert/strict";
 import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
 import type { StoreRoute } from "../../../../src/core/model/routing.ts";
+import { GateDialer } from "../../../../src/edge/sql/gate-dialer.ts";
+import { TcpProxy } from "../../../../src/edge/sql/proxy/tcp-proxy.ts";
+import { Metrics } from "../../../../src/edge/telemetry/metrics.ts";
+import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
 import {
   edgeConfig,
   folder,
@@ -191,6 +195,24 @@ test("a cancel request reaches the primary although its client has already close
   await until(() => one.cancelled() === 1, "the writer is told");
   await until(() => client.isClosed, "the client sees the end");
   assert.equal(one.connections(), 1);
+});
+
+test("a listener at its session limit refuses a login, but forwards a cancel request", async () => {
+  await using one = await startWireServer("one", { hasKey: true });
+  const gates = new GateDialer(new LiveTrust(null), "west");
+  const limits = { holdMaxMs: 5000, sessionsMax: 1, tls: null, cancel: async () => null };
+  const config = { store: "orders-db", region: "west", listen: anyPort, gates, ...limits };
+  const proxy = new TcpProxy(config, new Metrics(), () => undefined);
+  await using _ = { [Symbol.asyncDispose]: () => proxy.close() };
+  proxy.follow(table(1, { epoch: 1, services, stores: { "orders-db": storeAt(1, one.port) } }));
+  const { port } = await proxy.listen();
+  using session = startWireClient(port);
+  await until(() => session.received().endsWith("I"), "the first client is logged in");
+  using login = startWireClient(port);
+  using cancel = startWireClient(port, cancelRequest);
+  await until(() => login.isClosed && cancel.isClosed, "both connections are closed");
+  assert.match(login.received(), /C53300/);
+  assert.deepEqual([cancel.received(), one.cancelled()], ["", 1]);
 });
 
 test("a cancel request is not sent again after a reset", async () => {
