@@ -2,12 +2,12 @@
 
 import { z } from "zod";
 import { hostOf, hostsOf } from "../../core/model/hosts.ts";
-import type { RegionName, StoreName } from "../../core/model/id.ts";
+import type { HostName, RegionName, StoreName } from "../../core/model/id.ts";
 import { livenessOf } from "../../core/model/liveness.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import type { Topology } from "../../core/model/topology.ts";
+import type { Edge, Topology } from "../../core/model/topology.ts";
 import type { DemandHour, DemandRecord } from "../../core/model/traffic/demand.ts";
 import { version } from "../../core/model/version.ts";
 import { edgesManagedBy } from "../../core/model/voters.ts";
@@ -76,9 +76,7 @@ export function createDemand(
   view: () => Pick<StatusView, "dataStores" | "regions">,
 ): Demand {
   const { store, clock, planes, members } = parts;
-  // Every agent tends the edges of regions without one: the first region counts them.
-  const away = edgesManagedBy(topology, region).filter((edge) => hostOf(edge) !== region);
-  const others = new Set(hostsOf(topology)[0]?.name === region ? [] : away.map(({ name }) => name));
+  const others = new Set(edgesLeftToFirstHost(topology, region).map(({ name }) => name));
   // Not when it is first written, a minute later: what was proven meanwhile was proven with this.
   const runs = { version, topology: topology.digest, since: clock.wall() };
   let last: Counted | null = null;
@@ -112,9 +110,22 @@ export function createDemand(
     return Object.fromEntries((await Promise.all(each)).flat());
   };
 
+  const keysWithEdges = new Set(
+    hostsOf(topology)
+      .filter(
+        ({ name }) => edgesLeftToFirstHost(topology, name).length < edgesManagedBy(topology, name).length,
+      )
+      .map(({ name }) => recordKeys.demand(name)),
+  );
   const all = async () => {
     const { records } = await store.list(recordKeys.demand(""), clock.timeout(storeTimeoutMs));
-    return records.flatMap(({ value }) => readAs<DemandRecord>(demandRecord, value) ?? []);
+    return records.flatMap(({ key, value }) => {
+      const record = readAs<DemandRecord>(demandRecord, value);
+      if (!record) return [];
+      // A record outlives its host and its edges, whose capacity then limits nothing.
+      const { holdCapacity: _, ...history } = record;
+      return keysWithEdges.has(key) ? record : history;
+    });
   };
 
   return {
@@ -151,4 +162,10 @@ export function createDemand(
       if (outcome.kind === "succeeded") written = outcome.record.hours.at(-1) ?? null;
     },
   };
+}
+
+/** Every agent manages the edges of regions without one, but only the first host counts them. */
+function edgesLeftToFirstHost(topology: Topology, host: HostName): readonly Edge[] {
+  if (hostsOf(topology)[0]?.name === host) return [];
+  return edgesManagedBy(topology, host).filter((edge) => hostOf(edge) !== host);
 }
