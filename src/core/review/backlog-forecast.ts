@@ -7,6 +7,7 @@ import { describeSpan } from "../model/primitives/describe.ts";
 import type { Backlog } from "../model/review/readiness.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import type { Service, Topology } from "../model/topology.ts";
+import { callGraphOf } from "../model/traffic/call-graph.ts";
 import type { DemandRecord } from "../model/traffic/demand.ts";
 import { isAdaptive } from "../model/traffic/rules.ts";
 import { peakDemand, peakServed } from "./demand.ts";
@@ -41,13 +42,15 @@ export function backlogAfterLoss(
   const shareOf = sharesOf(topology.services, peakRps);
   const waitingOf = (services: readonly Service[]) =>
     Math.round((Math.min(1, sum(services.map(shareOf))) * peakRps * pauseMs) / 1000);
+  // HOLD-4. Edges also hold the requests of a service whose required callee has no primary.
+  const { storesNeededBy } = callGraphOf(topology);
   const paused = topology.services.filter(
-    ({ dataStores, rules }) => 0 < rules.holdMaxMs && dataStores.some((name) => stores.includes(name)),
+    ({ name, rules }) => 0 < rules.holdMaxMs && storesNeededBy(name).some((store) => stores.includes(store)),
   );
   const requests = waitingOf(paused);
   const capacities = demand.flatMap(({ holdCapacity }) => holdCapacity ?? []);
   if (requests === 0 || capacities.length === 0) return null;
-  const shortfall = shortfallOf(paused, waitingOf, Math.min(...capacities), pauseMs);
+  const shortfall = shortfallOf(paused, stores, waitingOf, Math.min(...capacities), pauseMs);
   const spareRps = capacityWithout(facts, lost, paused) - peakRps;
   const lastsMs = 0 < spareRps ? Math.ceil(requests / spareRps) * 1000 : null;
   const course =
@@ -61,13 +64,15 @@ export function backlogAfterLoss(
 
 function shortfallOf(
   paused: readonly Service[],
+  stores: readonly StoreName[],
   waitingOf: (services: readonly Service[]) => number,
   edgeCapacity: number,
   pauseMs: SpanMs,
 ): Shortfall | null {
   for (const service of paused) {
-    const { name, rules } = service;
-    if (rules.holdMaxMs < pauseMs)
+    const { name, rules, dataStores } = service;
+    // A request that waits only for a callee is sent when its hold expires.
+    if (rules.holdMaxMs < pauseMs && dataStores.some((store) => stores.includes(store)))
       return {
         text: `writes pause for longer than edges hold a request of ${name} (${describeSpan(rules.holdMaxMs)})`,
         advice: `raise rules.holdMax of ${name} to at least ${Math.ceil(pauseMs / 1000) + 2}s`,

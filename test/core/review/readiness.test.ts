@@ -210,6 +210,26 @@ test("a service without declared demand leaves the other declarations in force",
   assert.equal(waitingWith(0, 1000), waitingWith(0, 0), "a paused service keeps an equal share");
 });
 
+test("HOLD-4: the requests of a service that requires a paused one wait too, and are not refused at its holdMax", () => {
+  const backlogWith = (isOptional: boolean, limits: object = {}) => {
+    const first = topology.services[0]!;
+    const rules = { ...first.rules, adaptive: ["holdMaxCount"] as const };
+    const callee = { ...first, rules, demandRps: 70 };
+    const calls = [{ service: callee.name, isOptional }];
+    const caller = { ...callee, name: "web", dataStores: [], demandRps: 140, calls };
+    const services = [callee, { ...caller, rules: { ...rules, ...limits } }];
+    const demand = demandOf(70).map((record) => ({ ...record, holdCapacity: 500 }));
+    const { forecasts } = readiness({ demand, topology: { ...topology, services } });
+    const { requests, isHeld } = forecasts.find(({ key }) => key === "region/west")?.backlog ?? {};
+    return [requests, isHeld];
+  };
+  assert.deepEqual(backlogWith(false), [481, true]);
+  assert.deepEqual(backlogWith(false, { adaptive: [], holdMaxCount: 100 }), [481, false]);
+  assert.deepEqual(backlogWith(false, { holdMaxMs: 2000 }), [481, true]);
+  assert.deepEqual(backlogWith(false, { holdMaxMs: 0 }), [160, true]);
+  assert.deepEqual(backlogWith(true), [160, true]);
+});
+
 test("the slowest measurement of a resolver enters the forecast, and is compared with the TTL and the RTO", () => {
   const regions = { west: ["192.0.2.1"], central: ["192.0.2.2"] };
   const zone = { name: "z", domain: "shop.example", servers: [], regions, names: {}, failingTtlMs: 5000 };
