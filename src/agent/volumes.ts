@@ -11,7 +11,7 @@ import { replaceFile } from "../host/files/atomic-file.ts";
 import { jsonIn, textIn } from "../host/files/best-effort.ts";
 import { membersIn, walCopiesIn } from "./units.ts";
 
-/** A file that only the agent writes -> the mount point of its volume, and the inode of its directory. */
+/** A file that only the agent or its member writes -> the mount point of its volume, and the inode of its directory. */
 type Volumes = Readonly<Record<string, { readonly point: string; readonly inode: number }>>;
 
 export const volumesFile = (configDir: string) => join(configDir, "volumes.json");
@@ -37,20 +37,29 @@ export function recordVolumes(
   mounted = mountPoints(),
 ): void {
   if (!existsSync(join(configDir, "region")) || missingVolumeProblem(configDir, mounted) !== null) return;
+  const dataDirs = membersIn(topology, host).map(({ dataDir }) => dataDir);
   const files = [
     join(stateDir, "journal.jsonl"),
-    ...membersIn(topology, host).map(({ dataDir }) => `${dataDir}.holdfast/member.json`),
+    ...dataDirs.map((dataDir) => `${dataDir}.holdfast/member.json`),
     ...walCopiesIn(topology, host).map(({ store, walCopy }) =>
       join(walCopy.folder, store.name, "state.json"),
     ),
   ];
+  const pointOf = (file: string) => {
+    let path = file;
+    while (!existsSync(path)) path = dirname(path);
+    path = realpathSync(path);
+    while (path !== "/" && !mounted.includes(path)) path = dirname(path);
+    return path;
+  };
+  // A data directory and its WAL may each be a mount point or a link. A clone replaces these files, so they stand for no other volume.
+  for (const dataDir of dataDirs)
+    for (const file of [join(dataDir, "PG_VERSION"), join(dataDir, "pg_wal", "archive_status")])
+      if (!files.map(pointOf).includes(pointOf(file))) files.push(file);
   const volumes = Object.fromEntries(
     files.flatMap((file) => {
-      let path = file;
-      while (!existsSync(path)) path = dirname(path);
-      path = realpathSync(path);
-      while (path !== "/" && !mounted.includes(path)) path = dirname(path);
-      return path === "/" ? [] : [[file, { point: path, inode: inodeOf(file) }]];
+      const point = pointOf(file);
+      return point === "/" ? [] : [[file, { point, inode: inodeOf(file) }]];
     }),
   );
   if (!isDeepStrictEqual(volumes, readVolumes(configDir)))

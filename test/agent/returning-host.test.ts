@@ -2,10 +2,18 @@
 import assert from "node:assert/strict";
 import dns from "node:dns";
 import { once } from "node:events";
-import { mkdirSync, mkdtempDisposableSync, readdirSync, realpathSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempDisposableSync,
+  readdirSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { missingVolumeProblem, recordVolumes } from "../../src/agent/volumes.ts";
@@ -29,6 +37,34 @@ test("a volume is missing until it is mounted, or its files are on the disk belo
   writeFileSync(join(state, "journal.jsonl"), "");
   assert.equal(missingVolumeProblem(config, ["/"]), null);
 });
+
+for (const [name, link, content] of [
+  ["a data directory that is a mount point", null, "PG_VERSION"],
+  ["the target of a data directory that is a link", "data", "PG_VERSION"],
+  ["the target of the link pg_wal", "data/pg_wal", "archive_status"],
+] as const)
+  test(`${name} is a volume of its member`, () => {
+    using directory = scratch();
+    const [config, dataDir] = [directory.path, join(directory.path, "data")];
+    const volume = link === null ? dataDir : join(config, "disk");
+    mkdirSync(volume);
+    writeFileSync(join(volume, content), "");
+    if (link !== null) {
+      mkdirSync(dirname(join(config, link)), { recursive: true });
+      symlinkSync(volume, join(config, link));
+    }
+    writeFileSync(join(config, "region"), "REGION=west\n");
+    const plain = topologyOf(plainShape);
+    const dataStores = plain.dataStores.map((store) => ({
+      ...store,
+      members: store.members.map((member) => ({ ...member, dataDir })),
+    }));
+    const host = plain.regions[0]?.name ?? "";
+    recordVolumes(config, join(config, "state"), { ...plain, dataStores }, host, ["/", volume]);
+    rmSync(join(volume, content));
+    assert.equal(missingVolumeProblem(config, ["/", volume]), null);
+    assert.ok(missingVolumeProblem(config, ["/"])?.includes(volume));
+  });
 
 test("unreadable state is set aside and named", () => {
   using directory = scratch();
