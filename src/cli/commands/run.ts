@@ -8,7 +8,16 @@ import { orReportError } from "../failure.ts";
 import { absolutePath, requireHost } from "../host-options.ts";
 import { parseSpan } from "../input/span.ts";
 import { keepLogRotated, lockHost, runningIn, stopRunning } from "../setup/background.ts";
-import { filesIn, hostOptions, missingStateProblem, regionOf, serviceUserOf } from "../setup/host.ts";
+import {
+  filesIn,
+  hostOptions,
+  isOnNewDisk,
+  missingStateProblem,
+  prepareHost,
+  regionOf,
+  serviceUserOf,
+  withUser,
+} from "../setup/host.ts";
 import { commandsOf } from "../setup/processes.ts";
 import { supervise } from "../setup/supervisor.ts";
 import { effectiveTopology } from "../topology/effective-topology.ts";
@@ -92,6 +101,8 @@ async function run({ configDir, stateDir, stop }: Options): Promise<void> {
     );
   const stateless = missingStateProblem({ configDir, stateDir });
   if (stateless !== null) return reportError(stateless, exit.invalid);
+  // Otherwise all processes would run as root.
+  if (isOnNewDisk({ configDir, stateDir })) prepareHost(withUser({ configDir, stateDir }));
   const loaded = effectiveTopology(filesIn(configDir).topology, stateDir).loaded;
   requireHost(loaded.topology, region, loaded.file);
   const unlock = await lockHost(stateDir);

@@ -1,9 +1,19 @@
 /** Where Holdfast keeps its files on this host, and the user that owns them and runs everything. */
 import { execFileSync } from "node:child_process";
-import { accessSync, chownSync, constants, existsSync, lstatSync, readdirSync } from "node:fs";
-import { join } from "node:path";
+import {
+  accessSync,
+  chownSync,
+  constants,
+  existsSync,
+  lchownSync,
+  lstatSync,
+  readdirSync,
+  statSync,
+} from "node:fs";
+import { dirname, join } from "node:path";
 import { Option } from "commander";
 import { nearestDirectory } from "../../adapters/adapters.ts";
+import { storedTopologyName } from "../../agent/process/stored-topology.ts";
 import { missingVolumeProblem } from "../../agent/volumes.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { readAccounts } from "../../host/accounts.ts";
@@ -127,10 +137,30 @@ export function prepareHost({ configDir, stateDir, user }: HostOptions): void {
   const owner = ensureUser(user, stateDir);
   // A disk from another host has that host's user IDs. Files owned by root are left alone, because the
   // directory may contain anything.
-  const former = lstatSync(stateDir).uid;
-  if (former !== 0 && isOfElsewhere({ configDir, stateDir })) chownTree(stateDir, owner, former);
+  const former = statSync(stateDir).uid;
+  if (former !== 0 && isOfElsewhere({ configDir, stateDir })) chownTree(`${stateDir}/.`, owner, former);
   chownSync(stateDir, owner.uid, owner.gid);
   syncFileSystem(stateDir);
+  // `serviceUserOf` reads the owner of a link itself. A host that is set up with root's link has root's files, and stays so.
+  if (lstatSync(stateDir).isSymbolicLink() && regionOf(configDir) === null) {
+    lchownSync(stateDir, owner.uid, owner.gid);
+    syncFileSystem(dirname(stateDir));
+  }
+}
+
+/** Whether `prepareHost` must give the state directory to the host's user again: a new file system belongs to root. */
+export function isOnNewDisk({ configDir, stateDir }: HostDirectories): boolean {
+  return (
+    secretsOwnerOf(configDir) !== 0 &&
+    statSync(stateDir).uid === 0 &&
+    !existsSync(join(stateDir, storedTopologyName))
+  );
+}
+
+/** The user ID of a host that is set up, which outlasts the disk of its state. 0 if there is none, or the caller is not root. */
+function secretsOwnerOf(configDir: string): number {
+  if (!isRoot() || regionOf(configDir) === null) return 0;
+  return lstatSync(filesIn(configDir).token, { throwIfNoEntry: false })?.uid ?? 0;
 }
 
 /**
@@ -162,7 +192,7 @@ export function chownTree(path: string, owner: ServiceUser, former?: number): vo
 export function withUser<T extends HostArguments>(options: T): T & HostOptions {
   const users = readAccounts();
   const isOfThisHost = existsSync(options.stateDir) && !isOfElsewhere(options);
-  const owner = isOfThisHost ? lstatSync(options.stateDir).uid : 0;
+  const owner = (isOfThisHost && lstatSync(options.stateDir).uid) || secretsOwnerOf(options.configDir);
   const kept = owner === 0 ? undefined : users.find(({ uid }) => uid === owner)?.name;
   const usual = users.some(({ name }) => name === "postgres") ? "postgres" : "holdfast";
   return { ...options, user: options.user ?? kept ?? usual };

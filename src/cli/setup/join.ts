@@ -31,6 +31,7 @@ import {
   filesIn,
   type HostArguments,
   type HostDirectories,
+  isOnNewDisk,
   prepareHost,
   regionOf,
   whyUnwritable,
@@ -87,7 +88,7 @@ export async function bringUp(
   const files = filesIn(configDir);
   const { topology, region } = host;
   // The state directory was on a disk that was lost.
-  if (!existsSync(stateDir)) prepareHost(options);
+  if (!existsSync(stateDir) || isOnNewDisk(given)) prepareHost(options);
   saveHostNetwork(configDir);
 
   const member = hasManagedEtcd(files.secrets) ? localEtcdMember(topology, region) : null;
