@@ -12,7 +12,11 @@ sql_at() {
 sql() { sql_at "$HOLDFAST_MEMBER_HOST" "$HOLDFAST_MEMBER_PORT" "$1"; }
 field() { printf '%s\n' "$result" | sed -n "s/^ *$1: //p"; }
 fail() { echo "$1" >&2; exit 1; }
-is_unreachable() { printf '%s\n' "$result" | grep -qE '^ERROR (1053|2002|2003|2005|2006|2013) '; }
+# Before the TLS handshake, the client reports a server's own error, such as "Too many connections", inside error 2002.
+is_unreachable() {
+  printf '%s\n' "$result" | sed 's/^ERROR 2002 .* cannot be verified: /ERROR /' |
+    grep -qE '^ERROR (1053|2002|2003|2005|2006|2013) '
+}
 
 case $HOLDFAST_ACTION in
 status)

@@ -1,0 +1,44 @@
+/** The MariaDB recipe with a stub client, which prints what MariaDB 10.11 does. `test/full/external/` uses real servers. */
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { folder } from "../../edge/parts/edges.ts";
+
+const recipe = fileURLToPath(new URL("../../../examples/external/mariadb.sh", import.meta.url));
+
+/** `client` is a shell script that takes the place of `mariadb`. */
+function run(action: string, client: string) {
+  using directory = folder();
+  for (const [name, script] of Object.entries({ mariadb: client, "power-off": "echo powered off" }))
+    writeFileSync(join(directory.path, name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  const env = {
+    PATH: `${directory.path}:${process.env.PATH}`,
+    HOLDFAST_ACTION: action,
+    HOLDFAST_MEMBER_HOST: "127.0.0.1",
+    HOLDFAST_MEMBER_PORT: "3306",
+  };
+  return spawnSync("sh", [recipe, directory.path], { env, encoding: "utf8", timeout: 30_000 });
+}
+
+test("a server that refuses a connection is neither down nor powered off, also with TLS", () => {
+  const beforeTls =
+    "ERROR 2002 (HY000): Received error packet before completion of TLS handshake. The authenticity of the following error cannot be verified:";
+  for (const [error, isDown] of [
+    ["ERROR 2002 (HY000): Can't connect to server on '127.0.0.1' (115)", true],
+    ["ERROR 1040 (08004): Too many connections", false],
+    [`${beforeTls} 1040 - Too many connections`, false],
+    [`${beforeTls} 1130 - Host '10.3.0.5' is not allowed to connect to this MariaDB server`, false],
+    [`${beforeTls} 1053 - Server shutdown in progress`, true],
+  ] as const) {
+    const client = `echo "${error}" >&2; exit 1`;
+    const [status, fence] = [run("status", client), run("fence", client)];
+    assert.deepEqual(
+      [status.status, fence.status, fence.stdout],
+      isDown ? [1, 0, "powered off\n"] : [0, 1, ""],
+      error,
+    );
+  }
+});
