@@ -45,8 +45,9 @@ promote)
   # With GTIDs, a start after both threads have stopped would discard the relay log.
   result=$(sql 'SHOW SLAVE STATUS')
   [ "$(field Slave_SQL_Running)" != No ] || [ "$(field Slave_IO_Running)" = No ] || sql 'START SLAVE SQL_THREAD'
-  result=$(sql 'STOP SLAVE IO_THREAD; SHOW SLAVE STATUS')
-  received=$(field Gtid_IO_Pos)
+  result=$(sql 'STOP SLAVE IO_THREAD; SELECT @@gtid_current_pos AS gtid; SHOW SLAVE STATUS')
+  # MASTER_GTID_WAIT does not count a former primary's own transactions, which Gtid_IO_Pos lists under current_pos.
+  received=$(field Gtid_IO_Pos | tr , '\n' | grep -vxF "$(field gtid | tr , '\n')" | paste -sd, -)
   if [ -n "$received" ]; then
     result=$(sql "SELECT MASTER_GTID_WAIT('$received', 30) AS waited")
     [ "$(field waited)" = 0 ] || fail "the replica has not applied its relay log up to $received"

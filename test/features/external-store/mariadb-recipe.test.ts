@@ -42,3 +42,15 @@ test("a server that refuses a connection is neither down nor powered off, also w
     );
   }
 });
+
+test("a promotion waits only for received transactions that the replica lacks", () => {
+  // MASTER_GTID_WAIT times out, as it does for a former primary's own transactions under MASTER_USE_GTID = current_pos.
+  const replicaAt = (position: string) => `sql=$(cat)
+    case $sql in *MASTER_GTID_WAIT*) echo 'waited: -1' ;; *'read_only = OFF'*) echo writable ;; esac
+    case $sql in *@@gtid_current_pos*) echo 'gtid: ${position}' ;; esac
+    case $sql in *'SHOW SLAVE STATUS'*) echo 'Gtid_IO_Pos: 1-2-7,0-1-5' ;; esac`;
+  assert.deepEqual(
+    ["0-1-5,1-2-7", "0-1-5,1-2-6", "10-1-5,1-2-7", ""].map((at) => run("promote", replicaAt(at)).stdout),
+    ["writable\n", "", "", ""],
+  );
+});
