@@ -81,6 +81,23 @@ test("BLAME-1: held writes of a callee explain requests that wait, but not the c
   assert.deepEqual(blamed([], { dataStores, services: down }), [held, "service-down/web"]);
 });
 
+test("BLAME-1: a callee's errors do not explain the burn rate of a caller that has none", () => {
+  for (const level of ["brief", "lasting"] as const) {
+    const login = failing("login", 1, level);
+    assert.deepEqual(blamed([burning("web"), login]), ["budget-burn/web/availability"]);
+    const web = { ...outcomesOf("web", { failed: 1 }), burns: burning("web").burns };
+    assert.deepEqual(blamed([web, login]), ["service-failing/login", "web < login"]);
+  }
+});
+
+test("a callee's own outage explains a quiet caller's errors before a few errors further down do", () => {
+  for (const level of ["brief", "lasting"] as const)
+    assert.deepEqual(blamed([failing("web", 10), failing("api"), failing("login", 6, level)]), [
+      "service-failing/api",
+      "web < api",
+    ]);
+});
+
 test("BLAME-2: a callee that would not page does so for its caller", () => {
   for (const level of ["brief", "lasting"] as const)
     assert.deepEqual(blamed([failing("web"), failing("login", 100, level)]), [

@@ -5,7 +5,7 @@
  *     small one below it.
  * BLAME-2. The cause becomes as severe as the worst of its effects, so blame never silences a page.
  */
-import { bySeverity, type Diagnostic, diagnostic, worstOf } from "../../model/diagnostic.ts";
+import { bySeverity, compareSeverity, type Diagnostic, diagnostic, worstOf } from "../../model/diagnostic.ts";
 import type { ServiceName } from "../../model/id.ts";
 import { describeNames } from "../../model/primitives/describe.ts";
 import { groupBy } from "../../model/primitives/group-by.ts";
@@ -71,13 +71,17 @@ export function withBlame(view: StatusView, conditions: readonly Diagnostic[]): 
   ];
 }
 
+/** Starts from the most severe cause, so that a few errors further down do not become a second page. */
 function blameFor(symptom: Diagnostic, facts: Facts): Blame | undefined {
-  for (const callee of facts.graph.requiredBy(serviceOf(symptom))) {
-    const cause = causeAt(callee, symptom, facts);
-    if (cause)
-      return (storeCodes.includes(cause.code) ? undefined : blameFor(cause, facts)) ?? { callee, cause };
-  }
-  return undefined;
+  const [blame] = facts.graph
+    .requiredBy(serviceOf(symptom))
+    .flatMap((callee) => {
+      const cause = causeAt(callee, symptom, facts);
+      return cause ? { callee, cause } : [];
+    })
+    .sort((a, b) => compareSeverity(a.cause.severity, b.cause.severity));
+  if (!blame || storeCodes.includes(blame.cause.code)) return blame;
+  return blameFor(blame.cause, facts) ?? blame;
 }
 
 function causeAt(
@@ -99,7 +103,9 @@ function causeAt(
   if (2 * (badRequestsOf(view, callee).all + waiting) < own.all) return undefined;
   if (stopped) return stopped;
   const failing = byKey.get(`service-failing/${callee}`) ?? byKey.get(`service-errors/${callee}`);
-  if (failing) return failing;
+  // Any number is half of no errors, which is no reason to make the callee page.
+  const isUnrelated = symptom.code === "budget-burn" && own.all === 0 && failing?.severity !== "error";
+  if (failing && !isUnrelated) return failing;
   // A burn rate outlasts the errors, and a synthetic check fails without any user.
   if (symptom.code === "budget-burn")
     return byKey.get(`budget-burn/${callee}/${symptom.subject.split("/")[1]}`);
