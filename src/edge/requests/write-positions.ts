@@ -37,10 +37,14 @@ export function hasWrittenInGraph(scope: ExchangeScope): boolean {
   return trackedStoresOf(scope).some((store) => lastWriteOf(scope, store).hasWritten);
 }
 
-/** The header that the service passes on to its callees. An unsafe request gets none, because its own writes would outdate it. */
+/**
+ * The header that the service passes on to its callees. An unsafe request gets no position, because its own writes would outdate it.
+ * They would also outdate one that a call returns, so the service's own data stores are `unknown`.
+ */
 export function positionsForCalls(scope: ExchangeScope): readonly string[] {
-  if (!scope.request.safe) return [];
   const entries = trackedStoresOf(scope).flatMap((store) => {
+    if (!scope.request.safe)
+      return scope.backend.route.dataStores.includes(store) ? entryOf(scope, [store, null]) : [];
     const { position, hasWritten } = lastWriteOf(scope, store);
     if (typeof position !== "string") return entryOf(scope, [store, position]);
     return position === "none" || hasWritten ? `${store}=${position}` : [];

@@ -390,3 +390,36 @@ test("OWNWRITES-6: positions travel down to a callee and back up, and a call wit
   const afterWrite = async () => visit("sdk/GET", (await visit("sdk/POST")).cookie);
   await until(async () => (await afterWrite()).region === "west", "the call stays local after the replay");
 });
+
+test("OWNWRITES-6: a call's position does not hide a later write of the caller to the same data store", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { west, central, apply } = await startRegions(stack);
+  let lsn = 100;
+  let returned = "";
+  const web = await startOrigin((incoming, response) => {
+    const respond = async () => {
+      west.setPosition(lsn);
+      const written = await tracedFetch(`${west.edge.http}/orders`, { method: "POST" });
+      await written.text();
+      returned = written.headers.get("x-holdfast-positions") ?? "";
+      // The caller's own commit, which the standby lacks.
+      central.setPosition(++lsn);
+      response.end(await (await tracedFetch(`${west.edge.http}/orders`)).text());
+    };
+    nodeContext(incoming, response, () => void respond());
+  });
+  const graph = {
+    requiredStores: ["db"],
+    optionalStores: [],
+    optionalCallees: [],
+    isOptional: false,
+    chainLength: 2,
+  };
+  const route = { rules: patient, dataStores: ["db"], graph };
+  const services = { web: service([target("west", stack.use(web).port)], route) };
+  await apply({}, {}, { services, internalNetworks: ["127.0.0.1"] });
+  await until(async () => {
+    assert.equal(await (await fetch(`${west.edge.http}/web`, { method: "POST" })).text(), "central");
+    return /^db=\d/.test(returned);
+  }, "a call that returns a position");
+});
