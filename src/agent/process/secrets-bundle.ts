@@ -35,6 +35,8 @@ const ownOnly = /^trust\/(agent|edge|member|operator)-/;
 const ownOfEtcd = /^etcd-(cert|key)\.pem$/;
 /** A bundle has the certificate and its key only for an external etcd. */
 const etcdClientFiles = ["etcd-ca.pem", "etcd-cert.pem", "etcd-key.pem", "etcd-user.json"];
+/** The Finder of macOS puts these binary files into any directory that an operator opens or copies. */
+const finderFile = /(^|\/)\.(DS_Store$|_)/;
 /** Files for which a mode other than 0600 is usual. */
 const isPublic = (name: string) => /\.pub$|(authority|-ca|^etcd-cert)\.pem$/.test(name);
 
@@ -43,6 +45,7 @@ export function readSecretsBundle(secretsDir: string): Readonly<Record<string, s
   const names = readdirSync(secretsDir, { recursive: true, encoding: "utf8" });
   const isOwn = (name: string) =>
     ownOnly.test(name) ||
+    finderFile.test(name) ||
     [renewalKeyFile, identityFile, deleteKeysMarkerFile].includes(name) ||
     (ownOfEtcd.test(name) && names.includes("etcd-ca.key")) ||
     name.endsWith(".tmp");

@@ -38,6 +38,7 @@ before(async () => {
 test("a second generation keeps the identities, and gives the operator's files only to database hosts", async () => {
   const first = inputOf("west").secrets;
   writeFileSync(join(home, "ours/initial/archive.key"), "key");
+  writeFileSync(join(home, "ours/initial/.DS_Store"), "\0\0\0\x01Bud1");
   await generateSecrets(file, join(home, "ours"));
   assert.deepEqual(inputOf("west").secrets, {
     ...first,
