@@ -43,13 +43,18 @@ test("a standby behind a slow link keeps streaming while more than wal_keep_size
   const upstream = { ...lab.upstream("pg-a", 1), address: { host: "127.0.0.1", port } };
   ok(await b.rejoin({ upstream, onProgress: () => undefined }, within(60_000)));
 
+  const admin = await lab.admin("pg-a");
+  // An inspection before the standby's first reply would count it as absent, and retain the whole budget for a minute.
+  const hasReplied = async () =>
+    (await admin.query("select from pg_stat_replication where flush_lsn is not null")).rows[0];
+  await until(hasReplied, 50, within(30_000));
+
   isFree = false;
   const stop = new AbortController();
   const looking = (async () => {
     while (!stop.signal.aborted)
       await Promise.all([a.inspect(1000), new Promise((wake) => setTimeout(wake, 100))]);
   })();
-  const admin = await lab.admin("pg-a");
   try {
     const behind = async () => {
       const { rows } = await admin.query(
