@@ -216,7 +216,7 @@ export class Delivery {
 
   // --- Completing an exchange ---
 
-  #recordResponse(attempt: Attempt, { status, headers, grpcStatus }: ParsedHead): void {
+  #recordResponse(attempt: Attempt, { status, headers, grpcStatus, hint }: ParsedHead): void {
     const current = this.#tries.of(attempt);
     const isFinal = this.#streaming === null;
     if (isFinal) this.#measurement.responded(status);
@@ -232,6 +232,8 @@ export class Delivery {
     this.#user.addCookie(attempt.upstream.region, headers);
     headers.push("x-holdfast-region", attempt.upstream.region);
     this.#accounting.addHeaders(headers);
+    this.#accounting.isShed =
+      status === 503 && hint === "retry-after" && this.#scope.class.priority === "sheddable";
     if (isFinal) this.#accounting.count(attempt.upstream.region, status, grpcStatus && `grpc-${grpcStatus}`);
   }
 

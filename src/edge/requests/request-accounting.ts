@@ -2,6 +2,7 @@
 
 import { checkIdPrefix } from "../../core/model/synthetic-check.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
+import { requestKindOf } from "../../core/traffic/response-tracker.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { valuesOf } from "../clients/fields.ts";
 import type { PendingRequest, PendingRequests } from "../telemetry/pending-requests.ts";
@@ -35,6 +36,8 @@ export class RequestAccounting implements PendingRequest {
   version: string | null = null;
   /** An operator's order refuses the request, so its outcome does not count against the objectives. */
   isExcused = false;
+  /** The service has shed a request that the topology lets it shed. That does not count against the objectives either. */
+  isShed = false;
   /** Until when a streamed request body made progress, or waited for the client. */
   progressAt = Number.POSITIVE_INFINITY;
   slot = 0;
@@ -64,6 +67,11 @@ export class RequestAccounting implements PendingRequest {
 
   get isRead(): boolean {
     return this.#scope.request.safe;
+  }
+
+  get route(): string {
+    const { method, path } = this.#scope.request.upstream;
+    return requestKindOf(method, path);
   }
 
   get waitingSince(): InstantMs {
@@ -124,14 +132,15 @@ export class RequestAccounting implements PendingRequest {
     const { counters } = context;
     const { name: service, table } = backend;
     const { name, latencyTargetMs, isLongRunning } = this.#scope.class;
+    const isExcused = this.isExcused || this.isShed;
     if (this.#isCheck) counters.checkResponded(service, status);
-    else if (this.isExcused) counters.excused(service, status);
+    else if (isExcused) counters.excused(service, status);
     else {
       counters.clientErrorsOf(service).record(request.client, 500 <= status, now);
       if (this.version !== null) counters.versionResponded(service, this.version, status);
     }
     const isUpload = request.call === null && hasStreamedBody(request);
-    if (this.#isCheck || this.isExcused || isUpload || isLongRunning || this.#body === "events")
+    if (this.#isCheck || isExcused || isUpload || isLongRunning || this.#body === "events")
       counters.exemptFromLatency(service, tookMs / 1000);
     const isLate = latencyTargetMs !== undefined && latencyTargetMs < tookMs;
     const labels = { service, region, class: name, generation: table.generation };

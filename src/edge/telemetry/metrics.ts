@@ -137,7 +137,7 @@ const helpTexts: Readonly<Record<string, string>> = {
   holdfast_edge_check_requests_total:
     "Responses to synthetic checks, which holdfast_edge_requests_total includes.",
   holdfast_edge_excused_total:
-    "Responses to requests that an ordered degradation level refuses, which holdfast_edge_requests_total includes.",
+    "Responses to requests that an ordered degradation level refuses, or their service sheds, which holdfast_edge_requests_total includes.",
   holdfast_edge_one_client_errors_total: "Repeated errors of one client address, while others are served.",
   holdfast_edge_exempt_seconds:
     "The part of holdfast_edge_request_seconds that no latency objective covers: long-running classes, event streams, uploads, excused requests and synthetic checks.",

@@ -2,7 +2,8 @@
  * Counts the requests of one service that get no response: those that are overdue, and those that their client abandons.
  *
  * Slow routes and users who navigate away are normal. A request is therefore overdue, or abandoned early, only if it is stalled:
- * the edge has held it, or no request like it (read or write) has succeeded since its wait began.
+ * the edge has held it, or no request like it (read or write) has succeeded since its wait began. And a client that leaves a
+ * route before its usual response time is no error, while the service responds promptly to other requests.
  */
 
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
@@ -15,6 +16,8 @@ export interface PendingRequest {
   readonly wasHeld: boolean;
   /** Its client is another service. */
   readonly isCall?: boolean;
+  /** Its method and path, without what varies between requests. */
+  readonly route?: string;
   /** Its index in `PendingRequests`, which sets it. */
   slot?: number;
 }
@@ -24,6 +27,9 @@ const stalledAbandonedAfterMs: SpanMs = 900;
 const overdueAfterMs: SpanMs = 4000;
 /** Services have shorter timeouts than users. A hung callee would otherwise show no error, and its callers would be blamed. */
 const callAbandonedAfterMs: SpanMs = 90;
+/** After this time without a slow success, a route may have begun to hang. */
+const slowRouteKeptMs: SpanMs = 300_000;
+const slowRoutesMax = 256;
 
 export class PendingRequests {
   readonly #abandoned: Counter;
@@ -31,6 +37,9 @@ export class PendingRequests {
   readonly #pending: PendingRequest[] = [];
   #readSucceededAt: InstantMs = Number.NEGATIVE_INFINITY;
   #writeSucceededAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #promptlySucceededAt: InstantMs = Number.NEGATIVE_INFINITY;
+  /** The last slow success of each route, the oldest first. */
+  readonly #slowRoutes = new Map<string, { readonly at: InstantMs; readonly tookMs: SpanMs }>();
 
   constructor(abandoned: Counter) {
     this.#abandoned = abandoned;
@@ -45,6 +54,9 @@ export class PendingRequests {
     if (!isSuccess) return;
     if (request.isRead) this.#readSucceededAt = now;
     else this.#writeSucceededAt = now;
+    const tookMs = now - request.waitingSince;
+    if (tookMs < overdueAfterMs) this.#promptlySucceededAt = now;
+    else if (!request.wasHeld) this.#rememberSlowRoute(request.route ?? "", tookMs, now);
   }
 
   /** The client has left before the response began. Returns whether the request counts as abandoned. */
@@ -52,7 +64,7 @@ export class PendingRequests {
     if (!this.#remove(request)) return false;
     const stalledLimitMs = request.isCall ? callAbandonedAfterMs : stalledAbandonedAfterMs;
     const limitMs = this.#isStalled(request) ? stalledLimitMs : overdueAfterMs;
-    if (now - request.waitingSince < limitMs) return false;
+    if (now - request.waitingSince < limitMs || this.#isUsualWait(request, now)) return false;
     this.#abandoned.add();
     return true;
   }
@@ -70,6 +82,21 @@ export class PendingRequests {
     last.slot = slot;
     if (last !== request) this.#pending[slot] = last;
     return true;
+  }
+
+  #rememberSlowRoute(route: string, tookMs: SpanMs, at: InstantMs): void {
+    this.#slowRoutes.delete(route);
+    this.#slowRoutes.set(route, { at, tookMs });
+    const [oldest = ""] = this.#slowRoutes.keys();
+    if (slowRoutesMax < this.#slowRoutes.size) this.#slowRoutes.delete(oldest);
+  }
+
+  /** Under overload every response is slow, and a caller that times out fails its own users. Neither is usual. */
+  #isUsualWait(request: PendingRequest, now: InstantMs): boolean {
+    const { waitingSince, isCall, route = "" } = request;
+    if (isCall || this.#isStalled(request) || this.#promptlySucceededAt < waitingSince) return false;
+    const last = this.#slowRoutes.get(route);
+    return last !== undefined && now - last.at < slowRouteKeptMs && now - waitingSince <= last.tookMs;
   }
 
   #isStalled({ waitingSince, isRead, wasHeld }: PendingRequest): boolean {

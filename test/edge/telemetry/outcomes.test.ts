@@ -38,6 +38,51 @@ test("a request is overdue, or abandoned early, only if it is stalled", () => {
   }
 });
 
+test("a user who leaves a slow route before its usual response is no error, unless all is slow", () => {
+  const left = { ...read, route: "GET /report", waitingSince: 20_000 };
+  const cases: [string, Partial<PendingRequest>, waitMs: number, otherMs: number, abandoned: number][] = [
+    ["within the usual time", {}, 5000, 10, 0],
+    ["beyond it", {}, 12_000, 10, 1],
+    ["another route", { route: "GET /cart" }, 5000, 10, 1],
+    ["long after its last success", { waitingSince: 400_000 }, 5000, 10, 1],
+    ["under overload", {}, 5000, 8000, 1],
+    ["the edge holds it", { wasHeld: true }, 5000, 10, 1],
+    ["its client is a service", { isCall: true }, 5000, 10, 1],
+  ];
+  for (const [name, change, waitMs, otherMs, expected] of cases) {
+    const abandoned = new Counter();
+    const pending = new PendingRequests(abandoned);
+    pending.responded({ ...left, waitingSince: 0 }, true, 11_000);
+    const request = { ...left, ...change };
+    const otherAt = request.waitingSince + 100;
+    pending.arrived(request);
+    pending.responded({ ...read, route: "GET /", waitingSince: otherAt - otherMs }, true, otherAt);
+    pending.left(request, request.waitingSince + waitMs);
+    assert.equal(abandoned.value, expected, name);
+  }
+});
+
+test("a 503 with Retry-After is no error for a sheddable class, but is for any other", async () => {
+  using state = folder();
+  await using origin = await startOrigin(({ url }, response) => {
+    response.writeHead(503, url?.endsWith("plain") ? {} : { "retry-after": "10" }).end();
+  });
+  await using edge = await startHere(edgeConfig(state.path));
+  const classes = [{ name: "crawlers", paths: ["/crawl/*"], priority: "sheddable" }] as const;
+  const orders = service([target("west", origin.port)], { rules: patient, classes });
+  await edge.apply(signed(table(1, { services: { orders } })));
+  const failedAfter = async (path: string) => {
+    const response = await fetch(new URL(path, edge.http));
+    await response.text();
+    assert.equal(response.status, 503);
+    const { counters } = edgeReading.parse(await (await fetch(new URL("/v1/outcomes", edge.admin))).json());
+    return counters[0]?.failed;
+  };
+  assert.equal(await failedAfter("/crawl/page"), 0);
+  assert.equal(await failedAfter("/crawl/plain"), 1);
+  assert.equal(await failedAfter("/page"), 2);
+});
+
 test("a service's outcomes are summed over all routing tables, and kept separate from those of a data store with the same name", () => {
   const metrics = new Metrics();
   const counters = new TrafficCounters(metrics);
