@@ -172,7 +172,7 @@ function authenticateAgain(): Omit<Failure, "problem"> {
 }
 
 /** A handshake fails before a request is sent. */
-function isTlsError(error: unknown): boolean {
+export function isTlsError(error: unknown): boolean {
   for (let cause: unknown = error; cause instanceof Error; cause = cause.cause) {
     const code = "code" in cause ? cause.code : undefined;
     if (typeof code === "string" && /^(ERR_SSL_|ERR_TLS_|CERT_|UNABLE_TO_|.*SELF_SIGNED)/.test(code))

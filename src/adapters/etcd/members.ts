@@ -4,6 +4,7 @@ import { HoldfastError } from "../../core/model/error-code.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import { Agent, request } from "../../host/network/undici.ts";
 import type { Tls } from "./access.ts";
+import { isTlsError, toFailure } from "./failure.ts";
 
 export interface ClusterMember {
   /** Empty until the member has started once. */
@@ -128,11 +129,17 @@ export class EtcdCluster {
           return JSON.parse(text) as { readonly members?: readonly MemberJson[] };
         errors.push(`${endpoint}: ${messageIn(text)}`);
       } catch (error) {
-        errors.push(`${endpoint}: ${(error as Error).message}`);
+        errors.push(`${endpoint}: ${describeRequestError(error)}`);
       }
     }
     throw failure(`no etcd member accepted "member ${operation}":\n  ${errors.join("\n  ")}`);
   }
+}
+
+function describeRequestError(error: unknown): string {
+  if (!isTlsError(error)) return (error as Error).message;
+  const { problem } = toFailure(error);
+  return `${problem}. If "holdfast init" ran on this recreated host, it founded a second installation: uninstall that, and join`;
 }
 
 function membersOf({ members = [] }: { readonly members?: readonly MemberJson[] }): readonly ClusterMember[] {
