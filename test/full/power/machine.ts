@@ -24,10 +24,13 @@ export class Machine {
   }
 
   async boot(): Promise<void> {
-    const script = `mount -t tmpfs tmpfs /dev/shm; cat /proc/sys/kernel/random/uuid > /dev/shm/boot_id
+    // The disks may be below /dev/shm, which the machine gets anew at each boot.
+    const script = `cd "$0"; mount -t tmpfs tmpfs /dev/shm; mkdir -p "$0"; mount --no-canonicalize --rbind . "$0"
+      cat /proc/sys/kernel/random/uuid > /dev/shm/boot_id
       mount --bind /dev/shm/boot_id /proc/sys/kernel/random/boot_id; echo; read -r _`;
     // It ends with the test, which holds its standard input.
-    const child = spawn("unshare", [...namespaces, "--mount-proc", "--kill-child", "bash", "-ec", script]);
+    const shell = ["bash", "-ec", script, this.#directory];
+    const child = spawn("unshare", [...namespaces, "--mount-proc", "--kill-child", ...shell]);
     const exited = once(child, "exit");
     await once(child.stdout, "data");
     this.#init = {
