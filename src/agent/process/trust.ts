@@ -28,6 +28,7 @@ import { agentOf } from "../../host/trust/identity.ts";
 import type { ClientTrust } from "../../host/trust/known-servers.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
 import { overlapOf } from "../../host/trust/overlap.ts";
+import type { ExpectedPeer } from "../../host/trust/peer.ts";
 import type { Log } from "../../runtime/log.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { Certificates } from "../parts.ts";
@@ -135,7 +136,7 @@ export class AgentTrust implements Certificates {
       edge,
       certifier: new EdgeCertifier({
         admin: edge.admin,
-        connector: this.toEdge(edge),
+        connector: this.toEdge(edge, { isForRenewal: true }),
         get token() {
           return secrets.token;
         },
@@ -156,9 +157,14 @@ export class AgentTrust implements Certificates {
     });
   }
 
-  toEdge({ name }: Pick<Edge, "name">): Connector {
+  toEdge({ name }: Pick<Edge, "name">, purpose: Pick<ExpectedPeer, "isForRenewal"> = {}): Connector {
     const { name: topology } = this.#topology;
-    return connectorTo(this.#overlap, toEdgeWithinMs, () => ({ topology, roles: ["edge"], name }));
+    return connectorTo(this.#overlap, toEdgeWithinMs, () => ({
+      topology,
+      roles: ["edge"],
+      name,
+      ...purpose,
+    }));
   }
 
   /** Returns the TLS credentials of a local PostgreSQL member. */

@@ -5,7 +5,8 @@
  */
 import type { X509Certificate } from "node:crypto";
 import { type ConnectionOptions, connect, type SecureContext, type TLSSocket } from "node:tls";
-import { type ExpectedPeer, identityMismatch, type Peer, peerOf } from "./peer.ts";
+import { isLocalAndOnlyMisdated } from "./misdated.ts";
+import { type ExpectedPeer, identityMismatch, type Peer, peerNamedIn, peerOf } from "./peer.ts";
 import { type Revalidator, revalidatorFor, type TrustedCertificate } from "./revalidation.ts";
 
 /** A client's certificate and trusted CAs. */
@@ -102,7 +103,7 @@ export class KnownServers {
     });
     return socket
       .on("session", (ticket: Buffer) => {
-        if (verified !== null && this.#open.has(socket))
+        if (verified?.peer.kind === "known" && this.#open.has(socket))
           this.#sessions.set(addressKey, { ...verified, ticket });
       })
       .once("secureConnect", () => {
@@ -112,7 +113,10 @@ export class KnownServers {
           session && socket.isSessionReused()
             ? session
             : { peer: peerOf(socket, presented), certificate: presented };
-        const { peer, certificate } = verified;
+        const { certificate } = verified;
+        const isRenewable =
+          expected.isForRenewal && certificate && texts && isLocalAndOnlyMisdated(socket, certificate, texts);
+        const peer = isRenewable ? peerNamedIn(certificate) : verified.peer;
         let because = peer.kind === "refused" ? peer.because : identityMismatch(peer.identity, expected);
         // The trusted CAs or CRLs may have changed during the handshake.
         const verdict = certificate && this.#revalidatorSince(texts)?.(certificate);

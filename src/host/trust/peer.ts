@@ -1,4 +1,5 @@
 /** Identifies the peer of a TLS connection, or explains why it is not trusted. */
+import type { X509Certificate } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import { describe, type Identity, identityIn, type Role } from "./identity.ts";
 
@@ -20,6 +21,8 @@ export interface ExpectedPeer {
   readonly roles?: readonly Role[];
   readonly regions?: readonly string[];
   readonly name?: string;
+  /** The connection only renews the peer's certificate, so on this host that may have wrong dates (`isLocalAndOnlyMisdated`). */
+  readonly isForRenewal?: boolean;
 }
 
 /**
@@ -29,6 +32,11 @@ export interface ExpectedPeer {
 export function peerOf(socket: TLSSocket, certificate = socket.getPeerX509Certificate()): Peer {
   if (certificate === undefined) return { ...refused("the peer presented no certificate"), isMissing: true };
   if (!socket.authorized) return whyUnauthorized(String(socket.authorizationError), certificate.validTo);
+  return peerNamedIn(certificate);
+}
+
+/** For a certificate that has been verified. */
+export function peerNamedIn(certificate: X509Certificate): Peer {
   const identity = identityIn(certificate);
   return identity === null
     ? refused(

@@ -22,6 +22,7 @@ import { Dialer } from "../../../../src/host/trust/dial.ts";
 import { serveTlsAndPlain, tlsPeerOf } from "../../../../src/host/trust/dual-protocol.ts";
 import { agentOf, type Identity } from "../../../../src/host/trust/identity.ts";
 import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
+import { isLocalAndOnlyMisdated } from "../../../../src/host/trust/misdated.ts";
 import { overlapOf } from "../../../../src/host/trust/overlap.ts";
 import type { ExpectedPeer } from "../../../../src/host/trust/peer.ts";
 import { revocationsText } from "../../../../src/host/trust/revocations.ts";
@@ -127,6 +128,35 @@ test("nothing is sent to a server with the wrong identity or an expired certific
     code: "HOLDFAST_CERTIFICATE_REFUSED",
     isExpired: true,
   });
+});
+
+test("only a renewal on the same host accepts a certificate that a wrong clock has dated", async () => {
+  const identity = agentOf("orders", "eu-west");
+  const renewal = { topology: "orders", isForRenewal: true };
+  const refused = { code: "HOLDFAST_CERTIFICATE_REFUSED" };
+  const foreignCa = await createCa("orders");
+  for (const at of [Date.now() + 730 * dayMs, Date.now() - 730 * dayMs]) {
+    const misdated = await credentials(identity, at);
+    const port = await serve(new LiveTrust(misdated));
+    assert.equal(await ask(port, clientOf(new LiveTrust(north), renewal)), "eu-north");
+    await assert.rejects(ask(port, clientOf(new LiveTrust(north))), refused);
+    await assert.rejects(ask(port, clientOf(new LiveTrust(north), { ...renewal, name: "other" })), refused);
+
+    const revoked = await revocationList(authority, [misdated.certificate.serialNumber]);
+    const revoking = new LiveTrust(new Credentials({ ...north.texts, revoked }));
+    await assert.rejects(ask(port, clientOf(revoking, renewal)), refused);
+
+    const { key, certificate } = await issueLeaf(foreignCa, { identity, hosts: [] }, at);
+    const foreign = await serve(new LiveTrust(new Credentials({ ...west.texts, leaf: key + certificate })));
+    await assert.rejects(ask(foreign, clientOf(new LiveTrust(north), renewal)), refused);
+  }
+  const socket = { localAddress: "10.1.0.5", authorizationError: "CERT_HAS_EXPIRED" };
+  assert.deepEqual(
+    ["10.1.0.5", "10.2.0.5"].map((remoteAddress) =>
+      isLocalAndOnlyMisdated({ ...socket, remoteAddress } as never, expired.certificate, north.texts),
+    ),
+    [true, false],
+  );
 });
 
 test("a trusted peer resumes its session without a new verification, even after a certificate renewal", async () => {
