@@ -23,7 +23,7 @@ import type { Epoch, HostName, MemberName, Revision } from "../model/id.ts";
 import type { PendingDecision } from "../model/pending-decision.ts";
 import { forcedFailoverCommand } from "../model/pending-decision.ts";
 import { compareCandidates, hostRank, type RankingFacts } from "../model/promotion.ts";
-import { diskEpochOf, isSealedAt, type MemberReport } from "../model/record.ts";
+import { abandonedPrimaryOf, diskEpochOf, isSealedAt, type MemberReport } from "../model/record.ts";
 import { standbysAndFollowers } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import { type PolicyMode, whyNotPermitted } from "../model/topology.ts";
@@ -223,9 +223,13 @@ function delayForBetterCandidates(
   const index = ranked.findIndex(({ member }) => member === facts.member);
   const savesWrites = ({ member, position }: SealedMember) =>
     mayLoseWrites && position !== ranked[index]?.position && isRespondingStandby(facts, member);
+  // CLAIM-2. A restart in place keeps the location, so a primary that only crashed waits for no replay at all.
+  const restartsInPlace = facts.lease.primary?.member === facts.member && !abandonedPrimaryOf(facts.lease);
+  const getsTurn = ({ member }: SealedMember) =>
+    restartsInPlace ? isReadyToServe(facts.reports.get(member)) : !isDelayed(facts.reports.get(member));
   const delays = ranked
     .slice(0, index)
-    .filter(({ member }) => !isDelayed(facts.reports.get(member)))
+    .filter(getsTurn)
     .reduce((sum, better) => sum + (savesWrites(better) ? delaysForNewerWrites : 1), 0);
   return delays * facts.candidateDelayMs;
 }

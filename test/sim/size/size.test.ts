@@ -28,6 +28,10 @@ test("a backlog that appears just before the failure prolongs no outage", () => 
     assert.equal(run(sizePlan(firstSizeSeed + index)).violation, null);
 });
 
+test("a crashed primary that is ready again does not wait for two standbys that still replay", () => {
+  assert.equal(run(sizePlan(firstSizeSeed + 3_012_652)).violation, null);
+});
+
 test("a standby that is killed during its restart streams again", () => {
   assert.equal(run(sizePlan(firstSizeSeed + 1_004_371)).violation, null);
 });
