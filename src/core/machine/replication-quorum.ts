@@ -156,6 +156,7 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
   const { dataStore, local, holderState } = draft;
   const { inspection } = local;
   const detachedSince: Record<string, number> = {};
+  const haveStreamed = new Set(holderState?.haveStreamed);
   const intact = { standbys: [] as MemberRef[], attached: 0 };
   const spare = { standbys: [] as MemberRef[], attached: 0 };
   const wal = { standbys: [] as MemberRef[], attached: 0 };
@@ -187,8 +188,8 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
     const isManaged = isAttached && (isAlive(context, hostOf(member)) || !isStoreAvailable);
     // A host in maintenance gets no grace period, because it was probably shut down.
     const since = holderState?.detachedSince[member.name] ?? context.at;
-    const isJoining = !record.durable.publication && !streaming;
-    const waitMs = isJoining ? firstGraceMs(report, graceMs) : graceMs;
+    if (streaming) haveStreamed.add(member.name);
+    const waitMs = haveStreamed.has(member.name) ? graceMs : firstGraceMs(report, graceMs);
     const until = since + (isInAnyScope(inMaintenance, member) ? 0 : waitMs);
     if (!isManaged) detachedSince[member.name] = since;
     const isPastGrace = !isManaged && until <= context.at;
@@ -208,7 +209,7 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
       scheduleWakeUp(draft, until);
     }
   }
-  patchHolderState(draft, { detachedSince });
+  patchHolderState(draft, { detachedSince, haveStreamed: [...haveStreamed] });
   const needed = dataStore.acknowledgements;
   const tiers = needed < intact.attached ? [intact] : [intact, wal];
   if (intact.attached + wal.attached < needed) tiers.push(spare);

@@ -336,6 +336,8 @@ export interface HolderState {
   readonly underReplicatedUpTo?: Lsn;
   /** Since when each standby has not streamed in this epoch, or has had no live agent. */
   readonly detachedSince: Readonly<Record<MemberName, InstantMs>>;
+  /** The standbys that have streamed at any time in this epoch. */
+  readonly haveStreamed?: readonly MemberName[];
   /** Lagging standbys, and when the flush position of each last advanced (SURVIVE-5). */
   readonly behind?: Readonly<Record<MemberName, { readonly flushed: Lsn; readonly since: InstantMs }>>;
   readonly change: PlannedChange | null;

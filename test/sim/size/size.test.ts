@@ -28,8 +28,9 @@ test("a backlog that appears just before the failure prolongs no outage", () => 
     assert.equal(run(sizePlan(firstSizeSeed + index)).violation, null);
 });
 
-test("a crashed primary that is ready again does not wait for two standbys that still replay", () => {
-  assert.equal(run(sizePlan(firstSizeSeed + 3_012_652)).violation, null);
+test("neither the restart of a crashed primary nor its commits wait for standbys that still replay", () => {
+  for (const index of [3_012_652, 5_002_567, 5_004_401, 5_005_735])
+    assert.equal(run(sizePlan(firstSizeSeed + index)).violation, null, `index ${index}`);
 });
 
 test("a standby that is killed during its restart streams again", () => {
