@@ -2,12 +2,13 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import { LoginQueue, type QueuedLogin } from "../../../src/edge/sql/gate/login-queue.ts";
+import { concurrentLogins } from "../../../src/edge/sql/handover/pre-promotion-login.ts";
 
-/** A gate that opens at 0, and clients that log in as soon as they are released. `inside` lists those that may connect. */
-function crowd(t: TestContext, size: number, near: readonly number[] = []) {
+/** A gate that opens at 0, and clients that log in as soon as they are released. `inside` lists those that may connect. The first `early` ones logged in before the promotion. */
+function crowd(t: TestContext, size: number, near: readonly number[] = [], early = 0) {
   t.mock.timers.enable({ apis: ["setTimeout"] });
   const entry = new LoginQueue();
-  entry.open(0);
+  entry.open();
   const clock = { now: 0 };
   const inside: number[] = [];
   const ask = (n: number) => {
@@ -15,6 +16,7 @@ function crowd(t: TestContext, size: number, near: readonly number[] = []) {
   };
   const entrants: QueuedLogin[] = Array.from({ length: size }, (_, n) => ({
     isLocal: near.includes(n),
+    isPrePromotion: n < early,
     resumeForwarding: () => ask(n),
   }));
   const pass = (ms: number) => {
@@ -87,4 +89,26 @@ test("half a second after the gate opens, all sessions may connect", (t) => {
   ask(0);
   entry.remove(entrants[0]!);
   assert.equal(inside.length, 41);
+});
+
+test("a new login does not wait for all pre-promotion logins, nor they for all new ones", (t) => {
+  const { entry, entrants, inside } = crowd(t, 103, [], 100);
+  while (inside.length < 8) entry.remove(entrants[inside.at(-1)!]!);
+  assert.deepEqual(inside, [0, 100, 1, 101, 2, 102, 3, 4]);
+});
+
+test("after half a second, pre-promotion logins resume a few at a time, and new logins at once", (t) => {
+  const { entry, entrants, inside, pass } = crowd(t, 1020, [], 1000);
+  for (let ms = 0; ms < 500; ms += 50) pass(50);
+  const resumed = () => inside.filter((n) => n < 1000);
+  assert.equal(inside.length - resumed().length, 20);
+  const before = resumed().length;
+  assert.ok(before <= 3 + concurrentLogins, `${before} resumed`);
+  entry.remove(entrants[resumed().at(-1)!]!);
+  assert.equal(resumed().length, before + 1);
+  for (let turn = 0; turn < 250; turn++) pass(100);
+  assert.deepEqual(
+    resumed(),
+    Array.from({ length: 1000 }, (_, n) => n),
+  );
 });

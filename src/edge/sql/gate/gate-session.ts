@@ -110,6 +110,10 @@ export class GateSession implements ReportedSession, RespondingSession {
     });
   }
 
+  get isPrePromotion(): boolean {
+    return isQueuedPrePromotionLogin(this.#phase);
+  }
+
   get isBusy(): boolean {
     const { holdsRequests = false, waitsForCatalog = false } = this.#reporter ?? {};
     return (
@@ -297,7 +301,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   resumeForwarding(): void {
     if (this.isClosed) return;
     if (
-      isQueuedPrePromotionLogin(this.#phase) &&
+      this.isPrePromotion &&
       this.#owner.forwardingMode() === forwarding.everything &&
       !this.#owner.tryAcquireLoginPermit(this)
     )
@@ -467,7 +471,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   #mustAwaitCommitProof(): boolean {
     const protocol = this.#protocol;
     if (!protocol.isBetweenRequests || protocol.hasAllResponses || protocol.isCopying) return false;
-    return !isQueuedPrePromotionLogin(this.#phase) && this.proof?.forbidsPipelining === true;
+    return !this.isPrePromotion && this.proof?.forbidsPipelining === true;
   }
 
   #connect(): Socket {

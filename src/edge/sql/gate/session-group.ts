@@ -133,7 +133,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
     const outcome = applyCommand(this.#state, command);
     if (outcome.kind === "refused") return outcome;
     this.#state = outcome.state;
-    if (!wasOpen && this.forwardingMode() === forwarding.everything) this.#loginQueue.open(monotonicNow());
+    if (!wasOpen && this.forwardingMode() === forwarding.everything) this.#loginQueue.open();
     if (outcome.closesSessions) this.#closeAll(sendUntil);
     this.#applyState();
     return outcome;
@@ -155,7 +155,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
 
   /** Starts admitting waiting logins one at a time. */
   openLoginQueue(): void {
-    this.#loginQueue.open(monotonicNow());
+    this.#loginQueue.open();
   }
 
   /** The first state query of a session takes five times as long as later ones, so it runs before the drain. */

@@ -7,6 +7,7 @@
  *   pre-promotion login fails, the session logs in after the switchover.
  */
 import type { Socket } from "node:net";
+import { availableParallelism } from "node:os";
 import type { NextPrimary } from "../../../core/model/session.ts";
 import type { Login } from "./login.ts";
 import type { ExpectedState } from "./restore-steps.ts";
@@ -17,6 +18,9 @@ export const prePromotionGreeting = Buffer.from("HOLDFAST-EARLY\n");
 
 /** Idle sessions log in ahead only while fewer than this have, because every such login is restored during the pause. */
 export const idleLoginsMax = 32;
+
+/** So many logins at once keep a primary with the cores of this host busy. With more, the first write waits for all of them. */
+export const concurrentLogins = Math.max(4, 2 * availableParallelism());
 
 export class PrePromotionLogin {
   readonly nextPrimary: NextPrimary;

@@ -7,12 +7,12 @@
  *   or when its client speaks.
  * - MOVEQUEUE-3. No session's deadline passes while the sessions ahead of it are still completing their moves.
  */
-import { availableParallelism } from "node:os";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
+import { concurrentLogins } from "../handover/pre-promotion-login.ts";
 
-/** With more logins at once, the first write waits for all of them. A nearby primary is taken to have as many cores as this host. */
-const nearbyWindow = Math.max(4, 2 * availableParallelism());
+/** A nearby primary is taken to have as many cores as this host. */
+const nearbyWindow = concurrentLogins;
 /** A login at a distant primary spends most of its time in seven round trips. */
 const distantWindow = Math.max(48, nearbyWindow);
 /** A login that takes longer waits for something other than the CPU, such as a lock, and lets the next one begin. */
