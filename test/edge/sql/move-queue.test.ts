@@ -1,6 +1,7 @@
 /** The order in which moving sessions log in. This file replaces the timers: @own-process */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { concurrentLogins } from "../../../src/edge/sql/handover/pre-promotion-login.ts";
 import { MoveQueue } from "../../../src/edge/sql/proxy/move-queue.ts";
 
 test("MOVEQUEUE-1: waiting sessions log in first and few at a time, and parked ones one by one once there is a primary", async (t) => {
@@ -34,4 +35,25 @@ test("MOVEQUEUE-1: waiting sessions log in first and few at a time, and parked o
   hasPrimary = true;
   tick(100);
   assert.deepEqual(begun, [0]);
+});
+
+test("MOVEQUEUE-1: the sessions that tried a distant primary do not all log in at once at a nearby one, and keep their order", async (t) => {
+  t.mock.timers.enable({ apis: ["setInterval"] });
+  const queue = new MoveQueue(() => true);
+  const begun: number[] = [];
+  const sessions = Array.from({ length: 1000 }, (_, number) => ({
+    takeTurn() {
+      if (queue.admit(this, true)) begun.push(number);
+    },
+  }));
+  queue.primaryChanged(false);
+  for (const session of sessions) session.takeTurn();
+  assert.ok(48 <= begun.splice(0).length);
+
+  queue.primaryChanged(true);
+  for (const session of sessions.toReversed()) session.takeTurn();
+  assert.equal(begun.splice(0).length, concurrentLogins);
+  queue.leave(sessions[0]!);
+  await Promise.resolve();
+  assert.deepEqual(begun, [concurrentLogins]);
 });

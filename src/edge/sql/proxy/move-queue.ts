@@ -32,7 +32,7 @@ export interface QueuedMove {
 
 export class MoveQueue {
   readonly #hasPrimary: () => boolean;
-  readonly #waiting = new Set<QueuedMove>();
+  #waiting = new Set<QueuedMove>();
   readonly #parked = new Set<QueuedMove>();
   /** The attempts in progress, and when each began. */
   readonly #turns = new Map<QueuedMove, InstantMs>();
@@ -77,9 +77,12 @@ export class MoveQueue {
     this.#backgroundFrom = monotonicNow() + preparationMs;
   }
 
-  /** There is another primary, or the switchover was cancelled. */
-  primarySettled(isNearby: boolean): void {
+  /** There is another primary, one is expected, or the switchover was cancelled. Call it before the sessions retry. */
+  primaryChanged(isNearby: boolean): void {
     this.#window = isNearby ? nearbyWindow : distantWindow;
+    const surplus = [...this.#turns.keys()].slice(this.#window);
+    for (const move of surplus) this.#turns.delete(move);
+    if (0 < surplus.length) this.#waiting = new Set([...surplus, ...this.#waiting]);
     this.#backgroundFrom = monotonicNow() + afterChangeMs;
   }
 

@@ -171,12 +171,12 @@ export class TcpProxy implements SessionListener<TcpSession> {
     const isNearby = next?.writer?.region === this.config.region;
     if (before && next && isSamePrimary(before, next)) {
       if (!before.changing || next.changing) return;
-      this.moves.primarySettled(isNearby);
+      this.moves.primaryChanged(isNearby);
       for (const session of this.#sessions) session.switchoverCancelled();
       return;
     }
     this.#expected = null;
-    this.moves.primarySettled(isNearby);
+    this.moves.primaryChanged(isNearby);
     this.successorLogins.stop();
     // After a planned change on the same member, the gate has closed the old epoch's sessions and reopened, so current sessions may
     // stay.
@@ -190,6 +190,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
     if (expected === this.#expected || (expected && this.#route && isPrimaryOf(expected, this.#route)))
       return;
     this.#expected = expected;
+    this.moves.primaryChanged(expected !== null || this.#route?.writer?.region === this.config.region);
     for (const session of this.#sessions) session.primaryExpected();
   }
 
