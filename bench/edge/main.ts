@@ -5,7 +5,7 @@
  * Needs haproxy, nginx, wrk and taskset (scripts/install-test-parts.sh), and a package registry for `bench/packages`
  * (`--without-packages` leaves those out). Rounds alternate between the proxies, and the median counts. It also prints the CPU time
  * per request, which is more reliable when the load generator's core is the limit, or when the machine is busy with other things.
- * Exits 1 when a target is missed.
+ * `--before DIRECTORY` adds the edge of another checkout. Exits 1 when a target is missed.
  *
  * With `--telemetry` it compares our edge with itself instead: without spans, metrics and logs by OTLP, and the access log, and with
  * each of them (`--kinds spans,metrics,log,records-all,records,all`).
@@ -35,6 +35,7 @@ const values = benchFlags(import.meta.url, {
   tls: { type: "boolean", default: false },
   kinds: { type: "string", default: telemetryKinds.join(",") },
   "without-packages": { type: "boolean", default: false },
+  before: { type: "string" },
   json: { type: "string" },
 });
 const seconds = numberFlag("seconds", values.seconds);
@@ -103,6 +104,12 @@ try {
     "nginx http": { url: nginx.http, pid: nginx.pid },
     "edge http": { url: edge.http, pid: edge.pid },
   };
+  if (values.before) {
+    const main = join(values.before, "src/edge/main.ts");
+    const before = await startBenchEdge(join(folder, "before"), origin.port, main);
+    running.push(before);
+    subjects["edge before"] = { url: before.http, pid: before.pid };
+  }
   const packages = nodePackages.length === 0 ? "" : await installPackages(folder);
   for (const name of nodePackages) {
     const proxy = await startNodeProxy(name, packages, origin.port);

@@ -120,8 +120,9 @@ export async function startNodeProxy(
 export async function startBenchEdge(
   folder: string,
   originPort: number,
+  main?: string,
 ): Promise<Running & { readonly http: string }> {
-  const edge = await startEdge(folder, { core: proxyCore });
+  const edge = await startEdge(folder, { core: proxyCore, main });
   await edge.apply(benchTable({ west: originPort, central: originPort }));
   const { pid, stop } = edge;
   return {
