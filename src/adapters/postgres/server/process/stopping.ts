@@ -26,17 +26,20 @@ export async function shutDownServer(dataDir: string, signal: AbortSignal): Prom
   if (postmaster === null) return;
   process.kill(postmaster.pid, "SIGINT");
   // From now on the postmaster starts only processes that refuse connections.
-  const children = findTree(treePathsOf(dataDir)).filter(({ pid }) => pid !== postmaster.pid);
+  let remaining = findTree(treePathsOf(dataDir)).filter(({ pid }) => pid !== postmaster.pid);
   let disconnectAt = performance.now() + consumersTimeoutMs;
   let shutDownAt = Number.POSITIVE_INFINITY;
   const isFinished = () => {
     if (!canRun(postmaster)) return true;
-    const [remaining, now] = [children.filter(canRun), performance.now()];
+    const now = performance.now();
     if (disconnectAt < now) {
       disconnectAt = now + 100;
+      remaining = remaining.filter(canRun);
       for (const { pid } of remaining) if (isConsumerWalSender(pid)) signalTo(pid, "SIGTERM");
     }
+    // Reading every backend's state in each poll would take a core from the backends that exit.
     if (!isCleanlyShutDown(dataDir)) return undefined;
+    remaining = remaining.filter(canRun);
     shutDownAt = Math.min(shutDownAt, now);
     const timeoutMs = remaining.some(({ pid }) => mayBeWalSender(pid))
       ? standbysTimeoutMs
