@@ -16,6 +16,7 @@ test("MOVEQUEUE-1: waiting sessions log in first and few at a time, and parked o
   const begun: number[] = [];
   const sessions = Array.from({ length: 2000 }, (_, number) => ({
     isUrgent: 100 <= number,
+    waitingSince: number === 50 ? 2000 : number,
     takeTurn() {
       if (queue.admit(this, this.isUrgent)) begun.push(number);
     },
@@ -42,6 +43,7 @@ test("MOVEQUEUE-1: the sessions that tried a distant primary do not all log in a
   const queue = new MoveQueue(() => true);
   const begun: number[] = [];
   const sessions = Array.from({ length: 1000 }, (_, number) => ({
+    waitingSince: number,
     takeTurn() {
       if (queue.admit(this, true)) begun.push(number);
     },
@@ -55,5 +57,10 @@ test("MOVEQUEUE-1: the sessions that tried a distant primary do not all log in a
   assert.equal(begun.splice(0).length, concurrentLogins);
   queue.leave(sessions[0]!);
   await Promise.resolve();
-  assert.deepEqual(begun, [concurrentLogins]);
+  assert.deepEqual(begun.splice(0), [concurrentLogins]);
+
+  sessions[0]!.takeTurn();
+  queue.leave(sessions[1]!);
+  await Promise.resolve();
+  assert.deepEqual(begun, [0], "a session whose attempt has failed keeps its place");
 });

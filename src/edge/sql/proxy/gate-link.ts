@@ -12,6 +12,7 @@ import { TLSSocket } from "node:tls";
 import type { Epoch, RegionName } from "../../../core/model/id.ts";
 import type { StoreRoute } from "../../../core/model/routing.ts";
 import type { NextPrimary } from "../../../core/model/session.ts";
+import type { InstantMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { reset } from "../../clients/reset.ts";
@@ -96,6 +97,11 @@ export class GateLink {
   /** MOVEQUEUE-2 */
   get isParked(): boolean {
     return this.#retryLoop?.move?.isUrgent === false;
+  }
+
+  /** MOVEQUEUE-1. Infinite unless the session is moving. */
+  get waitingSince(): InstantMs {
+    return this.#retryLoop?.move?.startedAt ?? Number.POSITIVE_INFINITY;
   }
 
   get isClosed(): boolean {

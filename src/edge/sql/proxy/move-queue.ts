@@ -2,7 +2,7 @@
  * Decides when the moving sessions of a listener log in. A login takes PostgreSQL about 15 ms of a core, so thousands do not fit
  * into a pause.
  *
- * - MOVEQUEUE-1. Sessions whose clients wait go first, in order, and only as many at a time as keep the primary busy.
+ * - MOVEQUEUE-1. Sessions whose clients wait go first, the longest wait first, and only as many at a time as keep the primary busy.
  * - MOVEQUEUE-2. An idle session is parked: it has its state at the edge, no backend and no deadline. It moves in the background,
  *   or when its client speaks.
  * - MOVEQUEUE-3. No session's deadline passes while the sessions ahead of it are still completing their moves.
@@ -26,13 +26,15 @@ const preparationMs: SpanMs = 60_000;
 const afterChangeMs: SpanMs = 500;
 
 export interface QueuedMove {
+  /** When the client began to wait. An attempt that fails does not cost the session its place. */
+  readonly waitingSince: InstantMs;
   /** Makes the session call `admit` again. */
   takeTurn(): void;
 }
 
 export class MoveQueue {
   readonly #hasPrimary: () => boolean;
-  #waiting = new Set<QueuedMove>();
+  readonly #waiting = new Set<QueuedMove>();
   readonly #parked = new Set<QueuedMove>();
   /** The attempts in progress, and when each began. */
   readonly #turns = new Map<QueuedMove, InstantMs>();
@@ -80,9 +82,10 @@ export class MoveQueue {
   /** There is another primary, one is expected, or the switchover was cancelled. Call it before the sessions retry. */
   primaryChanged(isNearby: boolean): void {
     this.#window = isNearby ? nearbyWindow : distantWindow;
-    const surplus = [...this.#turns.keys()].slice(this.#window);
-    for (const move of surplus) this.#turns.delete(move);
-    if (0 < surplus.length) this.#waiting = new Set([...surplus, ...this.#waiting]);
+    for (const move of [...this.#turns.keys()].slice(this.#window)) {
+      this.#turns.delete(move);
+      this.#waiting.add(move);
+    }
     this.#backgroundFrom = monotonicNow() + afterChangeMs;
   }
 
@@ -101,8 +104,9 @@ export class MoveQueue {
   }
 
   #admitWaiting(): void {
-    for (const next of this.#waiting) {
-      if (this.#window <= this.#turns.size) return;
+    while (this.#turns.size < this.#window) {
+      const next = longestWaiting(this.#waiting);
+      if (next === undefined) return;
       this.#waiting.delete(next);
       this.#begin(next);
     }
@@ -112,4 +116,13 @@ export class MoveQueue {
     this.#turns.set(move, monotonicNow());
     move.takeTurn();
   }
+}
+
+export function longestWaiting<T extends Pick<QueuedMove, "waitingSince">>(
+  sessions: Iterable<T>,
+): T | undefined {
+  let longest: T | undefined;
+  for (const one of sessions)
+    if (longest === undefined || one.waitingSince < longest.waitingSince) longest = one;
+  return longest;
 }

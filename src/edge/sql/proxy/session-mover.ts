@@ -15,6 +15,7 @@ import type { Socket } from "node:net";
 import type { Epoch } from "../../../core/model/id.ts";
 import { intactSinceOf } from "../../../core/model/routing.ts";
 import type { NextPrimary } from "../../../core/model/session.ts";
+import type { InstantMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { Login } from "../handover/login.ts";
 import { type ClientOrigin, withOrigin } from "../protocol/startup-packet.ts";
@@ -34,6 +35,7 @@ export interface MovableSession {
   readonly continuity: ContinuityLink | null;
   readonly isRecovering: boolean;
   readonly isNeeded: boolean;
+  readonly waitingSince: InstantMs;
   readonly maySurviveFailover: boolean;
   readonly isReplication: boolean;
   /** Records why the session is about to close. */

@@ -4,8 +4,9 @@
  */
 import type { Epoch } from "../../../core/model/id.ts";
 import type { LikelySuccessor, NextPrimary } from "../../../core/model/session.ts";
-import type { SpanMs } from "../../../core/model/time.ts";
+import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import { idleLoginsMax } from "../handover/pre-promotion-login.ts";
+import { longestWaiting } from "./move-queue.ts";
 
 /** A login takes 15 ms of a core on the host that is about to be promoted. */
 const loginEveryMs: SpanMs = 30;
@@ -15,6 +16,7 @@ const keepLoginsMs: SpanMs = 5000;
 interface Session {
   /** Whether its client waits for a response, or has a transaction open. */
   readonly isNeeded: boolean;
+  readonly waitingSince: InstantMs;
   /** False if a failover would close the session. */
   readonly maySurviveFailover: boolean;
 }
@@ -60,7 +62,8 @@ export class SuccessorLogins {
     const logInNext = () => {
       const candidates = [...left].filter((one) => this.#sessions.has(one) && one.maySurviveFailover);
       const session =
-        candidates.find(({ isNeeded }) => isNeeded) ?? (logins < idleLoginsMax ? candidates[0] : undefined);
+        longestWaiting(candidates.filter(({ isNeeded }) => isNeeded)) ??
+        (logins < idleLoginsMax ? candidates[0] : undefined);
       if (session !== undefined) {
         logins++;
         left.delete(session);

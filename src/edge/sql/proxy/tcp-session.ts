@@ -6,6 +6,7 @@
  */
 import type { Socket } from "node:net";
 import type { StoreRoute } from "../../../core/model/routing.ts";
+import type { InstantMs } from "../../../core/model/time.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 import { type Chunk, copyIfShared, toChunk } from "../../clients/shared-read-buffer.ts";
 import type { SessionMove } from "../handover/session-move.ts";
@@ -85,6 +86,10 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
 
   get isNeeded(): boolean {
     return !this.#recorder.isIdle || this.continuity?.isNeeded === true;
+  }
+
+  get waitingSince(): InstantMs {
+    return this.#link.waitingSince;
   }
 
   get maySurviveFailover(): boolean {
