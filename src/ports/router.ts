@@ -120,9 +120,9 @@ export interface Gate {
   ): Promise<number | null>;
   /**
    * Waits until no session has an open transaction or the signal aborts, and up to `drainExtensionMaxMs` longer. Resolves with the number of
-   * open transactions.
+   * open transactions. With `isUrgent`, it rejects as soon as the gate is slow to respond.
    */
-  drain(member: MemberName, signal: AbortSignal): Promise<number>;
+  drain(member: MemberName, signal: AbortSignal, isUrgent?: boolean): Promise<number>;
   /** Lists the clients of the member. Rejects if the gate does not respond. */
   sessions(member: MemberName, signal: AbortSignal): Promise<readonly SessionInfo[]>;
   close(): Promise<void>;

@@ -95,14 +95,17 @@ export class EdgeGate implements Gate {
    * Holds an open gate, and lets sessions finish their current work until `holdAt`. Afterwards the gate stays held, whatever
    * the outcome, until an order `open` or `closed`. Orders `hold` do not end a drain.
    */
-  async drain(member: MemberName, signal: AbortSignal): Promise<number> {
+  async drain(member: MemberName, signal: AbortSignal, isUrgent = false): Promise<number> {
     let open = Number.POSITIVE_INFINITY;
     let [openAtProgress, progressAt, allowedAt] = [0, Number.NEGATIVE_INFINITY, performance.now()];
     const isAdvancing = () =>
       performance.now() < Math.min(progressAt + drainStallMs, allowedAt + drainExtensionMaxMs);
     while (open > 0 && (!signal.aborted || isAdvancing())) {
       if (!signal.aborted) allowedAt = performance.now();
-      const piece = AbortSignal.timeout(drainPieceMs + orderTimeoutMs);
+      const askedAt = performance.now();
+      const usualMs = drainPieceMs + orderTimeoutMs;
+      const leftMs = isUrgent ? 0 : Math.round(allowedAt + drainExtensionMaxMs - askedAt);
+      const piece = AbortSignal.timeout(Math.max(usualMs, leftMs));
       const answer = await this.#client.call(
         "POST",
         "/v1/gate/drain",
@@ -112,7 +115,10 @@ export class EdgeGate implements Gate {
       if (answer.status !== 200) throw unexpected("drain", answer.status, answer.body);
       open = (answer.body as { readonly open: number }).open;
       openAtProgress = Math.max(openAtProgress, open);
-      if (open <= openAtProgress - drainProgressMin) [openAtProgress, progressAt] = [open, performance.now()];
+      // A gate that queries the state of hundreds of sessions competes with them for the CPU.
+      const wasBusy = askedAt + usualMs < performance.now();
+      if (wasBusy || open <= openAtProgress - drainProgressMin)
+        [openAtProgress, progressAt] = [open, performance.now()];
     }
     return open;
   }

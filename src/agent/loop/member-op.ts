@@ -163,7 +163,7 @@ export async function runOp(
       return plain(await database.end(signal));
     case "drain": {
       if (!unit.gate) return { kind: "succeeded", op: op.kind };
-      const open = await unit.gate.drain(name, signal);
+      const open = await unit.gate.drain(name, signal, op.isUrgent);
       const left = await unit.gate.sessions(name, clock.timeout(listInPauseWithinMs)).catch(() => []);
       const sessions = describeRisks(left);
       const result = { op: op.kind, ...(sessions !== "" && { sessions }) };

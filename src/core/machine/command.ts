@@ -179,8 +179,11 @@ export type MemberOp =
   /** Blocks commits. With `sparesQueries` it terminates no running statement, and leaves commits in flight to the gate. */
   | { readonly kind: "freeze"; readonly sparesQueries?: true }
   | { readonly kind: "thaw" }
-  /** Waits until no session of the gate has an open transaction. If some remain, it checks that `target` flushes WAL. */
-  | { readonly kind: "drain"; readonly target?: MemberName }
+  /**
+   * Waits until no session of the gate has an open transaction. If some remain, it checks that `target` flushes WAL. `isUrgent`: the
+   * primary's host is unhealthy, so a gate that responds late is not awaited.
+   */
+  | { readonly kind: "drain"; readonly target?: MemberName; readonly isUrgent?: true }
   /** Runs a checkpoint, to shorten the clean shutdown that follows. Sessions may log in to `next` meanwhile, which must flush WAL. */
   | {
       readonly kind: "prepare-stop";

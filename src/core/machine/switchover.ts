@@ -276,7 +276,9 @@ function runStep(context: TransitionContext, draft: DataStoreDraft, record: Leas
       return runOp(
         context,
         draft,
-        { kind: "drain", ...(!change.inPlace && !change.isUrgent && { target: change.to }) },
+        change.isUrgent
+          ? { kind: "drain", isUrgent: true }
+          : { kind: "drain", ...(!change.inPlace && { target: change.to }) },
         timing.drainWithinMs,
       );
     case "stop":

@@ -1,6 +1,8 @@
 /** When an agent stops waiting for the sessions of a gate. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { EdgeGate } from "../../../src/adapters/edge/edge-gate.ts";
 import { startOrigin } from "../../edge/parts/origins.ts";
 
@@ -18,4 +20,22 @@ for (const [counts, left] of [
     const gate = new EdgeGate({ admin: { host: "127.0.0.1", port: edge.port }, token: "test" });
     t.after(() => gate.close());
     assert.equal(await gate.drain("pg", limit.signal), left);
+  });
+
+for (const [isUrgent, outcome] of [
+  [false, 0],
+  [true, "rejected"],
+] as const)
+  test(`a gate that is too busy to respond at once is ${isUrgent ? "not awaited in an urgent" : "awaited in a planned"} change`, async (t) => {
+    const limit = new AbortController();
+    const counts = [128, 0];
+    await using edge = await startOrigin(async (_request, response) => {
+      const open = counts.shift();
+      limit.abort();
+      if (open !== 0) await (isUrgent ? once(response, "close") : sleep(700));
+      response.setHeader("content-type", "application/json").end(JSON.stringify({ open }));
+    });
+    const gate = new EdgeGate({ admin: { host: "127.0.0.1", port: edge.port }, token: "test" });
+    t.after(() => gate.close());
+    assert.equal(await gate.drain("pg", limit.signal, isUrgent).catch(() => "rejected"), outcome);
   });
