@@ -141,6 +141,7 @@ export class Serving implements Frontend {
       () => this.tableInUse,
       (store, wasClosed) => {
         this.readOnly.review();
+        this.#sql.reviewFallbacks();
         if (wasClosed)
           for (const backend of backendsUsing([store], backends)) backend.primaryRecovered(monotonicNow());
         if (wasClosed) outages.ended(store);
@@ -148,6 +149,7 @@ export class Serving implements Frontend {
       },
     );
     primaries.dialer = gates;
+    primaries.onDown = () => this.#sql.reviewFallbacks();
     primaries.isReadOnly = (store) => this.readOnly.includesAny([store]);
     this.readOnly = new ReadOnlyStores(primaries, metrics, (store, offer) => {
       this.#sql.serveReadOnly(store, offer);
@@ -206,6 +208,7 @@ export class Serving implements Frontend {
       sessionsMax,
       tls: sqlTls,
       gates,
+      primaries,
       cancel: async (request: Buffer) =>
         this.cancel(request) ?? (await cancelInOtherWorkers?.(request)) ?? null,
     };

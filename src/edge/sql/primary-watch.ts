@@ -25,14 +25,18 @@ const healthyForMs = 500;
  */
 const timeoutMs: SpanMs = 500;
 const timeoutMaxMs: SpanMs = 2000;
+/** Longer than a switchover or the restart of an edge, and a third of the time for which a SQL client waits for a primary. */
+const downAfterMs: SpanMs = 5000;
 /** PostgreSQL protocol, SSLRequest: length 8, code 80877103. */
 const sslRequest = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f]);
 
 interface WatchedPrimary {
   /** The primary's gate, or null if there is no primary until the next routing table. */
   readonly gate: Address | null;
-  /** At least one probe has failed. */
-  hasProbeFailed: boolean;
+  /** When the first probe failed, or null if none has. */
+  failedAt: InstantMs | null;
+  /** Every probe has failed for `downAfterMs`. */
+  isDown: boolean;
   /** Whether the primary counts as failing. If it is only suspected, no request waits for the probe. */
   isFailing: boolean;
   /** The timeout of the next probe. */
@@ -55,6 +59,8 @@ export class PrimaryWatch {
   dialer: GateDialer | null = null;
   /** No request waits for the primary of a data store that is served read-only, so it does not count as failing. */
   isReadOnly: (store: string) => boolean = () => false;
+  /** Called when `isDown` has become true for a data store. */
+  onDown: () => void = () => undefined;
 
   /** `onRecovered`: the same primary accepts sessions; `hasProbeFailed` is false if no probe had failed. `withinMs`: the timeout of the first probe. */
   constructor(
@@ -75,7 +81,14 @@ export class PrimaryWatch {
   /** Whether the table names no primary, or its gate has failed a probe and has not responded since. */
   isUnreachable(store: string): boolean {
     const watched = this.#watched.get(store);
-    return watched !== undefined && (watched.gate === null || watched.hasProbeFailed);
+    return watched !== undefined && (watched.gate === null || watched.failedAt !== null);
+  }
+
+  /** Whether the gate that the table names has failed every probe for several seconds. */
+  isDown(store: string): boolean {
+    const watched = this.#watched.get(store);
+    const gate = this.#tableOf()?.stores[store]?.writer?.gate ?? null;
+    return watched?.isDown === true && isSameAddress(gate, watched.gate);
   }
 
   /** Whether the gates of all these data stores have just responded. */
@@ -126,7 +139,8 @@ export class PrimaryWatch {
     const probeTimeoutMs = this.#firstProbeTimeoutMs;
     const watched: WatchedPrimary = {
       gate,
-      hasProbeFailed: false,
+      failedAt: null,
+      isDown: false,
       isFailing,
       probeTimeoutMs,
       stop: nothingToStop,
@@ -154,13 +168,16 @@ export class PrimaryWatch {
       stop(watched);
       if (!isOpen) {
         watched.isFailing = true;
-        watched.hasProbeFailed = true;
+        watched.failedAt ??= monotonicNow();
         this.#probeLater(name, watched, gate);
+        if (watched.isDown || monotonicNow() < watched.failedAt + downAfterMs) return;
+        watched.isDown = true;
+        this.onDown();
         return;
       }
       this.#watched.delete(name);
       this.#respondedAt.set(name, monotonicNow());
-      if (watched.isFailing) this.#onRecovered(name, watched.hasProbeFailed);
+      if (watched.isFailing) this.#onRecovered(name, watched.failedAt !== null);
     };
     const timer = setTimeout(
       () => {

@@ -225,7 +225,7 @@ test("an isolated region without the control store keeps accepting writes, which
   await eventually("another system has all steps", 60_000, async () => followed.get("alone") === added);
 });
 
-test("after an agent restarts without the control store, its region serves again only with the store, and has every row", {
+test("after an agent restarts without the control store, its clients write in another region, and return with the store", {
   timeout: 120_000,
 }, async () => {
   const store = await inject(world, "store-loss", "eu-west", 100_000);
@@ -233,10 +233,11 @@ test("after an agent restarts without the control store, its region serves again
   const rows = await ask("eu-west", cart);
   world.one("eu-west", "agent").stop()();
   const servedBy = async () => (await ask("eu-west", where).catch(() => []))[0]?.name;
-  await eventually("eu-west is fenced", 30_000, async () => (await servedBy()) === undefined);
-  // The edge holds this client for several leases.
-  await assert.rejects(add("eu-west", "restart"));
-  await add("eu-central", "restart");
+  await eventually("eu-central serves eu-west", 30_000, async () => (await servedBy()) === "pg-central");
+  // Only the control store can tell that the host was not replaced, so its primary stays fenced for several leases.
+  for (const until = performance.now() + 8000; performance.now() < until; )
+    assert.equal(await servedBy(), "pg-central");
+  await add("eu-west", "restart");
   await store.end(AbortSignal.timeout(10_000));
   await eventually("eu-west serves again", 60_000, async () => (await servedBy()) === "pg-west");
   await sameEverywhere(rows.map((row) => (row.product === "restart" ? { ...row, quantity: 2 } : row)));

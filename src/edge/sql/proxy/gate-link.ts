@@ -404,6 +404,7 @@ export class GateLink {
     if (phase.kind === "established") return this.#owner.gateLost(phase.target, isGraceful);
     const { replica } = phase.target;
     if (this.#isCancel && (phase.kind === "starting" || replica !== null)) return this.#owner.finish();
+    if (replica === null) this.#listener.primaryRefusedSession();
     if (replica === null || replica.isFallback) return this.#backOff(phase.retryLoop);
     // Another replica, or the primary, can be tried at once.
     this.#listener.replicaRouter?.recordRefusal(replica, monotonicNow());

@@ -85,6 +85,8 @@ export interface SessionListener<Session> {
   readonly expected: ExpectedPrimary | null;
   /** The primary has closed a session unexpectedly. */
   primaryClosedSession(): void;
+  /** An attempt to connect to the primary has failed. */
+  primaryRefusedSession(): void;
   /** `cause` is null if the client has left. */
   removeSession(session: Session, cause: CloseCause | null): void;
 }

@@ -94,6 +94,12 @@ export class SqlListeners {
     for (const listener of this.#all) listener.follow(table);
   }
 
+  /** Call this when a primary has been found down, or has recovered. */
+  reviewFallbacks(): void {
+    for (const listener of this.#all)
+      if (this.#table && 0 < listener.fallbackStores.length) listener.follow(this.#table);
+  }
+
   expectPrimary(store: StoreName, expected: ExpectedPrimary | null): void {
     for (const listener of this.#all)
       if (listener.config.store === store && listener.replicaRouter === null)

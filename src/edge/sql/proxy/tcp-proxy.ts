@@ -4,6 +4,8 @@
  * - SAFE-4, SAFE-5. A connection to a primary that the routing table no longer names is closed at once.
  * - The edge learns of a promotion in its own region before the routing table arrives. Waiting clients may already log in there, because
  *   the gate passes nothing but the login (GATE-5).
+ * - Clients of an active-active data store use the nearest part whose primary the table names and this edge has not found down. So they
+ *   leave a dead primary even while no agent can publish a table. That is safe, because each part's gate enforces its own lease.
  */
 
 import { createServer, type Server, type Socket } from "node:net";
@@ -25,6 +27,7 @@ import type { SequenceUse } from "../continuity/sequence-values.ts";
 import { journalsMaxBytes } from "../continuity/transaction.ts";
 import { EdgeHeartbeat } from "../edge-heartbeat.ts";
 import type { GateDialer } from "../gate-dialer.ts";
+import type { PrimaryWatch } from "../primary-watch.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { tooManyConnections } from "../session-end.ts";
 import { type CloseCause, closeEventOf, closeReasons } from "./close-reasons.ts";
@@ -71,6 +74,8 @@ export interface TcpProxyConfig {
   readonly copies?: readonly Replica[];
   /** Fallback data stores for when this one has no primary, nearest first. */
   readonly or?: readonly StoreName[];
+  /** If absent, only the routing table tells whether a data store has a primary. */
+  readonly primaries?: Pick<PrimaryWatch, "isDown" | "suspect">;
 }
 
 export class TcpProxy implements SessionListener<TcpSession> {
@@ -105,6 +110,8 @@ export class TcpProxy implements SessionListener<TcpSession> {
   /** A session has moved successfully since the dialer's last change. */
   #hasMoved = false;
   #route: StoreRoute | null = null;
+  /** The data store of `#route`. */
+  #routedStore: StoreName | null = null;
   #expected: ExpectedPrimary | null = null;
 
   /** `onSessionLost`: called when the primary closes a session unexpectedly. */
@@ -159,11 +166,11 @@ export class TcpProxy implements SessionListener<TcpSession> {
 
   follow(table: RoutingTable): void {
     const before = this.#route;
-    const preferred = table.stores[this.config.store] ?? null;
-    const fallbacks = this.fallbackStores.flatMap((store) => table.stores[store] ?? []);
-    const next = preferred?.writer
-      ? preferred
-      : (fallbacks.find(({ writer: primary }) => primary !== null) ?? preferred);
+    const store = this.#chooseStore(table);
+    if (store !== (this.#routedStore ?? this.config.store))
+      logEvent({ event: "sql-rerouted", store: this.config.store, to: store });
+    const next = table.stores[store] ?? null;
+    this.#routedStore = store;
     this.#route = next;
     if (next?.history?.fork) this.#forks.set(next.epoch, next.history.fork);
     for (const epoch of this.#forks.keys()) if (this.#forks.size > forksMax) this.#forks.delete(epoch);
@@ -184,6 +191,12 @@ export class TcpProxy implements SessionListener<TcpSession> {
       before?.changing === true && next !== null && isSamePrimary({ ...before, epoch: next.epoch }, next);
     for (const session of this.#sessions) session.primaryChanged(next, isInPlace);
     this.#heartbeat.start();
+  }
+
+  #chooseStore({ stores }: RoutingTable): StoreName {
+    const { store: own, primaries } = this.config;
+    const withPrimary = [own, ...this.fallbackStores].filter((store) => stores[store]?.writer);
+    return withPrimary.find((store) => !primaries?.isDown(store)) ?? withPrimary[0] ?? own;
   }
 
   expectPrimary(expected: ExpectedPrimary | null): void {
@@ -306,6 +319,12 @@ export class TcpProxy implements SessionListener<TcpSession> {
 
   primaryClosedSession(): void {
     if (this.#route?.writer && !this.#route.changing) this.#onSessionLost();
+  }
+
+  /** The fallbacks are probed at the same time, so that clients do not wait for one dead primary after the other. */
+  primaryRefusedSession(): void {
+    if (0 < this.fallbackStores.length)
+      this.config.primaries?.suspect([this.config.store, ...this.fallbackStores]);
   }
 
   removeSession(session: TcpSession, cause: CloseCause | null): void {
