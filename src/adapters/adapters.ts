@@ -83,7 +83,7 @@ export { restoreFromArchive } from "./postgres/archive/restore.ts";
 export { type RestoreTestResult, testArchiveRestore } from "./postgres/archive/restore-test.ts";
 export { dropRestored, prepareDirectory, stageRestore } from "./postgres/archive/restored.ts";
 export { checkArchive } from "./postgres/archive/routine-check.ts";
-export { verifyArchive } from "./postgres/archive/verify.ts";
+export { type Verified, verifyArchive } from "./postgres/archive/verify.ts";
 export { findBackup, listBackups } from "./postgres/backup/backup-directory.ts";
 export { testBackup } from "./postgres/backup/restore-test.ts";
 export { pruneBackups, takeBackup } from "./postgres/backup/take-backup.ts";

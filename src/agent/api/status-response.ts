@@ -451,6 +451,10 @@ export const statusResponse = z.looseObject({
         place: text,
         by: text.describe("region whose agent writes to this archive destination; empty: none"),
         branch: text.optional().describe("the branch that the data store serves, while it is being archived"),
+        written: z
+          .looseObject({ location: text, branch: text, position: z.number() })
+          .optional()
+          .describe("the directory or bucket, and the WAL position up to which it was written"),
         from: millis
           .nullable()
           .describe("earliest restorable time, as Unix time; null: nothing is restorable yet"),

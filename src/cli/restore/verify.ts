@@ -2,7 +2,9 @@
  * `holdfast backup verify`, also `holdfast restore --verify`: reads everything a restore could need, from
  * each destination that this host can reach.
  */
-import { verifyArchive } from "../../adapters/adapters.ts";
+import { type Verified, verifyArchive } from "../../adapters/adapters.ts";
+import { type ArchiveView, locationOf } from "../../core/model/archive.ts";
+import { formatLsn } from "../../core/model/database/lsn.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { exit, exitWith } from "../exit.ts";
@@ -26,13 +28,19 @@ export async function verify(
       continue;
     }
     const destination = openLocally(one, store, options);
-    const { backups, bytes, segments, damages, keyless } = await verifyArchive(
+    const status = await archiveStatusOf(topology, store, one, options.secretsDir);
+    // The topology of this command may give the same name to another location, such as a copy.
+    const isRecorded = status?.written?.location === locationOf(one);
+    const { backups, bytes, segments, damages, keyless, end } = await verifyArchive(
       destination,
       printProgress,
       signal,
       0,
       undefined,
-      (await archiveStatusOf(topology, store, one, options.secretsDir))?.branch,
+      status?.branch,
+      isRecorded && status.written
+        ? { ...status.written, ...(status.lastBackup && { lastBackup: status.lastBackup }) }
+        : undefined,
     );
     if (backups + damages.length + keyless.length === 0) {
       process.stdout.write(`${one.name}: NO BASE BACKUP, so nothing can be restored from it\n`);
@@ -51,6 +59,24 @@ export async function verify(
       process.stdout.write(
         `  no listed key can decrypt ${keyless.length} objects. The first: ${keyless[0].because}\n`,
       );
+    if (end) process.stdout.write(describeEnd(end, status, isRecorded));
     if (damages.length + keyless.length > 0) exitWith(exit.damaged);
   }
+}
+
+function describeEnd(
+  { position, time, isChecked }: NonNullable<Verified["end"]>,
+  status: ArchiveView | undefined,
+  isRecorded: boolean,
+): string {
+  const when = time.of === "commit" ? "its last commit is from" : "it was last written at";
+  const reach = `  the archive ends at ${formatLsn(position)}, and ${when} ${time.at}\n`;
+  if (isChecked) return reach;
+  const because =
+    status === undefined
+      ? "no agent reports on this destination"
+      : status.written === undefined
+        ? "the agent that responds has no record of it"
+        : `the agents' record is of ${isRecorded ? "another branch" : status.written.location}`;
+  return `${reach}  its end could not be checked, because ${because}: if anything was archived after that time, it is missing\n`;
 }

@@ -1,8 +1,10 @@
 /** Types of the WAL archive: its state in the control store, and its stored metadata. A `place` is an archive destination. */
 
 import type { Lsn } from "./database/lsn.ts";
+import { hostOf } from "./hosts.ts";
 import type { Epoch, Incarnation, MemberName, RegionName, StoreName } from "./id.ts";
 import type { SpanMs, WallMs } from "./time.ts";
+import type { ArchiveDestination } from "./topology.ts";
 
 /** The end of the archived WAL at a destination. */
 export interface ArchivedUpTo {
@@ -211,6 +213,19 @@ export interface ArchivedTimeline {
   readonly startedAt: WallMs;
 }
 
+/** How far the control store says that a destination was written. */
+export interface WrittenEnd {
+  /** See `locationOf`. */
+  readonly location: string;
+  readonly branch: string;
+  readonly position: Lsn;
+}
+
+/** Identifies the directory or bucket of a destination, which can change under the same name. */
+export function locationOf({ to }: ArchiveDestination): string {
+  return to.kind === "s3" ? `${to.endpoint}/${to.bucket}/${to.prefix}` : `${hostOf(to)}:${to.path}`;
+}
+
 /** An archive destination in the status. */
 export interface ArchiveView {
   readonly dataStore: StoreName;
@@ -219,6 +234,8 @@ export interface ArchiveView {
   readonly by: RegionName;
   /** The ID of the branch that the data store serves. Absent while the destination does not follow the current primary. */
   readonly branch?: string;
+  /** Absent until WAL has been archived, and from older agents. */
+  readonly written?: WrittenEnd;
   /** The earliest recovery point, or null without a base backup. */
   readonly from: WallMs | null;
   /** Earlier recovery ranges, which need the binaries of another major version. */

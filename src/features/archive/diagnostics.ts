@@ -44,12 +44,14 @@ export function viewArchive(
   const from = record?.backlogBytes && (completeAt ?? 0) < (retained ?? 0) ? null : retained;
   const earlier = record && archive ? earlierRanges(record, facts.now - archive.keepMs) : [];
   const last = record?.backups?.last;
-  const { timeline: branch, epoch } = record?.upTo ?? {};
+  const { upTo, of: location } = record ?? {};
+  const { timeline: branch, epoch } = upTo ?? {};
   return {
     dataStore,
     place,
     by: record?.by ?? "",
     ...(branch !== undefined && epoch !== undefined && epoch === facts.epoch && problem === "" && { branch }),
+    ...(upTo && location && { written: { location, branch: upTo.timeline, position: upTo.position } }),
     from,
     completeAt,
     behindMs,

@@ -11,6 +11,7 @@ import type { BackupDamage } from "../../../core/model/database/backup.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
+import { type ArchiveEnd, findLostEnd, type Recorded, readEnd, type Tail } from "./archive-end.ts";
 import { pieceName } from "./base-backup.ts";
 import { findUnrecorded, readHistory, requireNewest } from "./catalogue.ts";
 import { listMonthly } from "./monthly.ts";
@@ -25,6 +26,8 @@ export interface Verified {
   readonly damages: readonly BackupDamage[];
   /** Objects that no listed key opens. They may be intact. */
   readonly keyless: readonly BackupDamage[];
+  /** Null if no WAL can be restored, and for a sample. */
+  readonly end: ArchiveEnd | null;
 }
 
 /** Limits the downloads. That every object exists is still checked, from listings. */
@@ -43,7 +46,8 @@ const takenAgainMs = 900_000;
 
 /**
  * `since`: backups that ended before it, and their WAL, are not read. Without `sample`, everything is
- * downloaded. `served`: see `readHistory`.
+ * downloaded. `served`: see `readHistory`. `recorded` must have been read before this call; without it, the loss of the newest
+ * objects goes unnoticed.
  */
 export async function verifyArchive(
   place: Objects,
@@ -52,6 +56,7 @@ export async function verifyArchive(
   since: WallMs = 0,
   sample?: Sample,
   served?: string,
+  recorded?: Recorded,
 ): Promise<Verified> {
   const damages: BackupDamage[] = [];
   const keyless: BackupDamage[] = [];
@@ -129,6 +134,7 @@ export async function verifyArchive(
     });
   const oldest = Math.min(...backups.filter(({ name }) => !monthly.has(name)).map(({ endedAt }) => endedAt));
   const live = [latest, ...abandonedSince(history, Math.max(since, oldest))];
+  let tail: Tail | undefined;
   for (const branch of history.branches.values()) {
     const onWay = branch.backups.filter(
       (one) =>
@@ -159,9 +165,12 @@ export async function verifyArchive(
       for (const segment of segments)
         wal.set(segment.objects[0]?.stored, { ...segment, segmentBytes: branch.record.segmentBytes });
       const reached = Math.max(begin, segments.at(-1)?.end ?? 0);
+      if (branch === latest) tail = { branch, segments, end: reached, hasGap: gap !== null };
       from = gap ? onWay.find((one) => reached < one.begin) : undefined;
     }
   }
+  for (const lost of recorded ? await findLostEnd(place, history, tail, recorded, signal) : [])
+    if (lost.file === "wal" || !damages.some(({ file }) => file === lost.file)) damages.push(lost);
   let count = 0;
   const segments = choose([...wal.values()], sample);
   await eachOf(segments, progress(segments.length, "WAL segments", onProgress), (segment) =>
@@ -170,7 +179,8 @@ export async function verifyArchive(
       count += 1;
     }),
   );
-  return { backups: backups.length, bytes, segments: count, damages, keyless };
+  const end = tail && !sample ? await readEnd(place, tail, recorded, signal) : null;
+  return { backups: backups.length, bytes, segments: count, damages, keyless, end };
 }
 
 const damage = (because: string) => new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", because);

@@ -6,7 +6,12 @@
 import { timelineOf } from "../../../core/archive/layout.ts";
 import { isStoppedFor } from "../../../core/machine/cutover.ts";
 import type { AgentState } from "../../../core/machine/state.ts";
-import type { ArchivedUpTo, ArchiveRecord, WalShipResult } from "../../../core/model/archive.ts";
+import {
+  type ArchivedUpTo,
+  type ArchiveRecord,
+  locationOf,
+  type WalShipResult,
+} from "../../../core/model/archive.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { hostOf, hostOfMember } from "../../../core/model/hosts.ts";
 import type { RegionName } from "../../../core/model/id.ts";
@@ -196,9 +201,9 @@ export function isAlive({ agents }: AgentState, name: string | undefined, now: I
 export function claimOf(
   record: ArchiveRecord | null,
   by: RegionName,
-  { to }: ArchiveDestination,
+  place: ArchiveDestination,
 ): ArchiveRecord {
-  const of = to.kind === "s3" ? `${to.endpoint}/${to.bucket}/${to.prefix}` : `${hostOf(to)}:${to.path}`;
+  const of = locationOf(place);
   if (record?.by === by && record.of === of) return record;
   // An archive that moved to a new address is rediscovered, as after the loss of the control store.
   const known = (record?.of ?? of) === of && record;

@@ -383,8 +383,20 @@ class Model {
       assert.deepEqual(unaided.stop, latest.stop, "latest, without a deployment");
     const moments = this.#random.shuffled(this.#restorableMoments()).slice(0, momentsMax);
     for (const moment of moments) await this.#planAndCompare(moment);
-    const { damages } = await verifyArchive(place, () => undefined, this.#signal, 0, undefined, served);
-    assert.deepEqual(damages, []);
+    const { upTo, backups } = this.#served.record;
+    assert.ok(upTo);
+    const written = { location: "", branch: upTo.timeline, position: upTo.position };
+    const recorded = { ...written, ...(backups && { lastBackup: backups.last }) };
+    const verified = await verifyArchive(
+      place,
+      () => undefined,
+      this.#signal,
+      0,
+      undefined,
+      served,
+      recorded,
+    );
+    assert.deepEqual(verified.damages, []);
     return moments.length + 1;
   }
 
