@@ -47,6 +47,12 @@ export function register(program: Command): void {
       const host = named ?? recordedRegion(file) ?? fail("name the host with --host", exit.usage);
       requireHost(topology, host, file);
       const hosts = [...(await peerAddresses(topology)), ...peerNetworks()];
+      const scoped = [...hosts, ...clients, ...operators].find((source) => source.includes("%"));
+      if (scoped)
+        fail(
+          `nftables addresses have no IPv6 zone: replace ${scoped} with ${scoped.replace(/%[^/]*/, "")}, which matches on every interface, or with an address that is not link-local`,
+          exit.usage,
+        );
       const listeners = listenersOf(topology, host, possibleEtcdMember(topology, host));
       const shared = listeners.find((one) =>
         listeners.some(({ port, audience }) => port === one.port && audience !== one.audience),
