@@ -11,15 +11,24 @@ import { replaceFile } from "../host/files/atomic-file.ts";
 import { jsonIn, textIn } from "../host/files/best-effort.ts";
 import { membersIn, walCopiesIn } from "./units.ts";
 
-/** A file that only the agent or its member writes -> the mount point of its volume, and the inode of its directory. */
-type Volumes = Readonly<Record<string, { readonly point: string; readonly inode: number }>>;
+/** A file that only the agent, its member or etcd writes -> its volume. */
+type Volumes = Readonly<Record<string, Volume>>;
+
+interface Volume {
+  /** The mount point. */
+  readonly point: string;
+  /** Of the file's directory. */
+  readonly inode: number;
+  /** Set if it holds only etcd's data. The host's other processes run without it, but no command may replace that data. */
+  readonly isEtcdOnly?: true;
+}
 
 export const volumesFile = (configDir: string) => join(configDir, "volumes.json");
 const readVolumes = (configDir: string) => jsonIn<Volumes>(volumesFile(configDir)) ?? {};
 
 const inodeOf = (file: string) => (existsSync(file) ? statSync(dirname(file)).ino : 0);
 
-function mountPoints(): readonly string[] {
+export function mountPoints(): readonly string[] {
   return textIn("/proc/self/mountinfo")
     .split("\n")
     .flatMap((line) => line.split(" ")[4] ?? [])
@@ -56,10 +65,13 @@ export function recordVolumes(
   for (const dataDir of dataDirs)
     for (const file of [join(dataDir, "PG_VERSION"), join(dataDir, "pg_wal", "archive_status")])
       if (!files.map(pointOf).includes(pointOf(file))) files.push(file);
+  const etcdFile = join(stateDir, "etcd", "member", "wal");
+  if (!files.map(pointOf).includes(pointOf(etcdFile))) files.push(etcdFile);
   const volumes = Object.fromEntries(
     files.flatMap((file) => {
       const point = pointOf(file);
-      return point === "/" ? [] : [[file, { point, inode: inodeOf(file) }]];
+      const volume: Volume = { point, inode: inodeOf(file), ...(file === etcdFile && { isEtcdOnly: true }) };
+      return point === "/" ? [] : [[file, volume]];
     }),
   );
   if (!isDeepStrictEqual(volumes, readVolumes(configDir)))
@@ -67,11 +79,17 @@ export function recordVolumes(
 }
 
 /** Returns null if each volume is mounted, even as a new disk, or its very files are there. An old copy below the mount point does not count. */
-export function missingVolumeProblem(configDir: string, mounted = mountPoints()): string | null {
+export function missingVolumeProblem(
+  configDir: string,
+  mounted = mountPoints(),
+  { needsEtcd = true } = {},
+): string | null {
   const [, volume] =
     Object.entries(readVolumes(configDir)).find(
-      ([file, { point, inode }]) =>
-        !mounted.includes(point) && (!existsSync(file) || (inode !== 0 && inodeOf(file) !== inode)),
+      ([file, { point, inode, isEtcdOnly }]) =>
+        (needsEtcd || !isEtcdOnly) &&
+        !mounted.includes(point) &&
+        (!existsSync(file) || (inode !== 0 && inodeOf(file) !== inode)),
     ) ?? [];
   return volume === undefined
     ? null
@@ -80,7 +98,7 @@ export function missingVolumeProblem(configDir: string, mounted = mountPoints())
 
 export async function awaitVolumes(configDir: string): Promise<void> {
   for (let seconds = 0; ; seconds++) {
-    const problem = missingVolumeProblem(configDir);
+    const problem = missingVolumeProblem(configDir, mountPoints(), { needsEtcd: false });
     if (problem === null) return;
     if (seconds % 60 === 0) process.stderr.write(`waiting, because ${problem}\n`);
     await sleep(1000);

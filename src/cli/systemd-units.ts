@@ -45,6 +45,7 @@ export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
   const hasVault = isHardened && isInVault("/etc/holdfast/secrets");
   const node = [process.execPath, ...(isHardened ? noInspector : [])];
   const path = (text: string) => text.replaceAll("%", "%%");
+  const mounts = (directory: string) => path(/\s/.test(directory) ? `"${directory}"` : directory);
   const values: Readonly<Record<string, string>> = {
     PACKAGE: path(packageDirectory.replace(/\/$/, "")),
     NODE: path(process.execPath),
@@ -54,7 +55,8 @@ export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
     REGION: region === null ? "EnvironmentFile=/etc/holdfast/region" : `Environment=REGION=${region}`,
     TOPOLOGY: word(topology),
     STATE: word(stateDir),
-    MOUNTS: path(/\s/.test(stateDir) ? `"${stateDir}"` : stateDir),
+    MOUNTS: mounts(stateDir),
+    ETCD_MOUNTS: mounts(join(stateDir, "etcd")),
     USER: user,
     EDGE: [process.execPath, ...edgeArguments(preparedConfigFile(stateDir))].map(word).join(" "),
     GROUPS: hasVault ? groupsOption(user) : "--init-groups",

@@ -69,7 +69,7 @@ const respondWithinMs = 4000;
 export async function recoverStore(options: RecoverOptions): Promise<void> {
   const { configDir, stateDir, confirmOff: off = [] } = options;
   const files = filesIn(configDir);
-  const problem = whyUnwritable(options) || missingStateProblem(options);
+  const problem = whyUnwritable(options) || missingStateProblem(options, { needsEtcd: true });
   if (problem !== null) fail(problem, exit.refused);
   const name =
     regionOf(configDir) ??

@@ -14,7 +14,7 @@ import { dirname, join } from "node:path";
 import { Option } from "commander";
 import { nearestDirectory } from "../../adapters/adapters.ts";
 import { storedTopologyName } from "../../agent/process/stored-topology.ts";
-import { missingVolumeProblem } from "../../agent/volumes.ts";
+import { missingVolumeProblem, mountPoints } from "../../agent/volumes.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { readAccounts } from "../../host/accounts.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
@@ -121,9 +121,12 @@ function canWrite(directory: string): boolean {
  * Why a host that was set up cannot run without its state directory, with advice. Null if the directory
  * exists, and all volumes are mounted.
  */
-export function missingStateProblem({ configDir, stateDir }: HostDirectories): string | null {
+export function missingStateProblem(
+  { configDir, stateDir }: HostDirectories,
+  { needsEtcd = false } = {},
+): string | null {
   return existsSync(stateDir)
-    ? missingVolumeProblem(configDir)
+    ? missingVolumeProblem(configDir, mountPoints(), { needsEtcd })
     : `the state directory ${stateDir} is missing: mount its disk, or name another directory with --state-dir; "holdfast init" and "holdfast join" make it on a new host`;
 }
 
