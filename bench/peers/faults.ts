@@ -2,9 +2,10 @@
 import { findTree } from "../../src/adapters/adapters.ts";
 import { monotonicNow } from "../../src/host/monotonic.ts";
 import { signalTo } from "../../src/host/signal.ts";
+import { regionNameOf } from "../../src/lab/hosts.ts";
 import { heal } from "../../src/lab/net/filter.ts";
 import { processesIn } from "../../src/lab/net/network.ts";
-import { cut } from "../../src/lab/scenarios/cut.ts";
+import { isolate } from "../../src/lab/scenarios/cut.ts";
 import { continueLater } from "../../src/lab/scenarios/inject-fault.ts";
 import type { RunningSystem, SystemRegion } from "./system.ts";
 
@@ -12,6 +13,7 @@ export const faultTexts = {
   "primary-crash": "the postmaster of the primary is killed (SIGKILL); its manager lives",
   "region-kill": "every process of the primary's region is killed (SIGKILL), and started again later",
   "region-blackhole": "nothing reaches the primary's region, and nothing that it sends arrives",
+  "host-blackhole": "the same for only the primary's host; the other hosts of its region live",
   "region-freeze": "every process of the primary's region is stopped (SIGSTOP), and goes on later",
   "manager-freeze": "only the manager of the primary is stopped (SIGSTOP): agent, patroni or pg_autoctl",
   switchover: "nothing breaks: the primary hands over, as a person asks for it",
@@ -62,7 +64,8 @@ export async function strike(fault: Fault): Promise<Struck> {
       };
     }
     case "region-blackhole":
-      for (const host of hosts) cut(system.network, { kind: "blackhole", region: host }, atMostMs);
+    case "host-blackhole":
+      isolate(system.network, name === "host-blackhole" ? [region.name] : hosts, atMostMs);
       return {
         at,
         end: async () => heal([...system.network.regions, system.network.clients]),
@@ -113,8 +116,7 @@ function signalAll(fault: Fault, signal: NodeJS.Signals): number {
 
 /** The primary's host, and the others in its region. */
 function hostsOf({ system, region }: Fault): string[] {
-  const home = ({ name, neighbourOf = name }: SystemRegion) => neighbourOf;
-  return system.regions.filter((host) => home(host) === home(region)).map(({ name }) => name);
+  return system.regions.filter((host) => regionNameOf(host) === regionNameOf(region)).map(({ name }) => name);
 }
 
 function processesOf(fault: Fault): number[] {

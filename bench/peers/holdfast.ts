@@ -1,11 +1,13 @@
-/** Holdfast, as `holdfast test lab` starts it: etcd, PostgreSQL, agent, fencer, edge and service in each of three regions. */
+/** Holdfast, as `holdfast test lab` starts it: etcd, PostgreSQL, agent, fencer, edge and service on the hosts of its regions. */
 import { randomUUID } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { parseAllDocuments } from "yaml";
+import type { Layout } from "../../src/core/config/starter.ts";
 import type { ProfileName } from "../../src/core/model/profile.ts";
+import { regionNameOf } from "../../src/lab/hosts.ts";
 import { dataStoreName } from "../../src/lab/layout.ts";
 import { linksWithRoundTrip } from "../../src/lab/net/hub.ts";
-import { type Lab, startLab } from "../../src/lab/scenarios/lab.ts";
+import { type Lab, type LabTopology, startLab, topologyOfLayout } from "../../src/lab/scenarios/lab.ts";
 import { saveLogs } from "../../src/lab/scenarios/save-logs.ts";
 import { compileEdited } from "../shared/lab.ts";
 import { postgresPrograms } from "./requirements.ts";
@@ -26,9 +28,17 @@ interface HoldfastSettings {
 
 /** For asynchronous replication: how much may be lost, and how far a promoted standby may lag. */
 const asynchronousRpoMs = 2000;
+const patienceMs = 40_000;
 
 export function holdfast(settings: HoldfastSettings): System {
-  const { profile, replication, withDefaults, survivesZone, rpoMs = asynchronousRpoMs } = settings;
+  const {
+    profile,
+    replication,
+    withDefaults,
+    witness = false,
+    survivesZone,
+    rpoMs = asynchronousRpoMs,
+  } = settings;
   const isSynchronous = replication === "synchronous";
   const layout = survivesZone ? "zones" : isSynchronous ? "sync" : "async";
   const zones = survivesZone ? "synchronous between two zones of the first region, otherwise " : "";
@@ -38,30 +48,54 @@ export function holdfast(settings: HoldfastSettings): System {
     family: "holdfast",
     replication,
     rpoMs: isSynchronous ? 0 : rpoMs,
-    patienceMs: 40_000,
-    start: (surroundings) => start(settings, surroundings),
+    patienceMs,
+    start: (surroundings) =>
+      start(
+        { profile, witness, replication: survivesZone ? "zones" : replication, rpo: rpoMs },
+        settings,
+        surroundings,
+      ),
+  };
+}
+
+const layoutTexts: Readonly<Record<Layout, string>> = {
+  synchronous: "one host in each of two regions, and a witness with a WAL copy; synchronous",
+  zones: "three hosts in the first region, one in the second, and a witness; synchronous between zones",
+  "two-regions":
+    "three hosts with etcd and all votes in the first region, and one in the second; synchronous between zones",
+};
+
+/** Holdfast as `holdfast init --layout` installs it. */
+export function installedHoldfast(layout: Layout): System {
+  const topology = { ...topologyOfLayout(layout), profile: "fitted" } as const;
+  const isSynchronous = layout === "synchronous";
+  return {
+    name: `holdfast-${layout}`,
+    settings: `the defaults of a new installation: TLS, profile fitted; ${layoutTexts[layout]}${isSynchronous ? "" : `, RPO ${topology.rpo / 1000} s between regions`}`,
+    family: "holdfast",
+    replication: isSynchronous ? "synchronous" : "asynchronous",
+    rpoMs: isSynchronous ? 0 : topology.rpo,
+    patienceMs,
+    start: (surroundings) =>
+      start(topology, { withDefaults: true, seedMegabytesPerSecond: 10 }, surroundings),
   };
 }
 
 async function start(
-  settings: HoldfastSettings,
+  topology: LabTopology,
+  {
+    withDefaults = false,
+    seedMegabytesPerSecond,
+  }: Pick<HoldfastSettings, "withDefaults" | "seedMegabytesPerSecond">,
   { reportProgress, signal, roundTripMs = 0, rateMbit, large, maxConnections }: Surroundings,
 ): Promise<RunningSystem> {
-  const {
-    profile,
-    withDefaults = false,
-    witness = false,
-    rpoMs = asynchronousRpoMs,
-    seedMegabytesPerSecond,
-  } = settings;
-  const replication = settings.survivesZone ? "zones" : settings.replication;
   // Use the peers' PostgreSQL, or the speed of the builds would be compared as well.
   process.env.HOLDFAST_PG_BIN = postgresPrograms;
   const parameters = maxConnections
     ? { ...large?.settings, max_connections: String(maxConnections) }
     : large?.settings;
   const lab = await startLab({
-    topology: { profile, witness, replication, rpo: rpoMs },
+    topology,
     links: linksWithRoundTrip(roundTripMs, rateMbit),
     installed: { withDefaults },
     seedMegabytesPerSecond,
@@ -95,9 +129,12 @@ async function start(
       void world.returnRegion(region, closing.signal).catch((error: Error) => {
         if (!closing.signal.aborted) reportProgress(error.message);
       }),
-    close: () => {
+    close: async () => {
       closing.abort();
-      return lab.close();
+      // A clean shutdown takes seconds, and nothing is kept.
+      for (const { name } of world.layout.regions) world.killRegion(name);
+      for (const { name } of world.layout.regions) await world.endPostgres(name);
+      await lab.close();
     },
   };
 }
@@ -129,7 +166,7 @@ function regionsOf({ world }: Lab): SystemRegion[] {
 }
 
 async function switchOver({ observer, world }: Lab, from: string, signal: AbortSignal): Promise<void> {
-  const to = world.layout.regions.find(({ name }) => name !== from);
+  const to = world.layout.regions.find((host) => regionNameOf(host) !== regionNameOf(world.region(from)));
   const id = `switchover-${randomUUID().slice(0, 8)}`;
   await observer.submit({
     id,

@@ -4,6 +4,9 @@
  *     sudo npm run bench -- peers --runs 5 [--systems a,b] [--faults a,b] [--distance MS] [--for 60m] [--json FILE] [--with FILE,...]
  *         [--evidence FOLDER] [--write-docs PAGE] [--busy]
  *
+ * `holdfast-synchronous`, `holdfast-zones` and `holdfast-two-regions` are the layouts of `holdfast init`. `--faults host-blackhole`
+ * takes only the primary's host, for the last two; `holdfast-two-regions` survives the loss of its region only with an operator.
+ *
  * `--busy` sends 200 requests a second, keeps 300 pooled SQL sessions, and also reports the time until latency is normal.
  *
  * Every run starts its system anew, breaks the region of its primary once, and removes all of it; a round of all is more than an hour.
@@ -29,10 +32,12 @@ import { versions, whatPeersMiss } from "./requirements.ts";
 import { judgeTargets, summarize } from "./summary.ts";
 import { systems } from "./systems.ts";
 
+// With one host in each region, `host-blackhole` only repeats `region-blackhole`.
+const defaultFaults = Object.keys(faultTexts).filter((name) => name !== "host-blackhole");
 const values = benchFlags(import.meta.url, {
   runs: { type: "string", default: "5" },
   systems: { type: "string", default: systems.map(({ name }) => name).join(",") },
-  faults: { type: "string", default: Object.keys(faultTexts).join(",") },
+  faults: { type: "string", default: defaultFaults.join(",") },
   distance: { type: "string", default: "0" },
   json: { type: "string" },
   with: { type: "string" },

@@ -8,6 +8,7 @@ import { loadavg } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { monotonicNow } from "../../src/host/monotonic.ts";
+import { regionNameOf } from "../../src/lab/hosts.ts";
 import { startLoad } from "../../src/lab/load/load.ts";
 import { findLabs } from "../../src/lab/scenarios/labs.ts";
 import { MachineWatch } from "../../src/lab/scenarios/machine-watch.ts";
@@ -151,7 +152,7 @@ async function commitLatency(
   return median(acknowledgements.map(({ sentAt, doneAt }) => doneAt - sentAt));
 }
 
-/** Three writers outside all regions, each preferring a different region's entry point. */
+/** One writer for each host, outside all regions, which prefers that host's entry point. */
 function startOutside({ network, folder, regions }: RunningSystem, run: string): Writers {
   const urls = regions.map(({ writerUrl }) => writerUrl);
   const clients = regions.map(({ name }, index) => ({
@@ -188,7 +189,7 @@ function startInside({ network, folder }: RunningSystem, run: string, region: Sy
 /** The pooled sessions of an application in a region that survives. They wait for as long as their entry point lets them. */
 function startPool({ network, folder, regions }: RunningSystem, lost: SystemRegion): Writers {
   const { sessions, sessionEveryMs } = busySite;
-  const home = regions.find(({ name, neighbourOf = name }) => neighbourOf !== lost.name);
+  const home = regions.find((host) => regionNameOf(host) !== regionNameOf(lost));
   const clients = Array.from({ length: sessions }, (_, index) => ({
     name: `pooled ${index}`,
     urls: [home?.writerUrl ?? ""],

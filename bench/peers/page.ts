@@ -62,7 +62,7 @@ export function pageOf(report: Report, page: string): string {
   const beside = Math.max(...report.runs.map(({ labsBeside }) => labsBeside));
   return `# Comparison with Patroni and pg_auto_failover
 
-How long writes stand still, and what is lost, when the region of the primary has a fault: every system in the same three regions, with the same clients and the same faults. Written by \`npm run bench -- peers\`; do not edit by hand. Each run by itself: [${page}.json](${page}.json).
+How long writes stand still, and what is lost, when the region of the primary has a fault: every system in the same lab, with the same clients and the same faults. Written by \`npm run bench -- peers\`; do not edit by hand. Each run by itself: [${page}.json](${page}.json).
 
 \`\`\`sh
 ${commandOf(rows)}${roundTripMs > 0 ? ` --distance ${roundTripMs}` : ""}
@@ -139,7 +139,7 @@ ${Object.entries(report.settings)
 
 \`patroni-fastest-*\` has a ttl of 20, the least that Patroni's versions from 3.2 on permit.
 
-Each of three regions has one member, and the first has two with zones. ${roundTripMs > 0 ? `A round trip takes ${roundTripMs} ms between any two regions, and between the clients and each region.` : "There is no distance between them."} Only \`holdfast-default-*\` uses TLS. Holdfast is started as \`holdfast test lab\` starts it, its clients enter by the edges. The peers' clients enter by HAProxy in each region, with the checks of Patroni's manual (every 3 s, 3 to fall, 2 to rise) where a system has its defaults, and every 500 ms, 2 to fall and 1 to rise, where it is tuned: no system waits for its proxy. Patroni's HAProxy asks \`/primary\`, that of pg_auto_failover asks PostgreSQL itself. The monitor of pg_auto_failover is in the third region, the primary in the first. PostgreSQL is the same for all, and so is etcd, with elections after 600 ms (for Holdfast without \`fast\`: 1 s, its default).
+Unless its settings say otherwise, a system has one member in each of three regions. Hosts of one region have no delay between them. ${roundTripMs > 0 ? `A round trip takes ${roundTripMs} ms between any two regions, and between the clients and each region.` : "There is no distance between them."} Only Holdfast with the defaults of an installation uses TLS. Holdfast is started as \`holdfast test lab\` starts it, its clients enter by the edges. The peers' clients enter by HAProxy in each region, with the checks of Patroni's manual (every 3 s, 3 to fall, 2 to rise) where a system has its defaults, and every 500 ms, 2 to fall and 1 to rise, where it is tuned: no system waits for its proxy. Patroni's HAProxy asks \`/primary\`, that of pg_auto_failover asks PostgreSQL itself. The monitor of pg_auto_failover is in the third region, the primary in the first. PostgreSQL is the same for all, and so is etcd, with elections after 600 ms (for Holdfast without \`fast\`: 1 s, its default).
 
 The faults: ${faults.map((fault) => `*${fault}*: ${faultTexts[fault]}`).join("; ")}.
 `;

@@ -1,5 +1,5 @@
 /**
- * A system under comparison: it manages three PostgreSQL members in three regions, and routes clients to the
+ * A system under comparison: it manages PostgreSQL members in several regions, and routes clients to the
  * primary.
  */
 
@@ -59,7 +59,7 @@ export interface RunningSystem {
 
 export interface SystemRegion {
   readonly name: string;
-  /** Makes this a second host of that region. */
+  /** Makes this a further host of that region. */
   readonly neighbourOf?: string;
   readonly member: string;
   readonly dataDir: string;

@@ -1,16 +1,14 @@
 /** Everything that can be compared, by name. */
+import { layouts } from "../../src/core/config/starter.ts";
 import { autoFailover } from "./auto-failover.ts";
-import { holdfast } from "./holdfast.ts";
+import { holdfast, installedHoldfast } from "./holdfast.ts";
 import { patroni } from "./patroni.ts";
 import type { System } from "./system.ts";
 
-/** The RPO is that of `holdfast init`. */
-const installed = { profile: "fitted", withDefaults: true, rpoMs: 5000 } as const;
-
 export const systems: readonly System[] = [
+  ...layouts.map(installedHoldfast),
+  // Three members, like the peers. `large-database` compares its throughput with theirs.
   holdfast({ profile: "fitted", replication: "synchronous", withDefaults: true }),
-  holdfast({ ...installed, replication: "asynchronous" }),
-  holdfast({ ...installed, replication: "asynchronous", survivesZone: true }),
   ...(["fitted", "fast", "balanced"] as const).flatMap((profile) =>
     (["synchronous", "asynchronous"] as const).map((replication) => holdfast({ profile, replication })),
   ),

@@ -35,6 +35,8 @@ export interface Composition {
   readonly seedMegabytesPerSecondMax?: number;
   readonly readLagMaxMs?: number;
   readonly sessionContinuity?: boolean;
+  /** `maxAge` of read-only service while there is no primary, such as `1h`. */
+  readonly readOnlyMaxAge?: string;
   readonly backups?: DataStore["backups"];
   readonly walCopy?: { readonly region: string; readonly folder: string };
   readonly archive?: Pick<ArchivePolicy, "places"> & Partial<ArchivePolicy>;
@@ -63,6 +65,7 @@ export interface ComposedRegion {
   readonly host?: string;
   readonly jurisdiction?: string;
   readonly role?: Region["role"];
+  readonly votes?: false;
   readonly failureDomains?: Readonly<Record<string, string>>;
   readonly capacityRps?: number;
   /** Omitted for a region without an agent. */
@@ -109,6 +112,7 @@ export function composeTopology(composition: Composition): string {
         document("Region", region.name, {
           jurisdiction: region.jurisdiction ?? "eu",
           role: region.role,
+          votes: region.votes,
           failureDomains: region.failureDomains,
           capacity: { requestsPerSecond: region.capacityRps },
           ...agentsOf(region, regions),
@@ -174,6 +178,7 @@ function dataStoreOf(composition: Composition): object {
     seeding: { megabytesPerSecondMax: composition.seedMegabytesPerSecondMax },
     readLagMax: span(composition.readLagMaxMs),
     sessionContinuity: composition.sessionContinuity,
+    readOnlyFallback: { maxAge: composition.readOnlyMaxAge },
     ...composition.databases,
     ...(composition.tables && { writes: "everywhere", tables: composition.tables }),
     backups: backups && {
@@ -216,7 +221,7 @@ function serviceOf(composition: Composition, service: string, dataStore: string)
     endpoints: regions
       .filter(({ servicePort }) => servicePort !== undefined)
       .map((region) => ({
-        region: region.name,
+        region: region.neighbourOf ?? region.name,
         url: `http://${at(region, region.servicePort)}`,
         healthPath: composition.healthPath ?? "/healthz",
       })),

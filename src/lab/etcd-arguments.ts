@@ -1,4 +1,4 @@
-/** Command-line arguments of the lab's etcd members: one per region, on addresses that all members know from the start. */
+/** Command-line arguments of the lab's etcd members, on addresses that all members know from the start. */
 
 export interface EtcdMember {
   readonly name: string;

@@ -3,10 +3,12 @@
 import { join } from "node:path";
 import { findFreePorts } from "../adapters/adapters.ts";
 import { compileTopology } from "../core/config/spec.ts";
+import { defaultReadOnlyMaxAge, type Layout } from "../core/config/starter.ts";
 import type { ProfileName } from "../core/model/profile.ts";
 import type { PolicyMode, Topology } from "../core/model/topology.ts";
 import { digest } from "../host/digest.ts";
 import { type Composition, composeTopology } from "./compose.ts";
+import { hostsOfLayout, hostsWith, type LabHost, runs } from "./hosts.ts";
 
 export interface LabLayout {
   readonly root: string;
@@ -28,10 +30,7 @@ export interface DnsLayout {
   readonly serverPorts: readonly number[];
 }
 
-export interface RegionLayout {
-  readonly name: string;
-  /** Makes this a second host of that region, without etcd or the service. Faults treat it like a region. */
-  readonly neighbourOf?: string;
+export interface RegionLayout extends LabHost {
   readonly dir: string;
   /** The address on which all processes of the region listen. */
   readonly host: string;
@@ -119,9 +118,11 @@ export async function layOut(options: {
   /** Whether the service has the default rules and edges offer TLS to SQL clients, as after `holdfast init`. */
   readonly withDefaults?: boolean;
   readonly withZones?: boolean;
+  /** Builds the hosts of that layout, with the settings that `holdfast init` gives it. */
+  readonly layout?: Layout | undefined;
   readonly edgeProcesses?: number;
 }): Promise<LabLayout> {
-  const { root, profile, rpoMs = 0 } = options;
+  const { root, profile, layout, rpoMs = 0 } = options;
   const [resolverPort = 0, ...serverPorts] = options.withNames
     ? await findFreePorts(1 + regionNames.length)
     : [];
@@ -136,7 +137,7 @@ export async function layOut(options: {
         ? { kind: "embedded", path: storeFile }
         : {
             kind: "etcd",
-            endpoints: etcdHosts({ regions }).map(
+            endpoints: hostsWith("etcd", regions).map(
               ({ hostName, ports }) => `http://${hostName}:${ports.etcdClient}`,
             ),
           },
@@ -158,6 +159,8 @@ export async function layOut(options: {
     ...(options.witness &&
       rpoMs === 0 && { walCopy: { region: regionNames[2], folder: join(root, regionNames[2], "wal") } }),
     ...(options.tables && { tables: options.tables }),
+    ...(layout && { sessionContinuity: false }),
+    ...(layout === "two-regions" && { readOnlyMaxAge: defaultReadOnlyMaxAge }),
     // Enough for 300 requests a second, each held for up to 15 s, at a single edge.
     rules: {
       ...(!options.withDefaults && { holdMaxMs: 15_000, holdMaxCount: 5000, tryTimeoutMs: 1000 }),
@@ -182,7 +185,8 @@ export async function layOut(options: {
       host: region.hostName,
       jurisdiction: "eu",
       role: region.member ? "active" : "witness",
-      failureDomains: failureDomains[index] ?? {},
+      ...(region.votes === false && { votes: false }),
+      failureDomains: failureDomains[regionNames.map(String).indexOf(region.name)] ?? {},
       capacityRps: 1000,
       agentPort: region.ports.agent,
       ...(region.member
@@ -193,20 +197,22 @@ export async function layOut(options: {
               gatePort: region.ports.gate,
               dataDir: region.member.dataDir,
             },
-            ...(!region.neighbourOf && { servicePort: region.ports.service }),
+            ...(runs(region, "service") && { servicePort: region.ports.service }),
           }
         : {}),
-      edge: {
-        name: `edge-${region.name}`,
-        httpPort: region.ports.edge,
-        adminPort: region.ports.edgeAdmin,
-        tcpPort: region.ports.edgeTcp,
-        ...(options.readLagMaxMs !== undefined && { readsPort: region.ports.edgeReads }),
-        stateDir: join(region.dir, "edge"),
-        ...(options.edgeProcesses && { processes: options.edgeProcesses }),
-        ...(options.withDefaults && { offersTls: true }),
-        ...(options.withNames && { httpHost: region.edgeHost, dnsPort: serverPorts[index] as number }),
-      },
+      ...(runs(region, "edge") && {
+        edge: {
+          name: `edge-${region.name}`,
+          httpPort: region.ports.edge,
+          adminPort: region.ports.edgeAdmin,
+          tcpPort: region.ports.edgeTcp,
+          ...(options.readLagMaxMs !== undefined && { readsPort: region.ports.edgeReads }),
+          stateDir: join(region.dir, "edge"),
+          ...(options.edgeProcesses && { processes: options.edgeProcesses }),
+          ...(options.withDefaults && { offersTls: true }),
+          ...(options.withNames && { httpHost: region.edgeHost, dnsPort: serverPorts[index] as number }),
+        },
+      }),
     })),
   });
   return {
@@ -221,19 +227,19 @@ export async function layOut(options: {
   };
 }
 
-/** Ports and directories of three regions. */
-export async function layOutRegions(options: {
-  readonly root: string;
-  readonly witness: boolean;
-  /** Default: `regionNames`. */
-  readonly names?: readonly string[];
-  readonly networks?: Readonly<Record<string, RegionNetwork>>;
-  readonly withNames?: boolean;
-  readonly withZones?: boolean;
-}): Promise<readonly RegionLayout[]> {
-  const { root, names = hostNames(options) } = options;
-  const ports = await findFreePorts(names.length * portsEach);
-  return names.map((name, index): RegionLayout => {
+/** Ports and directories of each host. */
+export async function layOutRegions(
+  options: HostOptions & {
+    readonly root: string;
+    readonly networks?: Readonly<Record<string, RegionNetwork>>;
+    readonly withNames?: boolean;
+  },
+): Promise<readonly RegionLayout[]> {
+  const { root } = options;
+  const hosts = labHosts(options);
+  const ports = await findFreePorts(hosts.length * portsEach);
+  return hosts.map((planned, index): RegionLayout => {
+    const { name } = planned;
     const [agent, edge, edgeAdmin, edgeTcp, gate, postgres, service, etcdClient, etcdPeer, edgeReads] =
       ports.slice(index * portsEach, (index + 1) * portsEach) as [
         number,
@@ -249,12 +255,10 @@ export async function layOutRegions(options: {
       ];
     const dir = join(root, name);
     const short = options.names ? name : name.replace("eu-", "");
-    const isWitness = options.witness && index === 2;
     const network = options.networks?.[name];
     const host = network?.address ?? "127.0.0.1";
     return {
-      name,
-      ...(options.withZones && name === neighbourName && { neighbourOf: regionNames[0] }),
+      ...planned,
       dir,
       host,
       edgeHost: options.withNames ? `127.0.1.${index + 1}` : host,
@@ -272,20 +276,40 @@ export async function layOutRegions(options: {
         etcdClient,
         etcdPeer,
       },
-      member: isWitness ? null : { name: `pg-${short}`, dataDir: join(dir, `pg-${short}`, "data") },
+      member: runs(planned, "postgres")
+        ? { name: `pg-${short}`, dataDir: join(dir, `pg-${short}`, "data") }
+        : null,
     };
   });
 }
 
-export function hostNames({ withZones }: { readonly withZones?: boolean }): readonly string[] {
-  return withZones ? [...regionNames, neighbourName] : regionNames;
+interface HostOptions {
+  /** Replaces the other options. */
+  readonly layout?: Layout | undefined;
+  /** Whether the third region has no member and only votes. */
+  readonly witness?: boolean;
+  /** Whether the first region has a second host, without etcd or the service. */
+  readonly withZones?: boolean;
+  /** Default: `regionNames`. */
+  readonly names?: readonly string[];
 }
 
-/** One host per region runs an etcd member. */
-export function etcdHosts<T extends Pick<RegionLayout, "name" | "neighbourOf">>(layout: {
-  readonly regions: readonly T[];
-}): readonly T[] {
-  return layout.regions.filter(({ neighbourOf }) => neighbourOf === undefined);
+export function labHosts({
+  layout,
+  witness,
+  withZones,
+  names = regionNames,
+}: HostOptions): readonly LabHost[] {
+  if (layout) return hostsOfLayout(layout, regionNames);
+  const hosts = names.map(
+    (name, index): LabHost => (witness && index === 2 ? { name, lacks: ["postgres", "service"] } : { name }),
+  );
+  if (!withZones) return hosts;
+  return [...hosts, { name: neighbourName, neighbourOf: regionNames[0], lacks: ["etcd", "service"] }];
+}
+
+export function hostNames(options: HostOptions): readonly string[] {
+  return labHosts(options).map(({ name }) => name);
 }
 
 /** Compiles a lab's topology. Throws an error with everything that is wrong. */

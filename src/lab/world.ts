@@ -12,7 +12,8 @@ import { programFile } from "../host/program-file.ts";
 import { collectOnSignal } from "./collect-garbage.ts";
 import { etcdArguments } from "./etcd-arguments.ts";
 import { faultFileOf } from "./gray-faults.ts";
-import { etcdHosts, type LabLayout, type RegionLayout } from "./layout.ts";
+import { hostsWith, runs } from "./hosts.ts";
+import type { LabLayout, RegionLayout } from "./layout.ts";
 import { removeDisksBelow, thawDisksBelow } from "./net/disk.ts";
 import type { NetworkRecord } from "./net/network.ts";
 import { type LabState, writeState } from "./net/state-file.ts";
@@ -285,18 +286,21 @@ export class World {
     ];
     // The same configurations that `holdfast edge run` and `holdfast fencer` write.
     const place = { topology: this.#options.topology, region: region.name, stateDir: dir("state") };
-    const edgeConfig = writeEdgeConfig(place, this.#options.secrets, null);
     const { isInstalled } = this.#options;
     const node = isInstalled ? collectOnSignal : [];
     const specs = [
       spec("agent", [...node, cli, "agent", ...common], "agent-started", isInstalled ? agentEnvironment : {}),
-      spec("edge", [...node, edgeMain, "--config", edgeConfig], "edge-started"),
     ];
-    if (place.topology.store.kind === "etcd" && !region.neighbourOf) specs.push(this.#etcdSpec(region, spec));
+    if (runs(region, "edge")) {
+      const edgeConfig = writeEdgeConfig(place, this.#options.secrets, null);
+      specs.push(spec("edge", [...node, edgeMain, "--config", edgeConfig], "edge-started"));
+    }
+    if (place.topology.store.kind === "etcd" && runs(region, "etcd"))
+      specs.push(this.#etcdSpec(region, spec));
     const members = membersIn(place.topology, region.name);
     if (region.member && members.length > 0) {
       specs.unshift(spec("fencer", [...fencerArguments(writeFencerConfig(place, members))], '"ready":true'));
-      if (withService && !region.neighbourOf) {
+      if (withService && runs(region, "service")) {
         specs.push(
           spec("service", [serviceMain], "listening", {
             HOST: region.host,
@@ -323,7 +327,11 @@ export class World {
       client: `http://${host}:${ports.etcdClient}`,
       peer: `http://${host}:${ports.etcdPeer}`,
     });
-    const args = etcdArguments(member(region), etcdHosts(this.layout).map(member), this.layout.profile);
+    const args = etcdArguments(
+      member(region),
+      hostsWith("etcd", this.layout.regions).map(member),
+      this.layout.profile,
+    );
     // A higher priority, as the guide recommends, so that renewals of the lease do not wait for other processes.
     return { ...spec("etcd", args, "serving client traffic"), command: "etcd", priority: -10 };
   }

@@ -56,6 +56,14 @@ export function cut(network: Network, what: Cut, forMs: SpanMs): string {
   }
 }
 
+/** Cuts the hosts off from all other places, but not from one another. */
+export function isolate(network: Network, hosts: readonly string[], forMs: SpanMs): void {
+  const inbound = hosts
+    .flatMap((host) => around(network, host))
+    .filter(({ from }) => !hosts.includes(from.name));
+  dropPackets(both(inbound), { kind: "all", port: null }, forMs);
+}
+
 /** Cuts a region off again and again. Each cut ends by itself, and the returned function prevents further ones. */
 export function flap(
   network: Network,

@@ -5,16 +5,14 @@ import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { poll } from "../../host/poll.ts";
-import { etcdHosts } from "../layout.ts";
+import { hostsWith, type LabHost } from "../hosts.ts";
 
 /** The part of `LabLayout` that is needed here. */
 export interface EtcdLayout {
-  readonly regions: readonly {
-    readonly name: string;
+  readonly regions: readonly (LabHost & {
     readonly host: string;
-    readonly neighbourOf?: string;
     readonly ports: { readonly etcdClient: number };
-  }[];
+  })[];
 }
 
 const withinMs = 2000;
@@ -32,7 +30,7 @@ export async function etcdLeader(layout: EtcdLayout): Promise<string | null> {
   const members = await statuses(layout);
   const votes = groupBy(members, ({ leader }) => leader);
   for (const [leader, voters] of votes)
-    if (voters.length > etcdHosts(layout).length / 2)
+    if (voters.length > hostsWith("etcd", layout.regions).length / 2)
       return members.find(({ id }) => id === leader)?.region ?? null;
   return null;
 }
@@ -71,7 +69,7 @@ export async function etcdBytesInUse(layout: EtcdLayout): Promise<ReadonlyMap<st
 
 async function statuses(layout: EtcdLayout): Promise<MemberStatus[]> {
   const told = await Promise.all(
-    etcdHosts(layout).map(async ({ name }) => {
+    hostsWith("etcd", layout.regions).map(async ({ name }) => {
       const status = (await ask(layout, name, "status", {}).catch(() => null)) as {
         header?: { member_id?: string };
         leader?: string;

@@ -12,12 +12,15 @@ import {
   makeTrust,
   trustDirectoryOf,
 } from "../../adapters/adapters.ts";
+import { parseDuration } from "../../core/config/decoding/units.ts";
+import { defaultRpo, type Layout } from "../../core/config/starter.ts";
 import type { ProfileName } from "../../core/model/profile.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { anySignal } from "../../host/any-signal.ts";
 import { untilRedundant } from "../drill.ts";
 import { archiveIn, untilBackedUp } from "../dropped-table.ts";
-import { compileLayout, etcdHosts, hostNames, type LabLayout, layOut, regionNames } from "../layout.ts";
+import { hostsWith, regionNameOf } from "../hosts.ts";
+import { compileLayout, type LabLayout, labHosts, layOut } from "../layout.ts";
 import { type LabDisks, makeDisk, removeDisksBelow, syncDisk } from "../net/disk.ts";
 import { assignHostNames } from "../net/host-names.ts";
 import { areLinksPlain, makeDistantNetwork, seedThroughHubMegabytesPerSecond } from "../net/hub.ts";
@@ -58,9 +61,18 @@ export interface InstallationOptions {
   readonly edgeProcesses?: number;
 }
 
+/** With a `layout`, take the other fields from `topologyOfLayout`. */
+export type LabTopology = Scenario["topology"] & { readonly layout?: Layout };
+
+/** What `holdfast init --layout` installs. `rpo` has no effect on the layout `synchronous`. */
+export function topologyOfLayout(layout: Layout, rpo = Number(parseDuration(defaultRpo))) {
+  const replication = layout === "synchronous" ? layout : "zones";
+  return { layout, witness: layout !== "two-regions", replication, rpo } as const;
+}
+
 export interface LabOptions {
   readonly installed?: InstallationOptions | undefined;
-  readonly topology: Scenario["topology"];
+  readonly topology: LabTopology;
   readonly links: Scenario["links"];
   /**
    * The rate limit for cloning a standby over delayed links. It may exceed the default if no standby is
@@ -105,14 +117,17 @@ export interface Lab {
  */
 export async function startLab(options: LabOptions): Promise<Lab> {
   const { reportProgress, signal } = options;
-  const { replication, rpo } = options.topology;
-  const survivesZone = replication === "zones";
-  const installed = { ...options.installed, ...(survivesZone && { withZones: true }) };
+  const { installed = {} } = options;
+  const shape = shapeOf(options.topology, installed);
+  const hosts = labHosts(shape);
   makeLabsDirectory();
   const userNamespace = currentUserNamespace();
   const slot = userNamespace ? takeSlot(claim) : takeSlot();
   const stateFile = stateFileOf(slot);
-  const network = describeNetwork(slot, hostNames(installed));
+  const network = describeNetwork(
+    slot,
+    hosts.map(({ name }) => name),
+  );
   const root = mkdtempSync(join(tmpdir(), directoryPrefix));
   const isolation = { network: network.record, ...(userNamespace ? { enclosure: userNamespace.id } : {}) };
   writeState(stateFile, emptyState(isolation, root, options.topology.profile));
@@ -141,25 +156,21 @@ export async function startLab(options: LabOptions): Promise<Lab> {
       ? namedSites.map((site) => ({ ...site, prefix: [...site.prefix, ...asPlainUser] }))
       : namedSites;
     const sites = options.withClocks ? await withFakeClocks(sitesWithUser, root) : sitesWithUser;
+    const serving = new Set(hostsWith("postgres", hosts).map(regionNameOf));
     const layout = await layOut({
-      ...installed,
+      ...shape,
       root,
-      profile: options.topology.profile,
-      witness: options.topology.witness,
-      store: "etcd",
       rtoMs: options.rtoMs,
-      rpoMs: replication === "synchronous" ? 0 : rpo,
-      survivesZone,
       withBackups: options.withBackups ?? false,
       ...(options.topology.archive && {
-        archive: archiveIn(root, regionNames.slice(0, options.topology.witness ? 2 : 3)),
+        archive: archiveIn(root, [...serving]),
       }),
       ...(hub
         ? { seedMegabytesPerSecondMax: options.seedMegabytesPerSecond ?? seedThroughHubMegabytesPerSecond }
         : {}),
       networks: Object.fromEntries(sites.map((site) => [site.name, site])),
     });
-    if (installed.withZones) setRoundTrips(roundTripsOf(layout, options.links));
+    if (hosts.some(({ neighbourOf }) => neighbourOf)) setRoundTrips(roundTripsOf(layout, options));
     prepareDirectories(layout);
     if (options.topology.delays !== undefined) await seedDelayHistory(layout, options.topology.delays);
     const { disks: diskOptions } = options;
@@ -185,7 +196,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
     // Syncs what the lab wrote to the disks, because after a power cut nothing would write it again.
     for (const disk of disks) syncDisk(disk);
     reportProgress(
-      `three regions: ${network.regions.map(({ name, address }) => `${name} ${address}`).join(", ")}`,
+      `${hosts.length} hosts: ${network.regions.map(({ name, address }) => `${name} ${address}`).join(", ")}`,
     );
     await world.start(signal);
     observer = await openObserverWithRetry(withEtcdAddresses(topology, layout), layout.secretsDir, signal);
@@ -201,10 +212,27 @@ export async function startLab(options: LabOptions): Promise<Lab> {
   }
 }
 
-/** The hub's matrix of round trips between hosts. */
-function roundTripsOf({ regions: hosts }: LabLayout, { delay }: Scenario["links"]): number[][] {
-  const regions = hosts.map(({ name, neighbourOf }) => neighbourOf ?? name);
-  return regions.map((from) => regions.map((to) => (from === to ? zoneRoundTripMs : 2 * delay)));
+/** The options of `layOut` that decide the hosts and the replication. */
+export function shapeOf(topology: LabTopology, installed: InstallationOptions) {
+  const { layout, profile, witness, replication, rpo } = topology;
+  const survivesZone = replication === "zones";
+  return {
+    ...installed,
+    ...(survivesZone && { withZones: true }),
+    layout,
+    profile,
+    witness,
+    store: "etcd",
+    rpoMs: replication === "synchronous" ? 0 : rpo,
+    survivesZone,
+  } as const;
+}
+
+/** The hub's matrix of round trips between hosts. The published figures of the layouts have no delay between zones. */
+function roundTripsOf({ regions: hosts }: LabLayout, { topology, links }: LabOptions): number[][] {
+  const regions = hosts.map(regionNameOf);
+  const localMs = topology.layout ? 0 : zoneRoundTripMs;
+  return regions.map((from) => regions.map((to) => (from === to ? localMs : 2 * links.delay)));
 }
 
 /** Returns the sites with libfaketime in their command prefix, so that their wall clocks can be skewed. */
@@ -232,7 +260,9 @@ function accountOfMembers() {
 
 /** Uses addresses, because the host names are known only inside the regions. */
 function withEtcdAddresses(topology: Topology, layout: LabLayout): Topology {
-  const endpoints = etcdHosts(layout).map(({ host, ports }) => `http://${host}:${ports.etcdClient}`);
+  const endpoints = hostsWith("etcd", layout.regions).map(
+    ({ host, ports }) => `http://${host}:${ports.etcdClient}`,
+  );
   return { ...topology, store: { kind: "etcd", endpoints } };
 }
 
