@@ -3,6 +3,7 @@ import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { delimiter, join } from "node:path";
+import { layouts } from "../../src/core/config/starter.ts";
 import { version } from "../../src/core/model/version.ts";
 import { packagedDrivers } from "../../src/lab/drivers/workload.ts";
 import { remainder, select, shardsOf } from "../../test/runner/tiers.ts";
@@ -88,25 +89,14 @@ export function releaseStages(directory: string): readonly Stage[] {
     testsIn("test/full/kubernetes/", "kubelet", "the image and the chart on a kubelet"),
     testsIn("test/full/lifecycle/", "lifecycle", "hosts with systemd, from installation to removal"),
     once([], script("edge-mutants", "bugs injected into the SQL path", "edge:mutants")),
-    chaos("chaos-sync", "half an hour with synchronous replication", "--for", "30m", "--at-primary=1/3"),
-    chaos(
-      "chaos-async",
-      "half an hour with asynchronous replication",
-      "--for",
-      "30m",
-      "--at-primary=2/3",
-      "--rpo",
-      "2s",
-    ),
-    chaos(
-      "chaos-zones",
-      "half an hour with survive: zone",
-      "--for",
-      "30m",
-      "--at-primary=3/3",
-      "--zones",
-      "--rpo",
-      "2s",
+    ...layouts.map((layout, index) =>
+      chaos(
+        `chaos-${layout}`,
+        `half an hour in the layout ${layout}`,
+        `--layout=${layout}`,
+        "--for=30m",
+        `--at-primary=${index + 1}/${layouts.length}`,
+      ),
     ),
     once([], script("upgrade", "from the last release and back", "bench", ...upgrade)),
     once(

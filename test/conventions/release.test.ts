@@ -93,9 +93,9 @@ test("after a new commit, only the release stages that depend on its changed fil
       "checks",
       "fast",
       ...shards,
-      "chaos-sync",
-      "chaos-async",
+      "chaos-synchronous",
       "chaos-zones",
+      "chaos-two-regions",
       "artifacts",
     ]);
   const shard = stages.find(({ name }) => name === "full-1");

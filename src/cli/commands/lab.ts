@@ -2,6 +2,7 @@
 
 import { join, resolve } from "node:path";
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
+import { layouts } from "../../core/config/starter.ts";
 import { leaseProfiles } from "../../core/model/profile.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { packagedDrivers } from "../../lab/drivers/workload.ts";
@@ -81,9 +82,17 @@ export function register(program: Command): void {
         "run Holdfast as it is installed: lease profile fitted, TLS, zones, a witness, archives and two processes per edge. Also checks SQL drivers, resource growth and a final restore",
       ).implies({ profile: "fitted", distance: 70 }),
     )
+    .addOption(
+      new Option(
+        "--layout <name>",
+        'build the hosts and replication of this layout of "holdfast init"; the RPO of zones and two-regions is 5s unless --rpo is given',
+      )
+        .choices(layouts)
+        .conflicts("zones"),
+    )
     .option(
       "--at-primary <part>",
-      "begin with every kind of fault at the primary's host, even beyond --for: 1/1 for all, or a part such as 2/3",
+      "begin with every kind of fault at the primary's host, even beyond --for: 1/1 for all, or a part such as 2/3. With --layout, first lose that host, and then its region",
     )
     .option(
       "--large",

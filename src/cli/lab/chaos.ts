@@ -1,13 +1,15 @@
 /** `holdfast lab chaos`: rounds of random faults in one lab. */
 
 import { resolve } from "node:path";
+import type { Layout } from "../../core/config/starter.ts";
 import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { seededRandom } from "../../core/model/primitives/random.ts";
 import { linksWithRoundTrip } from "../../lab/net/hub.ts";
 import { exemptionChecks } from "../../lab/scenarios/availability.ts";
 import { drawRound, faultsAtPrimary, withPowerFaults, withRewindTime } from "../../lab/scenarios/chaos.ts";
-import type { InstallationOptions } from "../../lab/scenarios/lab.ts";
+import { type InstallationOptions, type LabTopology, topologyOfLayout } from "../../lab/scenarios/lab.ts";
 import { slowDown, withPreparationTime } from "../../lab/scenarios/large-database.ts";
+import { lossesOf } from "../../lab/scenarios/layout-faults.ts";
 import type { ScenarioOptions } from "../../lab/scenarios/play.ts";
 import { whyNoDisks } from "../../lab/scenarios/requirements.ts";
 import type { Scenario } from "../../lab/scenarios/scenario.ts";
@@ -29,6 +31,7 @@ interface ChaosOptions {
   readonly drivers?: readonly string[];
   readonly rpo?: number;
   readonly zones?: boolean;
+  readonly layout?: Layout;
   readonly power?: boolean;
   readonly large?: boolean;
   readonly atPrimary?: string;
@@ -43,6 +46,12 @@ const powerParts = { withClocks: true, disks: { of: "regions", canBeSlow: false,
 export async function chaos(options: ChaosOptions): Promise<void> {
   if (options.drivers && !options.installed) fail("--drivers needs --installed", exit.usage);
   if (options.zones && !options.rpo) fail("--zones needs --rpo, such as --rpo 2s", exit.usage);
+  const { layout } = options;
+  if (layout === "synchronous" && options.rpo)
+    fail(
+      "--rpo needs --layout zones or two-regions: the layout synchronous loses no acknowledged write",
+      exit.usage,
+    );
   const [, part = 0, parts = 0] = /^(\d+)\/(\d+)$/.exec(options.atPrimary ?? "1/1")?.map(Number) ?? [];
   if (part < 1 || parts < part)
     fail("--at-primary takes a part, such as 2/3, or 1/1 for all faults", exit.usage);
@@ -52,17 +61,21 @@ export async function chaos(options: ChaosOptions): Promise<void> {
   enterOwnNamespaces();
   const { for: forMs = 600_000, seed = 1, rpo = 0, drivers = ["pg-simple", "pg-extended"] } = options;
   const chance = seededRandom(seed, "faults");
-  const due = options.atPrimary ? [...faultsAtPrimary(seededRandom(seed, "primary"), part, parts)] : [];
+  const due = options.atPrimary
+    ? [...(layout ? lossesOf(layout) : []), ...faultsAtPrimary(seededRandom(seed, "primary"), part, parts)]
+    : [];
   const sizeChance = seededRandom(seed, "size");
   const powerChance = seededRandom(seed, "power");
   const installed = options.installed ? asInstalled : undefined;
-  const topology: Scenario["topology"] = {
+  const topology: LabTopology = {
     ...plain,
     profile: options.profile,
     ...(rpo > 0 && { replication: "asynchronous", rpo }),
     ...(options.zones && { replication: "zones", witness: true }),
     ...(installed && { witness: true, archive: true }),
+    ...(layout && topologyOfLayout(layout, rpo || undefined)),
   };
+  const isSynchronous = topology.replication === "synchronous";
   const links = linksWithRoundTrip(options.distance ?? 0);
   const results: Played[] = [];
   const faults: string[] = [];
@@ -71,8 +84,7 @@ export async function chaos(options: ChaosOptions): Promise<void> {
   const because = await inLab(
     { topology, links, faults: [], installed, ...(options.power && powerParts) },
     async (lab, signal, reportProgress) => {
-      using soak =
-        installed && (await Soak.start({ lab, reportProgress, signal, drivers, isSynchronous: rpo === 0 }));
+      using soak = installed && (await Soak.start({ lab, reportProgress, signal, drivers, isSynchronous }));
       const onOrders: ScenarioOptions["onOrders"] = (histories, stored) =>
         soak?.orders.add(histories, stored);
       const save = () => {

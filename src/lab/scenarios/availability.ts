@@ -3,12 +3,13 @@
  *
  * The limits apply if all faults struck one region, so that a majority stayed healthy. They cover the users of the other
  * regions, and add one allowance for each further fault or planned change. No such round is exempt from the limit on reads.
+ * Where one region holds all votes, each of its hosts counts as a region here.
  */
 
 import { unusableAfterMs } from "../../core/model/database/reachability.ts";
 import { leaseProfiles } from "../../core/model/profile.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import type { RegionLayout } from "../layout.ts";
+import { hostsWith, type LabHost, regionNameOf } from "../hosts.ts";
 import type { RequestRecord } from "../load/record.ts";
 import type { Objective } from "../report/report.ts";
 import type { Scenario, ScenarioFault } from "./scenario.ts";
@@ -24,7 +25,7 @@ const boundedFromRounds = 20;
 
 interface Round {
   readonly scenario: Scenario;
-  readonly hosts: readonly Pick<RegionLayout, "name" | "neighbourOf">[];
+  readonly hosts: readonly LabHost[];
   /** The host of the primary before the faults. */
   readonly primary: string;
   /** The hosts that the faults struck. */
@@ -33,16 +34,16 @@ interface Round {
   readonly requests: readonly Pick<RequestRecord, "kind" | "place" | "failure">[];
 }
 
-export function withAvailability(verdict: Verdict, round: Round): Verdict {
+export function withAvailability(judged: Verdict, round: Round): Verdict {
   const { scenario, hosts, primary, struck, requests } = round;
   const { topology } = scenario;
   // A wrong clock earns no allowance.
   const faults = scenario.faults.filter(({ fault }) => fault !== "clock-wrong");
-  const regionOf = (host: string) => hosts.find(({ name }) => name === host)?.neighbourOf ?? host;
+  const verdict = withChecks(judged, lossChecks(judged, round, faults));
+  const hostsVote = hosts.some(({ votes }) => votes === false);
+  const regionOf = (host: string) =>
+    hostsVote ? host : (hosts.find(({ name }) => name === host)?.neighbourOf ?? host);
   const faulty = new Set(struck.map(regionOf));
-  // The two zones of a region fail as one event.
-  const countEvents = (some: readonly ScenarioFault[]) =>
-    new Set(some.map(({ fault, after }) => `${fault} ${after}`)).size;
   const events = countEvents(faults);
   // The agents bridge an outage of etcd, but no primary can change meanwhile.
   const lacksStore = events > 1 && faults.some(({ fault }) => fault === "store-kill");
@@ -53,7 +54,8 @@ export function withAvailability(verdict: Verdict, round: Round): Verdict {
     faulty.has(regionOf(primary)) &&
     countEvents(faults.filter(({ fault }) => fault !== "request")) > 1 &&
     faults.some(({ fault }) => fault === "replication-cut");
-  const places = hosts.filter(({ name }) => !faulty.has(regionOf(name))).map(({ name }) => `near ${name}`);
+  const edges = hostsWith("edge", hosts);
+  const places = edges.filter(({ name }) => !faulty.has(regionOf(name))).map(({ name }) => `near ${name}`);
   const isJudged = (kind: RequestRecord["kind"]) =>
     kind === "read" || kind === "list" || (kind === "order" && !mayHoldWrites);
   const failed = requests.filter(
@@ -62,7 +64,7 @@ export function withAvailability(verdict: Verdict, round: Round): Verdict {
   const allowanceMs = unusableAfterMs(leaseProfiles[topology.profile]) + failoverMs;
   // Edges hold requests for one failover. Those that arrive during a further one may fail.
   const perSecond =
-    ((scenario.load.ordersPerSecond + scenario.load.readsPerSecond) * places.length) / hosts.length;
+    ((scenario.load.ordersPerSecond + scenario.load.readsPerSecond) * places.length) / edges.length;
   const failedMax = Math.round(((events - 1) * allowanceMs * perSecond) / 1000);
   const writeGap = objective(
     "majority-write-gap",
@@ -73,12 +75,44 @@ export function withAvailability(verdict: Verdict, round: Round): Verdict {
   );
   const label = `${mayHoldWrites ? "Reads" : "Idempotent requests"} failed in healthy regions`;
   const checks = [
-    ...verdict.checks,
     ...(mayHoldWrites ? [] : [writeGap]),
     objective("majority-failed", label, "count", failedMax, failed.length),
   ];
-  const met = checks.every((check) => check.met);
-  return { ...verdict, checks, met, ...(mayHoldWrites && { exemption: "may-hold-writes" }) };
+  return { ...withChecks(verdict, checks), ...(mayHoldWrites && { exemption: "may-hold-writes" }) };
+}
+
+/** What a layout promises for a round that only loses hosts, all at the same time. */
+function lossChecks(
+  { checks, figures }: Verdict,
+  { scenario, hosts, primary, struck }: Round,
+  faults: readonly ScenarioFault[],
+): readonly Objective[] {
+  if (countEvents(faults) !== 1 || !faults.every(losesHost)) return [];
+  const lost = hosts.filter(({ name }) => struck.includes(name));
+  if (hosts.some(({ votes }) => votes === false) && 1 < lost.filter(({ votes }) => votes !== false).length) {
+    const hasFailedOver = faults.every((fault) => (figures.newPrimaryAcksMs ?? fault.for) < fault.for);
+    return [objective("no-failover", "Failovers without most voters", "count", 0, Number(hasFailedOver))];
+  }
+  const home = regionNameOf(hosts.find(({ name }) => name === primary) ?? { name: primary });
+  const hasNeighbour = hosts.some(({ neighbourOf }) => neighbourOf === home);
+  if (scenario.topology.replication !== "zones" || !hasNeighbour || lost.length !== 1) return [];
+  const lostOrders = checks.find(({ id }) => id === "lost")?.measured ?? 0;
+  return [objective("zone-lost", "Acknowledged orders lost with one zone", "count", 0, lostOrders)];
+}
+
+function losesHost(fault: ScenarioFault): boolean {
+  if (fault.fault === "pause") return fault.process === "everything";
+  return ["region-kill", "power-cut", "blackhole"].includes(fault.fault);
+}
+
+/** The zones of a region fail as one event. */
+function countEvents(faults: readonly ScenarioFault[]): number {
+  return new Set(faults.map(({ fault, after }) => `${fault} ${after}`)).size;
+}
+
+function withChecks(verdict: Verdict, more: readonly Objective[]): Verdict {
+  const checks = [...verdict.checks, ...more];
+  return { ...verdict, checks, met: checks.every(({ met }) => met) };
 }
 
 /** Counts the rounds of a run that were exempt from a limit, and bounds their share. */

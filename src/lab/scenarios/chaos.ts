@@ -2,6 +2,8 @@
 import { neighbourName, regionNames } from "../layout.ts";
 import type { DiskFault } from "../net/disk.ts";
 import { areLinksPlain, seedThroughHubMegabytesPerSecond } from "../net/hub.ts";
+import type { LabTopology } from "./lab.ts";
+import { drawOutage, pickFrom, placeInLayout } from "./layout-faults.ts";
 import type { Scenario, ScenarioFault } from "./scenario.ts";
 
 type Kind = Exclude<
@@ -52,6 +54,8 @@ const plannedShare = 0.5;
 const plannedKinds = ["switchover", "switchover", "failback", "restart"] as const;
 /** Share of the lost hosts that become the loss of the whole region with two zones. */
 const bothZonesShare = 0.4;
+/** Share of the rounds that take several hosts of a layout with zones at once. */
+const outageShare = 0.06;
 const witnessShare = 0.15;
 const plannedAfterMs = 8000;
 const plannedWithinMs = 12_000;
@@ -71,25 +75,21 @@ const hostStartMaxMs = 60_000;
 
 /**
  * The expectations of every round: no lost write (or none older than the RPO), no doubled write, never two writers, and full
- * redundancy afterwards. `given` is the first fault, if that is not to be drawn.
+ * redundancy afterwards. `given` is the first fault, if that is not to be drawn, or the faults of one loss, which is then the whole round.
  */
 export function drawRound(
   chance: () => number,
   round: number,
-  topology: Scenario["topology"],
+  topology: LabTopology,
   links: Scenario["links"],
   isInstalled = false,
-  given?: ScenarioFault,
+  given?: ScenarioFault | readonly ScenarioFault[],
 ): Scenario {
-  const first = given ?? drawFault(chance, 0);
-  const isLasting = lastingKinds.includes(first.fault) && chance() < lastingShare;
-  const drawn = [isLasting ? { ...first, for: lastingMs } : first];
-  if (!isLasting && chance() < secondFaultShare) drawn.push(drawBeside(first, chance));
-  if (chance() < plannedShare) drawn.push(drawPlanned(chance));
   const hasZones = isInstalled || topology.replication === "zones";
-  const faults = hasZones
-    ? drawn.flatMap((fault, index) => (given && index === 0 ? fault : fitToInstallation(fault, chance)))
-    : drawn;
+  const { faults, events } =
+    given && !("fault" in given)
+      ? { faults: given, events: 1 }
+      : drawFaults(chance, topology, hasZones, given);
   // TLS, edge workers, archives and the relay that adds the distance take their share of two cores.
   const rate = hasZones ? 10 : 30;
   return {
@@ -99,10 +99,10 @@ export function drawRound(
     links,
     load: { ordersPerSecond: rate, readsPerSecond: rate },
     etcdLeader: null,
-    faults,
+    faults: [...faults],
     expect: {
       promotion: "allowed",
-      leaderChangesMax: 2 * faults.length + 1,
+      leaderChangesMax: 2 * events + 1,
       writeGapMax: plannedMs(faults) + resumesWithinMs,
       oldPrimaryAcksMax: null,
       // Faults in two regions may leave no way to serve a request. `availability.ts` limits the other rounds.
@@ -113,6 +113,34 @@ export function drawRound(
       statusSays: null,
     },
   };
+}
+
+/** The faults of an outage count as one of the `events`. */
+function drawFaults(
+  chance: () => number,
+  { layout }: LabTopology,
+  hasZones: boolean,
+  given?: ScenarioFault,
+): { readonly faults: readonly ScenarioFault[]; readonly events: number } {
+  if (layout && layout !== "synchronous" && !given && chance() < outageShare)
+    return {
+      faults: drawOutage(layout, chance() < lastingShare ? lastingMs : drawDuration(chance), chance),
+      events: 1,
+    };
+  const first = given ?? drawFault(chance, 0);
+  const isLasting = lastingKinds.includes(first.fault) && chance() < lastingShare;
+  const drawn = [isLasting ? { ...first, for: lastingMs } : first];
+  if (!isLasting && chance() < secondFaultShare) drawn.push(drawBeside(first, chance));
+  if (chance() < plannedShare) drawn.push(drawPlanned(chance));
+  let faults: readonly ScenarioFault[] = drawn;
+  if (layout) {
+    const varied = drawn.map((fault) => (fault.fault === "request" ? withAnyKind(fault, chance) : fault));
+    faults = placeInLayout(layout, varied, given !== undefined, chance);
+  } else if (hasZones)
+    faults = drawn.flatMap((fault, index) =>
+      given && index === 0 ? fault : fitToInstallation(fault, chance),
+    );
+  return { faults, events: faults.length };
 }
 
 /** One part of the list of every fault that can strike the primary's host. The parts are the same for every seed. */
@@ -188,10 +216,7 @@ function plannedMs(faults: readonly ScenarioFault[]): number {
 /** Adds the faults and operations of a lab with zones and a witness, and moves each fault to a host that runs its process. */
 function fitToInstallation(fault: ScenarioFault, chance: () => number): readonly ScenarioFault[] {
   const [west, central] = regionNames;
-  if (fault.fault === "request") {
-    const kind = pickFrom(plannedKinds, chance);
-    return [kind === "switchover" ? fault : { ...fault, kind, to: null }];
-  }
+  if (fault.fault === "request") return [withAnyKind(fault, chance)];
   if (!("at" in fault) || fault.fault === "link") return [fault];
   const at = (place: string) => ({ ...fault, at: place });
   const target = "process" in fault ? fault.process : fault.fault;
@@ -204,8 +229,13 @@ function fitToInstallation(fault: ScenarioFault, chance: () => number): readonly
   return [chance() < witnessShare ? at("witness") : fault];
 }
 
-function pickFrom<T>(from: readonly T[], chance: () => number): T {
-  return from[Math.floor(chance() * from.length)] as T;
+function withAnyKind(switchover: Planned, chance: () => number): Planned {
+  const kind = pickFrom(plannedKinds, chance);
+  return kind === "switchover" ? switchover : { ...switchover, kind, to: null };
+}
+
+function drawDuration(chance: () => number): number {
+  return Math.round(shortestMs * (longestMs / shortestMs) ** chance());
 }
 
 function drawPlanned(chance: () => number): Planned {
@@ -243,10 +273,7 @@ function drawFault(chance: () => number, afterUpToMs: number): ScenarioFault {
   const pick = <T>(from: readonly T[]): T => pickFrom(from, chance);
   const kind = pick(kinds);
   const at = pick(places);
-  const timing = {
-    after: Math.round(chance() * afterUpToMs),
-    for: Math.round(shortestMs * (longestMs / shortestMs) ** chance()),
-  };
+  const timing = { after: Math.round(chance() * afterUpToMs), for: drawDuration(chance) };
   switch (kind) {
     case "link":
       return { fault: kind, at: "primary", to: pick(["standby", "other-standby"]), ...timing };

@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { signalTo } from "../../host/signal.ts";
 import { inject } from "../faults.ts";
+import { regionNameOf } from "../hosts.ts";
 import type { LabLayout } from "../layout.ts";
 import { breakDisk, isDisk, loseUnsynced, restoreDisk } from "../net/disk.ts";
 import { hostsFileOf, serveEmptyDns, writeHostsFile } from "../net/host-names.ts";
@@ -232,10 +233,12 @@ export async function regionOf(parts: FaultContext, at: string): Promise<string>
   const { layout } = parts.world;
   const primary = parts.primaryRegion();
   const standbys = layout.regions.filter(({ name, member }) => member !== null && name !== primary);
+  const primaryHost = layout.regions.find(({ name }) => name === primary) ?? { name: primary };
   const found: Readonly<Record<string, string | undefined>> = {
     primary,
     standby: standbys[0]?.name,
     "other-standby": standbys[1]?.name,
+    "remote-standby": standbys.find((host) => regionNameOf(host) !== regionNameOf(primaryHost))?.name,
     witness: layout.regions.find(({ member }) => member === null)?.name,
   };
   if (at === "etcd-leader") return awaitEtcdLeader(layout);

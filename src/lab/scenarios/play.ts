@@ -12,6 +12,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { leaseOf, regionsByMember, runDrill } from "../drill.ts";
 import { checkHistory, type HistoryVerdict } from "../history/history.ts";
 import { type RunningWorkload, startWorkload } from "../history/workload-process.ts";
+import { hostsWith, runs } from "../hosts.ts";
 import { dataStoreName } from "../layout.ts";
 import { type Load, startLoad } from "../load/load.ts";
 import type { LoadHistory } from "../load/record.ts";
@@ -137,7 +138,7 @@ export async function executeScenario(options: ScenarioOptions): Promise<Verdict
       stalls,
       groups,
       stored,
-      recoveredCommits: world.layout.regions.flatMap(({ name }) =>
+      recoveredCommits: hostsWith("edge", world.layout.regions).flatMap(({ name }) =>
         recoveredCommitsIn(readFileSync(world.one(name, "edge").spec.logFile, "utf8"), name),
       ),
       regionOf: regionByMember,
@@ -190,11 +191,12 @@ async function placeEtcdLeader(
   reportProgress(`the leadership of etcd was moved to ${to}`);
 }
 
-/** Starts clients in a separate network, which know all edges, and some in each region, which know only the region's edge. */
+/** Starts clients in a separate network, which know all edges, and some beside each service instance, which know only its edge. */
 function startClients({ lab, scenario }: ScenarioOptions): Clients[] {
   const { network, world } = lab;
   const id = randomUUID().slice(0, 8);
-  const edges = world.layout.regions.map(({ name, host, ports }) => ({
+  const hosts = hostsWith("edge", world.layout.regions);
+  const edges = hosts.map(({ name, host, ports }) => ({
     name,
     url: `http://${host}:${ports.edge}`,
   }));
@@ -219,9 +221,10 @@ function startClients({ lab, scenario }: ScenarioOptions): Clients[] {
       ),
     },
   ];
-  for (const [index, { name, prefix, member, neighbourOf }] of world.layout.regions.entries()) {
+  for (const [index, host] of hosts.entries()) {
     const edge = edges[index];
-    if (!member || !edge || neighbourOf) continue;
+    if (!edge || !runs(host, "service")) continue;
+    const { name, prefix } = host;
     const run = `${id}-${name}`;
     const request = {
       run,
@@ -246,7 +249,9 @@ function startHistory({ lab: { world, network }, scenario }: ScenarioOptions): R
   return startWorkload(
     {
       run,
-      places: world.layout.regions.map(({ host, ports }) => world.databaseUrl(ports.edgeTcp, host)),
+      places: hostsWith("edge", world.layout.regions).map(({ host, ports }) =>
+        world.databaseUrl(ports.edgeTcp, host),
+      ),
       clients: historyClients,
       resting: restingClients,
       thinkMs: historyThinkMs,

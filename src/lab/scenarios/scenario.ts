@@ -28,11 +28,15 @@ const difference = z.string().transform((text, context) => {
 
 /**
  * The place of a fault: a region by name, or by its role when the fault begins. `witness`: the region without
- * a member. `standby`, `other-standby`: the first and the second region with a standby.
+ * a member. `standby`, `other-standby`: the first and the second host with a standby. `remote-standby`: the
+ * first outside the primary's region.
  */
 const place = z
   .string()
-  .regex(/^[a-z][a-z0-9-]*$/, "primary, standby, other-standby, witness, etcd-leader, or a region");
+  .regex(
+    /^[a-z][a-z0-9-]*$/,
+    "primary, standby, other-standby, remote-standby, witness, etcd-leader, or a region",
+  );
 
 /** A regular expression that ignores case. */
 const pattern = z.string().superRefine((text, context) => {

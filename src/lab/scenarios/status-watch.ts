@@ -7,6 +7,7 @@ import { reportingRegions } from "../../core/model/liveness.ts";
 import { hostViews, type StatusView } from "../../core/model/status.ts";
 import { operatorActionText, operatorActionTexts } from "../../core/review/situation.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
+import { hostsWith } from "../hosts.ts";
 import type { Lab } from "./lab.ts";
 import {
   type ClientEvidence,
@@ -38,7 +39,9 @@ export function watchStatus(lab: Lab) {
     AgentClient.ask({ ...access, address: { host, port: ports.agent } }, call).catch(() => null);
   const stopping = new AbortController();
   const samples: StatusSample[] = [];
-  const edges = new Map(hosts.map(({ name, host, ports }) => [name, `http://${host}:${ports.edge}`]));
+  const edges = new Map(
+    hostsWith("edge", hosts).map(({ name, host, ports }) => [name, `http://${host}:${ports.edge}`]),
+  );
   let alert: string | undefined;
   let hasWrongClock = false;
 

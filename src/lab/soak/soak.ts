@@ -8,6 +8,7 @@ import { type Attempt, judge } from "../drivers/judge.ts";
 import { schema } from "../drivers/workload.ts";
 import { restoredCopyOf, runRestore } from "../dropped-table.ts";
 import { pause } from "../faults.ts";
+import { hostsWith } from "../hosts.ts";
 import { readOrders } from "../oracle/rows.ts";
 import type { Objective } from "../report/report.ts";
 import type { ScenarioOptions } from "../scenarios/play.ts";
@@ -51,7 +52,9 @@ export class Soak {
 
   static async start(options: SoakOptions): Promise<Soak> {
     const { world } = options.lab;
-    const urls = world.layout.regions.map(({ host, ports }) => world.databaseUrl(ports.edgeTcp, host));
+    const urls = hostsWith("edge", world.layout.regions).map(({ host, ports }) =>
+      world.databaseUrl(ports.edgeTcp, host),
+    );
     await using owner = await openSession(urls[0] ?? "", 30_000, 30_000);
     await owner.query(schema);
     return new Soak(options, urls);
