@@ -1,18 +1,11 @@
 /** The fencer client against fencers that are absent, unresponsive or restarted. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, type Server, type Socket } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
+import { test } from "node:test";
 import { FencerClient } from "../../../src/adapters/fencer/fencer-client.ts";
 import { parseRequest } from "../../../src/adapters/fencer/wire.ts";
-
-function folder(t: TestContext): string {
-  const made = mkdtempSync(join(tmpdir(), "holdfast-client-"));
-  t.after(() => rmSync(made, { recursive: true, force: true }));
-  return made;
-}
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 /** With a null `answer`, it accepts the connection and never responds. */
 async function stand(path: string, answer: ((id: number) => object) | null) {
@@ -42,7 +35,7 @@ const yes = (id: number) => ({ id, done: true, because: "", state });
 test("a request fails at once without a fencer, and the next request connects to one that has started since", {
   timeout: 60_000,
 }, async (t) => {
-  const path = join(folder(t), "f.sock");
+  const path = join(temporaryDirectory(t), "f.sock");
   const client = new FencerClient({ socketPath: path, timeoutMs: 3_600_000 });
   t.after(() => client.close());
   await assert.rejects(client.keepAlive({ epoch: 1, deadline: 1 }), {
@@ -62,7 +55,7 @@ test("a request fails at once without a fencer, and the next request connects to
 });
 
 test("a request to an unresponsive fencer times out, and its late response is discarded", async (t) => {
-  const path = join(folder(t), "f.sock");
+  const path = join(temporaryDirectory(t), "f.sock");
   const silent = await stand(path, null);
   const client = new FencerClient({ socketPath: path, timeoutMs: 60 });
   t.after(async () => {
@@ -85,7 +78,7 @@ test("a request to an unresponsive fencer times out, and its late response is di
 });
 
 test("a refused request returns false with its reason, and a closed client refuses all requests", async (t) => {
-  const path = join(folder(t), "f.sock");
+  const path = join(temporaryDirectory(t), "f.sock");
   const fencer = await stand(path, (id) => ({ id, done: false, because: "it has fired in epoch 3", state }));
   const client = new FencerClient({ socketPath: path, timeoutMs: 10_000 });
   assert.equal(await client.keepAlive({ epoch: 3, deadline: 1 }), false);

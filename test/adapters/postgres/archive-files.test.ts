@@ -4,9 +4,8 @@ import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { promisify } from "node:util";
 import { DirectoryObjects } from "../../../src/adapters/objects/directory.ts";
@@ -39,11 +38,11 @@ import type { ArchivePolicy } from "../../../src/core/model/topology.ts";
 import { backupDueAfter } from "../../../src/features/archive/decisions/schedule.ts";
 import type { Objects } from "../../../src/ports/objects.ts";
 import { newArchivePolicy } from "../../features/archive/new-policy.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { thoroughTest } from "../../thorough.ts";
 import { MadeWal, page, segment } from "./archive/made-wal.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-archive-files-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory();
 const within = () => AbortSignal.timeout(20_000);
 const placeIn = () => new PackedObjects(new DirectoryObjects(mkdtempSync(join(root, "place-")), "orders-db"));
 

@@ -1,8 +1,7 @@
 /** Backup retention, and the parsing of backup manifests. */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import fc from "fast-check";
@@ -13,6 +12,7 @@ import {
 } from "../../../src/adapters/postgres/backup/backup-directory.ts";
 import { FileChecksum, readManifest } from "../../../src/adapters/postgres/backup/manifest.ts";
 import type { StoredBackup } from "../../../src/core/model/database/backup.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 /** Only the verdict is checked: `passed`, `failed`, `untested` or `unreadable`. */
 type State = "passed" | "failed" | "untested" | "unreadable";
@@ -62,8 +62,7 @@ test("retention keeps the newest, the last passing, the last tested and any unre
 });
 
 test("removing a backup preserves files that an operator added to it", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-shelf-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   const name = "20261122T023000Z";
   mkdirSync(join(folder, name, "data"), { recursive: true });
   for (const file of ["backup.json", "test.json", "why we keep it.txt"])

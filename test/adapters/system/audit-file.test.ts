@@ -4,12 +4,12 @@ import { appendFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { FileAuditCopy } from "../../../src/adapters/system/audit-file.ts";
-import { temporaryFolder } from "./temporary-folder.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const line = (n: number) => `{"schema":1,"n":${n},"why":"${"x".repeat(80)}"}`;
 
 test("a partial line left by a crash is discarded, and appending continues after the last complete line", async (t) => {
-  const path = join(temporaryFolder(t), "audit.jsonl");
+  const path = join(temporaryDirectory(t), "audit.jsonl");
   await new FileAuditCopy(path).append([line(1), line(2)]);
   appendFileSync(path, line(3).slice(0, 40));
   const again = new FileAuditCopy(path);
@@ -19,7 +19,7 @@ test("a partial line left by a crash is discarded, and appending continues after
 });
 
 test("the oldest entries are pruned first, pages are contiguous, and a damaged line keeps its position", async (t) => {
-  const folder = temporaryFolder(t);
+  const folder = temporaryDirectory(t);
   const path = join(folder, "audit.jsonl");
   // Sixteen files of 250 bytes: three lines each.
   const copy = new FileAuditCopy(path, 4000);

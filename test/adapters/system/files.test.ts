@@ -8,10 +8,10 @@ import { digest } from "../../../src/host/digest.ts";
 import { readFileIfAny, readOrMakeFile, replaceFile } from "../../../src/host/files/atomic-file.ts";
 import { makeId } from "../../../src/host/random.ts";
 import { isSameToken, loadOrMakeToken } from "../../../src/host/token.ts";
-import { temporaryFolder } from "./temporary-folder.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 test("a replaced file has the new text, and a failed replacement leaves the old one and no other file", (t) => {
-  const folder = temporaryFolder(t);
+  const folder = temporaryDirectory(t);
   const path = join(folder, "deep", "file");
   assert.equal(readFileIfAny(path), null);
   replaceFile(path, "one");
@@ -25,7 +25,7 @@ test("a replaced file has the new text, and a failed replacement leaves the old 
 });
 
 test("two concurrent creators of a file both get the first one's content", (t) => {
-  const folder = temporaryFolder(t);
+  const folder = temporaryDirectory(t);
   const path = join(folder, "file");
   const second = readOrMakeFile(path, () => {
     assert.equal(
@@ -40,7 +40,7 @@ test("two concurrent creators of a file both get the first one's content", (t) =
 });
 
 test("a signature verifies only with its text and a known key", (t) => {
-  const folder = temporaryFolder(t);
+  const folder = temporaryDirectory(t);
   const key = loadOrMakeSigningKey(folder);
   const again = loadOrMakeSigningKey(folder);
   assert.equal(again.keyId, key.keyId);
@@ -61,7 +61,7 @@ test("a signature verifies only with its text and a known key", (t) => {
 });
 
 test("a token is created once, is readable only by its owner, and matches only itself", (t) => {
-  const path = join(temporaryFolder(t), "agent", "token");
+  const path = join(temporaryDirectory(t), "agent", "token");
   const token = loadOrMakeToken(path);
   assert.equal(loadOrMakeToken(path), token);
   assert.equal(readFileSync(path, "utf8"), `${token}\n`);

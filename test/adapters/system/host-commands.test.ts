@@ -2,15 +2,14 @@
  * Commands that a host allows by name: which file is trusted, which user runs them, and how they are killed.
  */
 import assert from "node:assert/strict";
-import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { chmodSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { openHostCommands } from "../../../src/adapters/adapters.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "holdfast-commands-"));
+const folder = temporaryDirectory();
 chmodSync(folder, 0o777);
-after(() => rmSync(folder, { recursive: true, force: true }));
 
 const file = join(folder, "commands.yaml");
 const isRoot = process.getuid?.() === 0;

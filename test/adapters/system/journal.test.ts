@@ -5,10 +5,10 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { gunzipSync } from "node:zlib";
 import { FileJournal } from "../../../src/adapters/system/journal.ts";
-import { temporaryFolder } from "./temporary-folder.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 test("lines keep their order across rotated files, and the oldest are removed", async (t) => {
-  const path = join(temporaryFolder(t), "journal");
+  const path = join(temporaryDirectory(t), "journal");
   const journal = new FileJournal({ path, fileBytesMax: 1000, filesMax: 3 });
   const all: Promise<void>[] = [];
   for (let n = 0; n < 500; n += 1) {
@@ -33,7 +33,7 @@ test("lines keep their order across rotated files, and the oldest are removed", 
 });
 
 test("on a full disk, lines are dropped without an error, and a gap line records their number", async (t) => {
-  const path = join(temporaryFolder(t), "journal");
+  const path = join(temporaryDirectory(t), "journal");
   symlinkSync("/dev/full", path);
   const journal = new FileJournal({ path });
   await journal.append("{}");
@@ -49,7 +49,7 @@ test("on a full disk, lines are dropped without an error, and a gap line records
 });
 
 test("a partial line from the previous process stays a separate line", async (t) => {
-  const folder = temporaryFolder(t);
+  const folder = temporaryDirectory(t);
   const path = join(folder, "journal");
   writeFileSync(path, `{"n":1}\n{"n":`);
   const journal = new FileJournal({ path });
@@ -62,14 +62,14 @@ test("a partial line from the previous process stays a separate line", async (t)
 });
 
 test("the queue of unwritten lines is bounded", async (t) => {
-  const journal = new FileJournal({ path: join(temporaryFolder(t), "journal"), waitingMax: 10 });
+  const journal = new FileJournal({ path: join(temporaryDirectory(t), "journal"), waitingMax: 10 });
   await Promise.all(Array.from({ length: 25 }, () => journal.append("{}")));
   assert.equal(journal.dropped, 15);
   await journal.close();
 });
 
 test("rotated files are compressed, complete and in order, so the same space holds many times more", async (t) => {
-  const folder = temporaryFolder(t);
+  const folder = temporaryDirectory(t);
   const path = join(folder, "journal");
   const journal = new FileJournal({ path, fileBytesMax: 10_000, filesMax: 3, packed: true, gatherMs: 0 });
   for (let n = 0; n < 3000; n += 1) {

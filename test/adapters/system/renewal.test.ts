@@ -1,16 +1,15 @@
 /** Runs the guide's commands for certificates that an operator's own ACME client renews. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { createCa, issueLeaf } from "../../../src/adapters/system/certificate-authority.ts";
 import { HostTrust } from "../../../src/adapters/system/host-trust.ts";
 import { agentOf } from "../../../src/host/trust/identity.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "hf-renewal-"));
-after(() => rmSync(root, { recursive: true }));
+const root = temporaryDirectory();
 
 test("a running agent serves the certificate that an ACME client has renewed", async () => {
   const page = readFileSync(new URL("../../../docs/guide/tls.md", import.meta.url), "utf8");

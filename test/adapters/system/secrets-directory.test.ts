@@ -1,17 +1,16 @@
 /** One secrets directory per region: changes propagate to the others, and only they can decrypt them. */
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { SecretsDirectory } from "../../../src/adapters/adapters.ts";
 import { readCa, readTrust, trustDirectoryOf } from "../../../src/adapters/system/trust-directory.ts";
 import type { SecretsRecord } from "../../../src/core/model/secrets.ts";
 import { changeSecrets } from "../../../src/features/secrets/decisions.ts";
 import { certificatesIn } from "../../../src/host/trust/credentials.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-secrets-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory();
 
 /** Two regions with copies of one secrets directory, as in the guide. */
 function regions(name: string): readonly [SecretsDirectory, SecretsDirectory] {

@@ -11,7 +11,7 @@ import { loadOrMakeSecrets, readReplicatorPassword } from "../../../src/adapters
 import { readEtcdSecrets } from "../../../src/adapters/system/secrets.ts";
 import { parseJson } from "../../../src/host/files/json.ts";
 import { readToken } from "../../../src/host/token.ts";
-import { temporaryFolder } from "./temporary-folder.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 /** Each defect -> the location and text of its error. Every input contains `pw`. */
 const faults: readonly (readonly [text: string, told: RegExp])[] = [
@@ -66,7 +66,7 @@ test("every JSON syntax error has a position within the text", () => {
 });
 
 test("secrets with a byte-order mark are read, and an invalid one is reported by file and position, never by content", async (t) => {
-  const folder = temporaryFolder(t);
+  const folder = temporaryDirectory(t);
   const write = (name: string, text: string | Buffer) => writeFileSync(join(folder, name), text);
   mkdirSync(folder, { recursive: true });
   write("etcd-user.json", '\ufeff{"user":"root","password":"pw"}\n');

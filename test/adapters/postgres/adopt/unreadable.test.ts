@@ -1,14 +1,13 @@
 /** Unreadable files in a cluster's directory, which would make every base backup fail. */
 import assert from "node:assert/strict";
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { chmodSync, mkdirSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { findUnreadable } from "../../../../src/adapters/postgres/adopt/cluster-obstacles.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 test("files that PostgreSQL's user cannot read are obstacles, but links to such files are not", (t) => {
-  const dataDir = mkdtempSync(join(tmpdir(), "holdfast-unreadable-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   mkdirSync(join(dataDir, "log"));
   chmodSync(join(dataDir, "log"), 0o755);
   writeFileSync(join(dataDir, "log", "old.gz"), "", { mode: 0o600 });

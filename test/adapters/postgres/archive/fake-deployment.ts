@@ -1,6 +1,5 @@
 /** An archive that the production shipper and pruning maintain for a fake database, on virtual time. */
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { TestContext } from "node:test";
 import { planRestore } from "../../../../src/adapters/postgres/archive/plan-restore.ts";
@@ -8,6 +7,7 @@ import { pruneArchive } from "../../../../src/adapters/postgres/archive/prune.ts
 import { WalShipper } from "../../../../src/adapters/postgres/archive/ship.ts";
 import { verifyArchive } from "../../../../src/adapters/postgres/archive/verify.ts";
 import type { ArchivedUpTo } from "../../../../src/core/model/archive.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 import { fakeEngine } from "./history-fake.ts";
 import type { Standby } from "./history-model.ts";
 
@@ -16,8 +16,7 @@ const signal = new AbortController().signal;
 
 /** A data store with `keep: 14d`, which has its first base backup. Each write adds the next row. */
 export async function deploy(t: TestContext, keepMonths = 12, startsAt?: number) {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-long-history-"));
-  t.after(() => rmSync(root, { recursive: true, force: true }));
+  const root = temporaryDirectory(t);
   const engine = fakeEngine(root, false, startsAt);
   const { place, now } = engine;
   let database = await engine.create();

@@ -1,7 +1,6 @@
 /** UPLOAD-3: a backlog is uploaded in parallel, and segments that are still on their way are no damage. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { settledSegmentsFrom } from "../../../../src/adapters/postgres/archive/segments.ts";
@@ -9,6 +8,7 @@ import { WalUploader } from "../../../../src/adapters/postgres/archive/wal-uploa
 import type { Server } from "../../../../src/adapters/postgres/server/server.ts";
 import { segmentName, walName } from "../../../../src/core/archive/layout.ts";
 import type { Objects } from "../../../../src/ports/objects.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 import { MemoryObjects } from "../../objects/memory-objects.ts";
 
 const id = "7-00000001-a";
@@ -19,8 +19,7 @@ const nameOf = (index: number) =>
 test("uploads run at most a window ahead of a segment that is not stored, and its failure fails the call", {
   timeout: 30_000,
 }, async (t) => {
-  const dataDir = mkdtempSync(join(tmpdir(), "holdfast-upload-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   mkdirSync(join(dataDir, "pg_wal"));
   for (let index = 0; index < 40; index++) {
     const file = join(dataDir, "pg_wal", segmentName(1, index * segmentBytes, segmentBytes));

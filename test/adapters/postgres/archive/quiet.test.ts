@@ -1,20 +1,19 @@
 /** The archive of a database that writes one small row every five seconds. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { checkArchive } from "../../../../src/adapters/postgres/archive/routine-check.ts";
 import { readArchived, segmentsFrom } from "../../../../src/adapters/postgres/archive/segments.ts";
 import { WalUploader } from "../../../../src/adapters/postgres/archive/wal-upload.ts";
 import type { Server } from "../../../../src/adapters/postgres/server/server.ts";
 import { rangeToStore, segmentName, walName } from "../../../../src/core/archive/layout.ts";
 import type { Objects } from "../../../../src/ports/objects.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 import { thoroughTest } from "../../../thorough.ts";
 import { MemoryObjects } from "../../objects/memory-objects.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-quiet-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory();
 
 const { signal } = new AbortController();
 const id = "7-00000001-a";

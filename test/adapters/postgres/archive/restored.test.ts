@@ -6,14 +6,12 @@ import assert from "node:assert/strict";
 import {
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import {
@@ -25,6 +23,7 @@ import {
 import { beforeRestoreMarker } from "../../../../src/adapters/postgres/changes/retained-data.ts";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
 import { moveToRetainedDirectory } from "../../../../src/adapters/postgres/server/storage/data-directory.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const account = findOsUser(undefined);
 const segment = "000000010000000000000001";
@@ -38,8 +37,7 @@ function write(folder: string, files: readonly string[]): void {
 
 /** A member that was interrupted while `data` replaced its data directory. `wal`: whether the WAL has its own disk. */
 function interrupted(t: TestContext, phase: string, wal: boolean) {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-kept-"));
-  t.after(() => rmSync(root, { recursive: true }));
+  const root = temporaryDirectory(t);
   const dataDir = join(root, "pg-a");
   const stateDir = `${dataDir}.holdfast`;
   const data = join(stateDir, "diverged", "20261223T080000000Z");

@@ -6,10 +6,10 @@ import { test } from "node:test";
 import { DirectoryObjects } from "../../../../src/adapters/objects/directory.ts";
 import { requireEmpty } from "../../../../src/adapters/postgres/archive/bootstrap.ts";
 import type { Member } from "../../../../src/core/model/topology.ts";
-import { temporaryFolder } from "../../system/temporary-folder.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 test("a listing fails instead of omitting unreadable WAL, at which a restore would end", async (t) => {
-  const root = temporaryFolder(t);
+  const root = temporaryDirectory(t);
   mkdirSync(join(root, "orders-db", "wal"), { recursive: true });
   symlinkSync("last", join(root, "orders-db", "wal", "last"));
   const listing = new DirectoryObjects(root, "orders-db").list("wal/", t.signal);
@@ -17,7 +17,7 @@ test("a listing fails instead of omitting unreadable WAL, at which a restore wou
 });
 
 test("a member whose state cannot be read is not empty", async (t) => {
-  const dataDir = join(temporaryFolder(t), "data");
+  const dataDir = join(temporaryDirectory(t), "data");
   mkdirSync(`${dataDir}.holdfast`);
   symlinkSync("member.json", join(`${dataDir}.holdfast`, "member.json"));
   await assert.rejects(requireEmpty({ name: "pg-west", dataDir } as Member), { code: "ELOOP" });

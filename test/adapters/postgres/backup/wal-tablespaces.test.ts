@@ -3,8 +3,7 @@
  * pages, or across two segments.
  */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { ConfinedWal } from "../../../../src/adapters/postgres/archive/confined-wal.ts";
@@ -13,6 +12,7 @@ import { crc32c } from "../../../../src/adapters/postgres/replication/crc32c.ts"
 import { readNewTablespace, readRecords } from "../../../../src/adapters/postgres/replication/wal-reader.ts";
 import { segmentName } from "../../../../src/core/archive/layout.ts";
 import type { Objects } from "../../../../src/ports/objects.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const pageBytes = 8192;
 const segmentBytes = 2 * pageBytes;
@@ -93,8 +93,7 @@ test("SCRATCH-1: tablespace paths are removed from archived segments in any read
 });
 
 test("SCRATCH-1: tablespace paths are removed from the WAL in a base backup, and undoing that restores every byte", async (t) => {
-  const walDir = mkdtempSync(join(tmpdir(), "holdfast-wal-"));
-  t.after(() => rmSync(walDir, { recursive: true }));
+  const walDir = temporaryDirectory(t);
   const fileOf = (begin: number) => join(walDir, segmentName(1, begin, segmentBytes));
   const onDisk = () => Buffer.concat(begins.map((begin) => readFileSync(fileOf(begin))));
   for (const offset of offsets) {

@@ -1,7 +1,6 @@
 /** Tests the reporting of diverged writes and old data that a member has set aside. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import {
@@ -10,9 +9,10 @@ import {
 } from "../../../../src/adapters/postgres/changes/retained-data.ts";
 import { until } from "../../../../src/adapters/postgres/until.ts";
 import { within } from "../../../contract/database.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 test("lost writes are reported even if a scan ran while they were still being saved", async () => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-tails-"));
+  const root = temporaryDirectory();
   const [copied, former] = [join(root, "3-new"), join(root, "2-former")];
   for (const folder of [copied, former]) mkdirSync(folder);
   writeFileSync(join(former, "PG_VERSION"), "15");
@@ -31,11 +31,10 @@ test("lost writes are reported even if a scan ran while they were still being sa
     tails.divergedWrites.map(({ epoch, transactions: count }) => [epoch, count]),
     [[3, 1]],
   );
-  rmSync(root, { recursive: true });
 });
 
 test("after a restore is undone, the diagnostic warns that a second undo brings back the rejected data", async () => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-tails-"));
+  const root = temporaryDirectory();
   const tails = new RetainedData(root, join(root, "data"));
   const remarkAfter = async (name: string, mark: object) => {
     mkdirSync(join(root, name));
@@ -51,5 +50,4 @@ test("after a restore is undone, the diagnostic warns that a second undo brings 
     await remarkAfter("2", { epoch: 3, isUndone: true }),
     /--back" replaced is kept in 2, older data in 1; .* restore that data/,
   );
-  rmSync(root, { recursive: true });
 });

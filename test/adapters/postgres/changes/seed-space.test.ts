@@ -1,9 +1,8 @@
 /** When a clone may remove the old data first. This file replaces `statfs`: @own-process */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdirSync, mkdtempSync, promises, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, promises, writeFileSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import {
@@ -11,6 +10,7 @@ import {
   discardConsentFile,
 } from "../../../../src/adapters/postgres/changes/seed-space.ts";
 import type { Server } from "../../../../src/adapters/postgres/server/server.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 for (const [neededKb, isAllowed, expected] of [
   [90, true, ["cloned"]],
@@ -20,8 +20,7 @@ for (const [neededKb, isAllowed, expected] of [
   [250, false, ["refused"]],
 ] as const)
   test(`${neededKb} KB, with 100 free and 100 of old data, ${isAllowed ? "with" : "without"} consent: ${expected.join(" and ")}`, async (t) => {
-    const dataDir = mkdtempSync(join(tmpdir(), "holdfast-seed-"));
-    t.after(() => rmSync(dataDir, { recursive: true }));
+    const dataDir = temporaryDirectory(t);
     mkdirSync(join(dataDir, "base"));
     for (const name of ["base/16384", "export.csv"]) writeFileSync(join(dataDir, name), randomBytes(100_000));
     const disk = { type: 0, bsize: 1000, bavail: 100, blocks: 300 };

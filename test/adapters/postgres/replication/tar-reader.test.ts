@@ -1,26 +1,22 @@
 /** A tar stream yields the same entries however it is cut. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import fc from "fast-check";
 import { TarReader } from "../../../../src/adapters/postgres/replication/tar-reader.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 function archive(): Buffer {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-tar-"));
-  try {
-    mkdirSync(join(folder, "base"));
-    writeFileSync(join(folder, "base", "empty"), "");
-    writeFileSync(join(folder, "base", "block"), Buffer.alloc(512, 1));
-    writeFileSync(join(folder, "base", "odd"), Buffer.alloc(1300, 2));
-    return execFileSync("tar", ["--format=ustar", "-cf", "-", "base/empty", "base/block", "base/odd"], {
-      cwd: folder,
-    });
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  const folder = temporaryDirectory();
+  mkdirSync(join(folder, "base"));
+  writeFileSync(join(folder, "base", "empty"), "");
+  writeFileSync(join(folder, "base", "block"), Buffer.alloc(512, 1));
+  writeFileSync(join(folder, "base", "odd"), Buffer.alloc(1300, 2));
+  return execFileSync("tar", ["--format=ustar", "-cf", "-", "base/empty", "base/block", "base/odd"], {
+    cwd: folder,
+  });
 }
 
 void test("an archive yields the same files however it is split into chunks", () => {

@@ -1,7 +1,6 @@
 /** Tests where the timeline histories of two members diverge. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import {
@@ -12,6 +11,7 @@ import {
   readWalRange,
   truncateHistory,
 } from "../../../../src/adapters/postgres/replication/local-timeline.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const history = (timeline: number, switches: readonly (readonly [number, string])[], end: number) =>
   truncateHistory(
@@ -89,8 +89,7 @@ void test("the history file of an earlier timeline follows from that of a later 
 });
 
 void test("the WAL tail is read from the last timeline's segment, including its parent's WAL", (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-timelines-"));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryDirectory(t);
   const segment = (timeline: number) => `0000000${timeline}0000000000000000`;
   // The parent's WAL after the switch point exists only in the parent's segment.
   writeFileSync(join(folder, segment(1)), `${"a".repeat(0x300)}${"x".repeat(0x500)}`);
@@ -101,8 +100,7 @@ void test("the WAL tail is read from the last timeline's segment, including its 
 });
 
 void test("only the newest history with WAL is read, however many promotions there were", (t) => {
-  const dataDir = mkdtempSync(join(tmpdir(), "holdfast-history-"));
-  t.after(() => rmSync(dataDir, { recursive: true }));
+  const dataDir = temporaryDirectory(t);
   const walDir = join(dataDir, "pg_wal");
   // Reading this earlier history would fail.
   mkdirSync(join(walDir, "00000002.history"), { recursive: true });

@@ -1,14 +1,11 @@
 /** Where the WAL of a running server ends. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import { lastRecordEnd } from "../../../../src/adapters/postgres/replication/wal-files.ts";
 import { parseLsn } from "../../../../src/core/model/database/lsn.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "hf-wal-"));
-test.after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryDirectory();
 
 for (const [inserted, end, why] of [
   ["0/3002018", "0/3002000", "the last record ends with its page"],

@@ -1,22 +1,16 @@
 /** The files of a copy of the WAL. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
+import { test } from "node:test";
 import { WalDirectory } from "../../../../src/adapters/postgres/wal-copy/wal-directory.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const segmentBytes = 2 ** 20;
 
-function scratch(t: TestContext): string {
-  const path = mkdtempSync(join(tmpdir(), "holdfast-wal-"));
-  t.after(() => rmSync(path, { recursive: true }));
-  return path;
-}
-
 test("WALCOPY-1: WAL that did not fit on the disk counts as missing", (t) => {
-  const path = scratch(t);
+  const path = temporaryDirectory(t);
   const source = import.meta.resolve("../../../../src/adapters/postgres/wal-copy/wal-directory.ts");
   const program = `
     const { WalDirectory } = await import(${JSON.stringify(source)});
@@ -34,7 +28,7 @@ test("WALCOPY-1: WAL that did not fit on the disk counts as missing", (t) => {
 });
 
 test("a WAL copy keeps the segment before a member's last one, where its last record may begin", async (t) => {
-  const folder = await WalDirectory.empty(scratch(t), segmentBytes, 0);
+  const folder = await WalDirectory.empty(temporaryDirectory(t), segmentBytes, 0);
   await folder.append(Buffer.alloc(4.5 * segmentBytes, 1));
   await folder.removeBefore(3 * segmentBytes + 100);
   assert.equal(folder.begins, 2 * segmentBytes);

@@ -3,8 +3,7 @@
  * reported once the topology has them.
  */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import {
@@ -13,12 +12,12 @@ import {
   saveEdits,
   withChecksums,
 } from "../../../../src/adapters/postgres/server/storage/manual-edits.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const rules = withChecksums("pg-a", "local all a peer\nlocal all b peer\n");
 
 function member(t: TestContext) {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-edits-"));
-  t.after(() => rmSync(root, { recursive: true }));
+  const root = temporaryDirectory(t);
   const write = (name: string, text: string) => writeFileSync(join(root, name), text);
   write("postgresql.conf", withChecksums("pg-a", "port = '1'\n"));
   const account = { name: "", uid: 0, gid: 0, switches: false };

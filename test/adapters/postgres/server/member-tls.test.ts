@@ -1,8 +1,5 @@
 /** Tests a standby's TLS parameters, and its switch from unencrypted replication to TLS. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import {
   clientTls,
@@ -20,6 +17,7 @@ import {
 import type { Member } from "../../../../src/core/model/topology.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const address = { host: "10.1.0.5", port: 5432 };
 const member: Member = {
@@ -56,8 +54,7 @@ test("a standby keeps its other connection parameters when it switches to TLS", 
 });
 
 test("an empty CRL file is not configured, because PostgreSQL would not start with it", async (t) => {
-  const stateDir = mkdtempSync(join(tmpdir(), "hf-tls-"));
-  t.after(() => rmSync(stateDir, { recursive: true, force: true }));
+  const stateDir = temporaryDirectory(t);
   const authority = await createCa("orders");
   const identity = { topology: "orders", region: "eu-north", role: "member", name: "pg-north" } as const;
   const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] });

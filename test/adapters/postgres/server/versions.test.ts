@@ -1,18 +1,17 @@
 /** What differs between major versions of PostgreSQL, and how an unsupported one is reported. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import {
   limitsFromSettings,
   readPrimaryLimits,
 } from "../../../../src/adapters/postgres/server/hot-standby-limits.ts";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../src/adapters/postgres/server/process/binaries.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-versions-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory();
 const account = findOsUser(undefined);
 
 for (const [major, first] of [
