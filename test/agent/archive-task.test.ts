@@ -1,16 +1,15 @@
 /** The routine check of an archive runs in a process of its own. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync, utimesSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { archiveTasks } from "../../src/agent/process/archive-task.ts";
 import { walName } from "../../src/core/archive/layout.ts";
 import type { CheckOrder } from "../../src/ports/archive-tasks.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 test("the archive process removes replaced parts, and reports missing WAL", async (t) => {
-  const path = mkdtempSync(join(tmpdir(), "holdfast-archive-task-"));
-  t.after(() => rmSync(path, { recursive: true, force: true }));
+  const path = temporaryDirectory(t);
   const [timeline, segmentBytes] = ["7-00000001-a", 2 ** 22];
   const store = (name: string, fields = {}) => {
     const file = join(path, "db", name);

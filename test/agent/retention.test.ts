@@ -1,8 +1,5 @@
 /** Old records move from a real control store to a real audit log, and stay available to operators. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { startRetention } from "../../src/agent/history/retention.ts";
 import { createReviews } from "../../src/agent/history/reviews.ts";
@@ -17,6 +14,7 @@ import { expiredKeys, type RetentionFacts, retained } from "../../src/core/revie
 import { createEvidence } from "../../src/features/auth/evidence.ts";
 import { createRuntime } from "../../src/runtime/runtime.ts";
 import { openRegion, openSharedStore } from "../features/auth/region.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 import { threeRegions } from "./three-regions.ts";
 
 const topology = threeRegions();
@@ -62,13 +60,12 @@ const requestOn = (day: number): RequestRecord => ({
 
 /** Sixty days, each with a switchover, an alert and a review. No record is in the audit log yet. */
 async function aged(t: TestContext, reads = ["retention"]) {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-retention-"));
+  const root = temporaryDirectory();
   const store = await openSharedStore(root);
   const region = await openRegion(root, "west", store);
   t.after(async () => {
     await region.close();
     await store.close();
-    rmSync(root, { recursive: true, force: true });
   });
   const put = (key: string, record: object) => store.compareAndSwap(key, 0, JSON.stringify(record), signal);
   for (const day of days(60)) {

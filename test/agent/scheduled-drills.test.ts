@@ -1,9 +1,6 @@
 /** When an agent starts a scheduled drill. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import { systemClock } from "../../src/adapters/system/clock.ts";
 import { createScheduledDrills } from "../../src/agent/scheduled-drills.ts";
@@ -12,17 +9,15 @@ import { emptyTimeline, type IncidentRecord } from "../../src/core/review/incide
 import { storeName } from "../../src/sim/shapes.ts";
 import { openSharedStore } from "../features/auth/region.ts";
 import { type Seen, seen, topology } from "../features/plans/decisions/seen.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 const day = 86_400_000;
 const start = Date.parse("2026-12-23T03:05:00Z");
 
 test("a scheduled drill starts after a healthy minute, and only in the hour that the topology configures", async (context) => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-rehearsing-"));
+  const root = temporaryDirectory();
   const store = await openSharedStore(root);
-  context.after(async () => {
-    await store.close();
-    rmSync(root, { recursive: true, force: true });
-  });
+  context.after(() => store.close());
   const first: IncidentRecord = {
     schema: 1,
     id: `${storeName}-1`,

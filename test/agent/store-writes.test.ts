@@ -1,7 +1,6 @@
 /** Detecting that the control store was replaced by an older backup while the agent runs. */
 import assert from "node:assert/strict";
-import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { copyFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { openSqliteStore } from "../../src/adapters/sqlite/sqlite.ts";
@@ -12,6 +11,7 @@ import type { AgentEventBody } from "../../src/core/machine/event.ts";
 import { recordKeys } from "../../src/core/model/record.ts";
 import type { Store } from "../../src/ports/store.ts";
 import { agentRecord } from "../core/parts/member.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 const key = recordKeys.agent("west");
 const record = agentRecord("west");
@@ -35,8 +35,7 @@ async function reply(store: Store, ...expected: number[]) {
 }
 
 test("an agent detects on its next write that the control store was rolled back", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-replaced-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   const open = (name: string) => openSqliteStore({ path: join(folder, name), topology: "t" });
   const write = async (store: Store, expect: number, beat: number) => {
     const value = JSON.stringify({ ...record, beat });
@@ -58,8 +57,7 @@ test("an agent detects on its next write that the control store was rolled back"
 });
 
 test("an agent detects a rolled-back control store that lacks its record", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-replaced-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   const store = await openSqliteStore({ path: join(folder, "store.db"), topology: "t" });
   t.after(() => store.close());
   // The first write finds no record, and the next one expects none.

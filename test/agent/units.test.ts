@@ -1,12 +1,11 @@
 /** An edge's configuration merges topology settings with file settings, and rejects duplicates. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { readdirSync, statSync } from "node:fs";
 import { test } from "node:test";
 import { awaitedByEdges, renewEdgeConfigs, writeEdgeConfig } from "../../src/agent/units.ts";
 import { readConfig } from "../../src/edge/config.ts";
 import { edit, exampleText, topologyOf } from "../core/config/text.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 const stateDir = "  stateDir: ./state/edge-west";
 const serving = [
@@ -21,13 +20,9 @@ const three = exampleText("three-regions.yaml");
 const secrets = { token: "a-token-for-tests-only", publicKeys: {}, acmeAccount: "the account" };
 
 function written(text: string, clients: object) {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-units-"));
-  try {
-    const place = { topology: topologyOf(text), region: "eu-west", stateDir: folder };
-    return readConfig(writeEdgeConfig(place, secrets, null, clients));
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
+  const folder = temporaryDirectory();
+  const place = { topology: topologyOf(text), region: "eu-west", stateDir: folder };
+  return readConfig(writeEdgeConfig(place, secrets, null, clients));
 }
 
 test("an edge's configuration has the topology's serving settings, and defaults for the rest", () => {
@@ -77,65 +72,57 @@ test("a setting in both the topology and the file is rejected by name", () => {
 });
 
 test("an agent updates only the SQL addresses and the cache setting, and only for the edges on its host", () => {
-  const stateDir = mkdtempSync(join(tmpdir(), "holdfast-units-"));
-  try {
-    const place = { topology: topologyOf(three), region: "eu-west", stateDir };
-    const path = writeEdgeConfig(place, secrets, null, { graceMs: 1 });
-    const before = readConfig(path);
-    const { mtimeMs } = statSync(path);
-    renewEdgeConfigs(place);
-    assert.equal(statSync(path).mtimeMs, mtimeMs);
+  const stateDir = temporaryDirectory();
+  const place = { topology: topologyOf(three), region: "eu-west", stateDir };
+  const path = writeEdgeConfig(place, secrets, null, { graceMs: 1 });
+  const before = readConfig(path);
+  const { mtimeMs } = statSync(path);
+  renewEdgeConfigs(place);
+  assert.equal(statSync(path).mtimeMs, mtimeMs);
 
-    const edges = place.topology.edges.map((edge) => {
-      const listen = { host: "127.0.0.1", port: 5439 };
-      return { ...edge, cache: true, tcp: { ...edge.tcp, "orders-db": listen }, tcpReads: {} };
-    });
-    const [store] = place.topology.dataStores;
-    assert.ok(store);
-    const billing = { ...store, name: "billing-db" };
-    renewEdgeConfigs({
-      ...place,
-      topology: { ...place.topology, edges, dataStores: [store, billing] },
-    });
-    const after = readConfig(path);
-    assert.equal(after.tcp["orders-db"]?.port, 5439);
-    assert.deepEqual(
-      after.gates.map(({ dataStore }) => dataStore),
-      ["orders-db", "billing-db"],
-    );
-    assert.deepEqual({ ...after, tcp: before.tcp, gates: before.gates }, { ...before, cache: true });
-    assert.deepEqual(readdirSync(stateDir), ["edge-west.json"], "edges of other hosts have theirs there");
-  } finally {
-    rmSync(stateDir, { recursive: true });
-  }
+  const edges = place.topology.edges.map((edge) => {
+    const listen = { host: "127.0.0.1", port: 5439 };
+    return { ...edge, cache: true, tcp: { ...edge.tcp, "orders-db": listen }, tcpReads: {} };
+  });
+  const [store] = place.topology.dataStores;
+  assert.ok(store);
+  const billing = { ...store, name: "billing-db" };
+  renewEdgeConfigs({
+    ...place,
+    topology: { ...place.topology, edges, dataStores: [store, billing] },
+  });
+  const after = readConfig(path);
+  assert.equal(after.tcp["orders-db"]?.port, 5439);
+  assert.deepEqual(
+    after.gates.map(({ dataStore }) => dataStore),
+    ["orders-db", "billing-db"],
+  );
+  assert.deepEqual({ ...after, tcp: before.tcp, gates: before.gates }, { ...before, cache: true });
+  assert.deepEqual(readdirSync(stateDir), ["edge-west.json"], "edges of other hosts have theirs there");
 });
 
 test("an agent lists the changed fields that need an edge restart", async () => {
-  const stateDir = mkdtempSync(join(tmpdir(), "holdfast-units-"));
-  try {
-    const text = edit(
-      three,
-      "  stateDir: ./state/edge-west",
-      ["  stateDir: ./state/edge-west", ...serving].join("\n"),
-    );
-    const place = { topology: topologyOf(text), region: "eu-west", stateDir };
-    assert.deepEqual(await awaitedByEdges(place), {}, "an edge on another host");
-    writeEdgeConfig(place, secrets, null, { graceMs: 1 });
-    assert.deepEqual(await awaitedByEdges(place), {});
-    const changed = edit(
-      edit(text, "http: 127.0.0.1:8110", "http: 127.0.0.1:8119"),
-      "/tls/a.crt",
-      "/tls/b.crt",
-    );
-    const next = { ...place, topology: topologyOf(edit(changed, "Second: 3000", "Second: 3001")) };
-    assert.deepEqual(await awaitedByEdges(next), { "edge-west": ["http", "tls"] });
-    renewEdgeConfigs(next);
-    assert.deepEqual(await awaitedByEdges(next), { "edge-west": ["http", "tls"] });
-    writeEdgeConfig(next, secrets, null, {});
-    assert.deepEqual(await awaitedByEdges(next), {});
-  } finally {
-    rmSync(stateDir, { recursive: true });
-  }
+  const stateDir = temporaryDirectory();
+  const text = edit(
+    three,
+    "  stateDir: ./state/edge-west",
+    ["  stateDir: ./state/edge-west", ...serving].join("\n"),
+  );
+  const place = { topology: topologyOf(text), region: "eu-west", stateDir };
+  assert.deepEqual(await awaitedByEdges(place), {}, "an edge on another host");
+  writeEdgeConfig(place, secrets, null, { graceMs: 1 });
+  assert.deepEqual(await awaitedByEdges(place), {});
+  const changed = edit(
+    edit(text, "http: 127.0.0.1:8110", "http: 127.0.0.1:8119"),
+    "/tls/a.crt",
+    "/tls/b.crt",
+  );
+  const next = { ...place, topology: topologyOf(edit(changed, "Second: 3000", "Second: 3001")) };
+  assert.deepEqual(await awaitedByEdges(next), { "edge-west": ["http", "tls"] });
+  renewEdgeConfigs(next);
+  assert.deepEqual(await awaitedByEdges(next), { "edge-west": ["http", "tls"] });
+  writeEdgeConfig(next, secrets, null, {});
+  assert.deepEqual(await awaitedByEdges(next), {});
 });
 
 const zone = `---

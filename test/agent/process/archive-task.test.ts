@@ -1,15 +1,12 @@
 /** The input that an agent passes to the archive process. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import { archiveTasks } from "../../../src/agent/process/archive-task.ts";
 import type { BackUpOrder } from "../../../src/ports/archive-tasks.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 test("a data store with hundreds of roles is archived like any other", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-archive-task-"));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryDirectory(t);
   const roles = Array.from({ length: 1000 }, (_, at) => ({
     name: `role-${at}`,
     memberOf: ["x".repeat(100)],

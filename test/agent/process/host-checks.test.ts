@@ -1,9 +1,8 @@
 /** The checks of a host, on real files. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, truncateSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { createCa, issueLeaf } from "../../../src/adapters/system/certificate-authority.ts";
 import { firstStart, setTiming } from "../../../src/agent/process/etcd-settings.ts";
 import { checkEtcdSize } from "../../../src/agent/process/host-checks/etcd-size.ts";
@@ -14,9 +13,9 @@ import { refuseVersionChange } from "../../../src/core/archive/version-change.ts
 import { starterText } from "../../../src/core/config/starter.ts";
 import { agentOf } from "../../../src/host/trust/identity.ts";
 import { topologyOf } from "../../core/config/text.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "host-checks-"));
-after(() => rmSync(root, { recursive: true }));
+const root = temporaryDirectory();
 
 function put(name: string, content = ""): string {
   const path = join(root, name);

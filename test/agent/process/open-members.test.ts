@@ -1,17 +1,16 @@
 /** An agent whose data directory was replaced runs without that member, and still votes. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import type { MemberParts } from "../../../src/agent/parts.ts";
 import { openMembers } from "../../../src/agent/process/open-members.ts";
 import { HoldfastError } from "../../../src/core/model/error-code.ts";
 import type { Member } from "../../../src/core/model/topology.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 test("an agent runs without a member whose data was replaced, and opens it once the directory is restored", async (context) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-open-members-"));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(context);
   const dataDir = join(folder, "pg-west");
   const member = { name: "pg-west", region: "west", dataDir } as Member;
   const parts = {} as MemberParts;
@@ -36,8 +35,7 @@ test("an agent runs without a member whose data was replaced, and opens it once 
 });
 
 test("an agent that starts after its cluster was released runs without that member", async (context) => {
-  const dataDir = mkdtempSync(join(tmpdir(), "holdfast-open-members-"));
-  context.after(() => rmSync(dataDir, { recursive: true, force: true }));
+  const dataDir = temporaryDirectory(context);
   const member = { name: "pg-west", region: "west", dataDir: join(dataDir, "main") } as Member;
   mkdirSync(`${member.dataDir}.holdfast`);
   writeFileSync(`${member.dataDir}.holdfast/adoption.json`, '{"schema":1,"phase":"released"}');

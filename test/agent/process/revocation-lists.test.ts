@@ -1,10 +1,9 @@
 /** Status, doctor, metrics and notifications warn days before a certificate revocation list expires. */
 
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { createCa, revocationList } from "../../../src/adapters/system/certificate-authority.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
@@ -21,14 +20,14 @@ import { alertJson, doctorJson } from "../../../src/core/model/diagnostic-json.t
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
 import { connectorTo } from "../../../src/host/trust/connector.ts";
 import { runHere } from "../../cli/run-here.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { fakeHandlers, statusView } from "../api/fake-handlers.ts";
 import { threeRegions } from "../three-regions.ts";
 
 const dayMs = 86_400_000;
 /** The validity period of Holdfast's own CRLs. */
 const lifeMs = 3650 * dayMs;
-const root = mkdtempSync(join(tmpdir(), "hf-list-ends-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory();
 
 test("an agent reports another region's overdue revocation list, and tracks its expiry while that region is unreachable", async (t) => {
   const now = Date.now();

@@ -1,8 +1,5 @@
 /** When an agent saves its snapshot of the control store. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { keepSnapshots } from "../../../src/agent/process/recovery/snapshots.ts";
@@ -13,6 +10,7 @@ import { recordKeys } from "../../../src/core/model/record.ts";
 import type { Store } from "../../../src/ports/store.ts";
 import { topologyOf } from "../../core/config/text.ts";
 import { manualRuntime } from "../../runtime/runtimes.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const topology = topologyOf(
   starterText({
@@ -31,8 +29,7 @@ for (const [self, expected] of [
   ["east", [1, 15, 45, 50]],
 ] as const)
   test(`only a non-voting host saves an extra snapshot when its standby is published or withdrawn: ${self}`, async (t) => {
-    const stateDir = mkdtempSync(join(tmpdir(), "snapshots-"));
-    t.after(() => rmSync(stateDir, { recursive: true }));
+    const stateDir = temporaryDirectory(t);
     let second = 0;
     const savedAt: number[] = [];
     const list = async () => {
