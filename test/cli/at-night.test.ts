@@ -1,7 +1,6 @@
 /** What the CLI prints for an on-call operator, given an agent's status. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { systemClock } from "../../src/adapters/system/clock.ts";
@@ -10,6 +9,7 @@ import type { StatusView } from "../../src/core/model/status.ts";
 import { fakeHandlers } from "../agent/api/fake-handlers.ts";
 import { exampleText } from "../core/config/text.ts";
 import { shop, whole } from "../core/review/worlds.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 import { runHere } from "./run-here.ts";
 
 async function outputOf(command: string, view: StatusView): Promise<string> {
@@ -21,7 +21,7 @@ async function outputOf(command: string, view: StatusView): Promise<string> {
     handlers: fakeHandlers({ status: () => view }),
   });
   const { port } = await api.listen({ host: "127.0.0.1", port: 0 });
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-night-"));
+  const folder = temporaryDirectory();
   try {
     const [topology, tokenFile] = [join(folder, "holdfast.yaml"), join(folder, "token")];
     writeFileSync(topology, exampleText("three-regions.yaml").replace(/7401$/m, String(port)));
@@ -31,7 +31,6 @@ async function outputOf(command: string, view: StatusView): Promise<string> {
     return stdout + stderr;
   } finally {
     await api.close();
-    rmSync(folder, { recursive: true, force: true });
   }
 }
 

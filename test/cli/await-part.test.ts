@@ -1,13 +1,12 @@
 /** `holdfast init` waits for the components that it started, with progress messages and a timeout. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { awaitComponents } from "../../src/cli/setup/await-component.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
-const stateDir = mkdtempSync(join(tmpdir(), "await-"));
-after(() => rmSync(stateDir, { recursive: true, force: true }));
+const stateDir = temporaryDirectory();
 const host = { configDir: join(stateDir, "etc"), stateDir };
 
 test("one timeout covers all components, and its error names the missing component and its log", async (t) => {

@@ -2,16 +2,15 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { pidFile, runningIn, stopRunning } from "../../src/cli/setup/background.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 for (const command of ["run", "server run"])
   test(`"holdfast ${command}" is found and stopped, even after Ctrl-Z`, { timeout: 20_000 }, async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-run-"));
-    t.after(() => rmSync(folder, { recursive: true, force: true }));
+    const folder = temporaryDirectory(t);
     const program = join(folder, "holdfast.mjs");
     writeFileSync(
       program,

@@ -1,14 +1,13 @@
 /** WAL from an earlier installation on a witness that joins. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setEarlierWalAside } from "../../src/cli/setup/previous-installation.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 test("WALCOPY-4: a joining witness sets its earlier WAL aside, and other hosts do nothing", (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-earlier-"));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryDirectory(t);
   mkdirSync(join(folder, "shop-db"));
   const topology = { dataStores: [{ name: "shop-db", walCopy: { region: "north", folder } }] } as never;
   assert.deepEqual(setEarlierWalAside(topology, "west"), []);

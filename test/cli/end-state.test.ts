@@ -1,14 +1,14 @@
 /** A command that changes something exits with 0 only after it has observed the result. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { exit } from "../../src/cli/exit.ts";
 import { requireTopology } from "../../src/cli/topology/topology-file.ts";
 import { secretsView, statusView } from "../agent/api/fake-handlers.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 import { writeOneRegion } from "./one-region.ts";
 import { runHere } from "./run-here.ts";
 
@@ -24,7 +24,7 @@ const agent = createServer((request, response) => {
   else response.destroy();
 });
 await new Promise<void>((resolve) => agent.listen(0, "127.0.0.1", resolve));
-const home = mkdtempSync(join(tmpdir(), "holdfast-end-state-"));
+const home = temporaryDirectory();
 const file = join(home, "holdfast.yaml");
 const { port } = agent.address() as AddressInfo;
 writeOneRegion(home, {
@@ -36,7 +36,6 @@ for (const name of ["token", "holdfast.key"])
   writeFileSync(join(home, name), "t".repeat(43), { mode: 0o600 });
 after(() => {
   agent.close().closeAllConnections();
-  rmSync(home, { recursive: true });
 });
 
 /** Also checks that the command has asked until it got the last response of each route. */

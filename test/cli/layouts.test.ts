@@ -1,9 +1,8 @@
 /** The layouts of `holdfast init`: their topologies, their costs, and the questions that lead to them. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { membersOnlyIn } from "../../src/agent/process/local-etcd-member.ts";
@@ -22,6 +21,7 @@ import { lint } from "../../src/core/config/analysis/lint.ts";
 import { layouts } from "../../src/core/config/starter.ts";
 import { votersByRegionOf } from "../../src/core/model/voters.ts";
 import { topologyOf } from "../core/config/text.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 const [west, zones, east] = ["west=10.1.1.5", "west=10.1.1.5,10.1.2.5,10.1.3.5", "east=10.2.1.5"].map(
   parseZones,
@@ -173,8 +173,7 @@ test("a round trip is measured even to a host that refuses the connection", asyn
 });
 
 test("the archive, pager and balance options are written to the topology, and their secrets only to the secrets directory", async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "offers-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const [key, credentials] = [join(directory, "key"), join(directory, "credentials")];
   writeFileSync(key, "integration key");
   writeFileSync(credentials, "access key");

@@ -1,11 +1,11 @@
 /** A PostgreSQL or etcd of the wrong version is named as such, and the advice leads to a version that works. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { discover } from "../../src/adapters/postgres/server/process/binaries.ts";
 import { findEtcd, type Need, type Packages, remedyFor } from "../../src/cli/setup/programs.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 const apt = (offers: Readonly<Record<string, string>>): Packages => ({
   manager: "apt-get",
@@ -20,8 +20,7 @@ function planFor(need: Need, packages: Packages | null): string {
 }
 
 function folderWith(t: TestContext, programs: Readonly<Record<string, string>>): string {
-  const folder = mkdtempSync(join(tmpdir(), "programs-"));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryDirectory(t);
   for (const [name, output] of Object.entries(programs))
     writeFileSync(join(folder, name), `#!/bin/sh\necho '${output}'\n`, { mode: 0o755 });
   return folder;

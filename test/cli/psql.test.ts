@@ -1,16 +1,15 @@
 /** Which member `holdfast psql` chooses, and which arguments reach psql. No server runs. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { exit } from "../../src/cli/exit.ts";
 import { starterText } from "../../src/core/config/starter.ts";
 import { programFile } from "../../src/host/program-file.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-psql-"));
-after(() => rmSync(root, { recursive: true }));
+const root = temporaryDirectory();
 
 const regions = ["a", "b", "c"].map((name, at) => ({ name, host: `127.0.0.${at + 1}`, votesOnly: false }));
 const text = starterText({

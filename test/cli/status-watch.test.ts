@@ -4,21 +4,21 @@
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { findFreePorts } from "../../src/adapters/adapters.ts";
 import { statusView } from "../agent/api/fake-handlers.ts";
 import { exampleText } from "../core/config/text.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 import { runHere } from "./run-here.ts";
 
 const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
 
 test("status --watch continues while no agent responds", { timeout: 60_000 }, async () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-watch-"));
+  const folder = temporaryDirectory();
   const ports = await findFreePorts(3);
   const text = exampleText("three-regions.yaml").replace(/740(\d)$/gm, (_, at) => String(ports[at - 1]));
   writeFileSync(join(folder, "holdfast.yaml"), text);
@@ -34,13 +34,11 @@ test("status --watch continues while no agent responds", { timeout: 60_000 }, as
     assert.equal(child.exitCode, null);
   } finally {
     child.kill("SIGKILL");
-    rmSync(folder, { recursive: true, force: true });
   }
 });
 
 test("an agent without the control store is used only if it is named, or no other agent has the store", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-watch-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   const ports = await findFreePorts(3);
   const [topology, token] = [join(folder, "holdfast.yaml"), join(folder, "token")];
   writeFileSync(

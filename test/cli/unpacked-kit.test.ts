@@ -1,14 +1,13 @@
 /** What a recovery kit leaves on a new host. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { unpackKit } from "../../src/cli/setup/kit.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 test("keys outside the secrets directory are restored for the agents' user, and existing files are kept", (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-kit-"));
-  t.after(() => rmSync(folder, { recursive: true }));
+  const folder = temporaryDirectory(t);
   const [uid = 0, gid = 0] = [process.getuid?.(), process.getgid?.()];
   const runner = uid === 0 ? { uid: 65534, gid: 65534 } : { uid, gid };
   const [missing, there] = [join(folder, "keys", "archive.key"), join(folder, "there.key")];

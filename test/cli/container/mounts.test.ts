@@ -1,15 +1,14 @@
 /** What a container does with changed mounted files. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync, utimesSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { readSecretsBundle, writeSecretsBundle } from "../../../src/agent/process/secrets-bundle.ts";
 import { syncSecrets } from "../../../src/cli/container/mounted-secrets.ts";
 import { type MountHistory, observeMount } from "../../../src/cli/container/mounted-topology.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "mounts-"));
-after(() => rmSync(root, { recursive: true }));
+const root = temporaryDirectory();
 
 function newPod(hasAgent: boolean) {
   const [from, config] = [mkdtempSync(join(root, "mount-")), mkdtempSync(join(root, "config-"))];
