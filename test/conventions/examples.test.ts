@@ -1,9 +1,8 @@
 /** The YAML examples in the docs are parsed as files would be, including fragments of a document. */
 import assert from "node:assert/strict";
-import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { parseAllDocuments } from "yaml";
 import { openHostCommands } from "../../src/adapters/system/host-commands.ts";
@@ -12,9 +11,9 @@ import { pairOf, type Range, readText, type TextDocument } from "../../src/core/
 import { object, required, type Shape } from "../../src/core/config/decoding/shape.ts";
 import { documentShape, type KindName, kindNames, kinds } from "../../src/core/config/language.ts";
 import { readScenario } from "../../src/lab/scenarios/scenario.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "holdfast-examples-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = temporaryDirectory();
 const root = fileURLToPath(new URL("../../", import.meta.url));
 
 interface Example {

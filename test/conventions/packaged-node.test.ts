@@ -4,17 +4,16 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { hash } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, globSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { addOfficialNode, downloadNode, findNode } from "../../scripts/packaged-node.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 test("the archive of the Node version that runs the tests is unpacked only if its checksum matches", (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "packaged-node-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   assert.equal(findNode("arm64", directory).add, null);
 
   const manifest = JSON.parse(
@@ -37,7 +36,7 @@ test("the archive of the Node version that runs the tests is unpacked only if it
 });
 
 test("a download is kept only if it is complete and has the pinned checksum, and is not repeated", async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "packaged-node-"));
+  const directory = temporaryDirectory();
   const pin = { file: "node-v1.2.3-linux-x64.tar.gz", sha256: hash("sha256", "genuine") };
   const server = createServer(({ url }, response) => {
     const [, mirror] = url?.endsWith(`/v1.2.3/${pin.file}`) ? url.split("/") : [];
@@ -46,7 +45,6 @@ test("a download is kept only if it is complete and has the pinned checksum, and
   });
   t.after(() => {
     server.close().closeAllConnections();
-    rmSync(directory, { recursive: true });
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   const from = (mirror: string) =>

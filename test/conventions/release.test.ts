@@ -1,17 +1,16 @@
 /** The release command stops at a failure, resumes there, and lists what it ships. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Progress } from "../../scripts/release/progress.ts";
 import { withoutDevPackages } from "../../scripts/release/sbom.ts";
 import { releaseStages } from "../../scripts/release/stages.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 test("a release runs no stage after a failed one, and repeats none that has passed", (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "release-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const attempt = (failing?: string) => {
     const ran: string[] = [];
     const stages = ["checks", "tests", "artifacts"].map((name) => ({
@@ -36,8 +35,7 @@ test("a release runs no stage after a failed one, and repeats none that has pass
 });
 
 test("an interrupted attempt keeps the rounds that it has finished", (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "release-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const file = join(directory, "stages.json");
   const progress = new Progress(file, { id: "a", tree: [] });
   const chaos = releaseStages(directory).find(({ name }) => name === "chaos-zones")!;
@@ -68,8 +66,7 @@ test("an interrupted attempt keeps the rounds that it has finished", (t) => {
 });
 
 test("after a new commit, only the release stages that depend on its changed files run again", (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "release-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const stages = releaseStages(directory).map((stage) => ({
     ...stage,
     output: directory,
@@ -108,8 +105,7 @@ test("after a new commit, only the release stages that depend on its changed fil
 });
 
 test("a recorded pass does not count in a clone that lacks the stage's output", (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "release-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const output = join(directory, "SHA256SUMS");
   const stage = { name: "artifacts", summary: "", output, run: () => writeFileSync(output, "") };
   const progress = new Progress(join(directory, "stages.json"), { id: "a", tree: [] });

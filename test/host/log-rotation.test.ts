@@ -2,29 +2,26 @@
 import assert from "node:assert/strict";
 import {
   closeSync,
-  mkdtempSync,
   openSync,
   readdirSync,
-  rmSync,
   statSync,
   truncateSync,
   utimesSync,
   writeFileSync,
   writeSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { keepLogRotated } from "../../src/cli/setup/background.ts";
 import { rotateLogIfLarge } from "../../src/host/files/log-rotation.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 for (const [reason, day, bytes] of [
   ["age", "2026-01-01", 1],
   ["size", "2026-05-01", 2 ** 30],
 ] as const)
   test(`rotation keeps recent logs and unrelated files, and removes the oldest log when it exceeds the ${reason} limit`, (t) => {
-    const root = mkdtempSync(join(tmpdir(), "holdfast-logs-"));
-    t.after(() => rmSync(root, { recursive: true }));
+    const root = temporaryDirectory(t);
     const add = (name: string, date: string, size = 1) => {
       writeFileSync(join(root, name), "");
       truncateSync(join(root, name), size);
@@ -40,11 +37,10 @@ for (const [reason, day, bytes] of [
   });
 
 test("holdfast.log is rotated only by the process that writes to it, which then writes from the start of the emptied file", (t) => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-logs-"));
+  const root = temporaryDirectory();
   const [log, other] = [openSync(join(root, "holdfast.log"), "a"), openSync(join(root, "other"), "a")];
   t.after(() => {
     for (const descriptor of [log, other]) closeSync(descriptor);
-    rmSync(root, { recursive: true });
   });
   truncateSync(join(root, "holdfast.log"), 9 * 2 ** 20);
   keepLogRotated(root, other);

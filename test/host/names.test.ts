@@ -7,7 +7,7 @@ import { connect, createServer } from "node:net";
 import { join } from "node:path";
 import test from "node:test";
 import { DnsCache, installDnsCache, loadDnsCache, type Resolve } from "../../src/host/network/dns-cache.ts";
-import { temporaryFolder } from "../adapters/system/temporary-folder.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 const west = [{ address: "10.1.0.7", family: 4 }];
 const both = [...west, { address: "fd00::7", family: 6 }];
@@ -31,7 +31,7 @@ test("a cached name resolves immediately, and is refreshed in the background", a
 });
 
 test("a command uses the local agent's cached address while DNS servers are unresponsive", async (t) => {
-  const file = join(temporaryFolder(t), "names.json");
+  const file = join(temporaryDirectory(t), "names.json");
   writeFileSync(file, JSON.stringify({ "west.test": west }));
   const own = dns.lookup;
   t.after(() => {
@@ -46,7 +46,7 @@ test("a command uses the local agent's cached address while DNS servers are unre
 });
 
 test("NAMES-4: a starting process gets the new address of a host that has moved, or the stored one if DNS hangs", async (t) => {
-  const file = join(temporaryFolder(t), "names.json");
+  const file = join(temporaryDirectory(t), "names.json");
   writeFileSync(file, JSON.stringify({ "west.test": west }));
   assert.equal(await lookUp(new DnsCache(file, () => undefined), "west.test", {}), "10.1.0.7");
   const moved: Resolve = (_host, _options, respond) =>
@@ -108,7 +108,7 @@ test("an address needs no resolver", async () => {
 });
 
 test("the cache persists for processes that start during a DNS outage, and a corrupt file is ignored", async (t) => {
-  const file = join(temporaryFolder(t), "names.json");
+  const file = join(temporaryDirectory(t), "names.json");
   const resolver = new Resolver();
   resolver.says = both;
   await lookUp(new DnsCache(file, resolver.resolve), "west.test", {});
@@ -127,7 +127,7 @@ test("the cache persists for processes that start during a DNS outage, and a cor
 });
 
 test("reordered addresses do not rewrite the cache file", async (t) => {
-  const file = join(temporaryFolder(t), "names.json");
+  const file = join(temporaryDirectory(t), "names.json");
   const resolver = new Resolver();
   const names = new DnsCache(file, resolver.resolve);
   resolver.says = both;
@@ -150,7 +150,7 @@ test("every connection in the process uses the installed cache", async (t) => {
   server.listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address() as { port: number };
-  const file = join(temporaryFolder(t), "names.json");
+  const file = join(temporaryDirectory(t), "names.json");
   writeFileSync(file, JSON.stringify({ "west.invalid": [{ address: "127.0.0.1", family: 4 }] }));
   installDnsCache(file, ["west.invalid"]);
   const socket = connect(port, "west.invalid");

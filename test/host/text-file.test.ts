@@ -6,7 +6,7 @@ import { test } from "node:test";
 import { readSecret } from "../../src/adapters/notify/secret.ts";
 import { readTsigKey } from "../../src/edge/dns/keys.ts";
 import { decodeText, readEnvironment, readTextFile } from "../../src/host/files/text-file.ts";
-import { temporaryFolder } from "../adapters/system/temporary-folder.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 const text = "name: Köln\r\npassword: hush\n";
 const swapped = (bytes: Buffer) => Buffer.from(bytes).swap16();
@@ -27,7 +27,7 @@ test("UTF-8 and UTF-16 with and without a byte-order mark are the same text", ()
 });
 
 test("third-party key and environment files are read in Windows encodings", (t) => {
-  const folder = temporaryFolder(t);
+  const folder = temporaryDirectory(t);
   const file = (name: string, content: string) => {
     const path = join(folder, name);
     writeFileSync(path, `\uFEFF${content}\r\n`, "utf16le");
@@ -59,7 +59,7 @@ test("an unsupported encoding is reported with its line, without the content", (
 });
 
 test("an unreadable file is named in the error", (t) => {
-  const path = join(temporaryFolder(t), "secret");
+  const path = join(temporaryDirectory(t), "secret");
   assert.throws(() => readTextFile(path), { code: "HOLDFAST_FILE_UNREADABLE", message: /secret/ });
   writeFileSync(path, Buffer.from("h\xFCsh", "latin1"));
   assert.throws(() => readTextFile(path), {

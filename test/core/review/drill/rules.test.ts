@@ -1,12 +1,12 @@
 /** The rules of live drills (DRILL-1 to DRILL-6), with mutants that the cases must detect. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { refuseDrill } from "../../../../src/core/review/drill-admission.ts";
 import { nextDrillStep } from "../../../../src/core/review/drill-course.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 import { admissions, facts, steps } from "./cases.ts";
 
 const rules = { refuseDrill, nextDrillStep };
@@ -74,18 +74,14 @@ const mutants: readonly (readonly [string, string])[] = [
 
 for (const [text, replacement] of mutants)
   test(`a case detects "${replacement}" in place of "${text}"`, async () => {
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-mutant-"));
-    try {
-      mkdirSync(join(folder, "review"));
-      symlinkSync(join(core, "model"), join(folder, "model"));
-      const sources = files.map((file) => readFileSync(join(core, "review", file), "utf8"));
-      assert.equal(sources.join("").split(text).length, 2, `the rules contain "${text}" once`);
-      const paths = files.map((file) => join(folder, "review", file));
-      for (const [at, path] of paths.entries())
-        writeFileSync(path, sources[at]?.replace(text, replacement) ?? "");
-      const modules = await Promise.all(paths.map((path) => import(pathToFileURL(path).href)));
-      assert.notDeepEqual(failures(Object.assign({}, ...modules)), []);
-    } finally {
-      rmSync(folder, { recursive: true });
-    }
+    const folder = temporaryDirectory();
+    mkdirSync(join(folder, "review"));
+    symlinkSync(join(core, "model"), join(folder, "model"));
+    const sources = files.map((file) => readFileSync(join(core, "review", file), "utf8"));
+    assert.equal(sources.join("").split(text).length, 2, `the rules contain "${text}" once`);
+    const paths = files.map((file) => join(folder, "review", file));
+    for (const [at, path] of paths.entries())
+      writeFileSync(path, sources[at]?.replace(text, replacement) ?? "");
+    const modules = await Promise.all(paths.map((path) => import(pathToFileURL(path).href)));
+    assert.notDeepEqual(failures(Object.assign({}, ...modules)), []);
   });
