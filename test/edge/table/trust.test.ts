@@ -1,15 +1,14 @@
 /** An edge rotates its token and signing key while it runs, and only on a signed update. */
 import assert from "node:assert/strict";
 import { createHash, generateKeyPairSync, type KeyObject, sign } from "node:crypto";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import type { SignedTrust, TrustedCredentials } from "../../../src/core/model/secrets.ts";
 import { Trust } from "../../../src/edge/table/trust.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-trust-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory();
 
 interface Key {
   readonly id: string;
