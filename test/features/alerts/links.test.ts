@@ -4,16 +4,16 @@
 
 import assert from "node:assert/strict";
 import { createHmac } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { openChannel, systemClock } from "../../../src/adapters/adapters.ts";
 import type { AlertRecord } from "../../../src/core/model/notification.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import { createAlertLinks } from "../../../src/features/alerts/links.ts";
 import { createAlertPage } from "../../../src/features/alerts/page.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const open: AlertRecord = {
   schema: 1,
@@ -40,8 +40,7 @@ const view: StatusView = {
 };
 const linked = { alarm: open.id, notifier: "on-call" };
 
-const folder = mkdtempSync(join(tmpdir(), "holdfast-alarm-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = temporaryDirectory();
 const webhookSecretFile = join(folder, "webhook");
 writeFileSync(webhookSecretFile, "of west\nof central\n");
 const pager = { kind: "pagerduty", keyFile: "", url: "", webhookSecretFile } as const;

@@ -3,8 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { FileAuditCopy } from "../../../src/adapters/adapters.ts";
@@ -18,6 +17,7 @@ import {
 import { recordKeys } from "../../../src/core/model/record.ts";
 import { Audit, type AuditParts } from "../../../src/features/auth/audit.ts";
 import type { AuditNote } from "../../../src/ports/audit.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { type OpenRegion, openRegion, openSharedStore } from "./region.ts";
 
 const digest = (text: string) => createHash("sha256").update(text).digest("hex");
@@ -35,13 +35,12 @@ const act = (on: string, more: Partial<AuditNote> = {}): AuditNote => ({
 });
 
 async function scene(t: TestContext) {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-audit-"));
+  const root = temporaryDirectory();
   const store = await openSharedStore(root);
   const open: OpenRegion[] = [];
   t.after(async () => {
     for (const region of open) await region.close();
     await store.close();
-    rmSync(root, { recursive: true, force: true });
   });
   const start = async (name: string, at = store) => {
     const region = await openRegion(root, name, at);

@@ -1,8 +1,5 @@
 /** Guardrails in the API: rejections with a remedy, overrides by a second user, and audit entries. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import { createGuard } from "../../../src/agent/api/guard.ts";
 import {
@@ -15,6 +12,7 @@ import type { Run } from "../../../src/core/model/run.ts";
 import { expandMaintenance, expandPlan } from "../../../src/features/plans/decisions/expand.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { eventually } from "../../eventually.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { seen, topology } from "../plans/decisions/seen.ts";
 import { openRegion, openSharedStore } from "./region.ts";
 
@@ -62,7 +60,7 @@ const options = {
 };
 
 test("a guarded change needs an admin, a plan is checked by its steps, and break-glass access passes", async () => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-guard-"));
+  const root = temporaryDirectory();
   const store = await openSharedStore(root);
   const west = await openRegion(root, "west", store, createGuard(options));
   try {
@@ -120,7 +118,6 @@ test("a guarded change needs an admin, a plan is checked by its steps, and break
   } finally {
     await west.close();
     await store.close();
-    rmSync(root, { recursive: true, force: true });
   }
 });
 
@@ -170,7 +167,7 @@ const forbidding: Readonly<Record<string, readonly [Refusal, readonly GuardedAct
 };
 
 test("the API rejects each forbidden action with the guardrail's name, and allows the others", async () => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-guards-"));
+  const root = temporaryDirectory();
   const store = await openSharedStore(root);
   const guardrails: Guardrail[] = [];
   const guard = createGuard({ ...options, topology: { ...topology, guardrails } });
@@ -199,12 +196,11 @@ test("the API rejects each forbidden action with the guardrail's name, and allow
   } finally {
     await west.close();
     await store.close();
-    rmSync(root, { recursive: true, force: true });
   }
 });
 
 test("a scoped user can start a plan only if permitted to run each of its steps", async () => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-limits-"));
+  const root = temporaryDirectory();
   const store = await openSharedStore(root);
   const region = await openRegion(root, "west", store, createGuard(options));
   try {
@@ -222,12 +218,11 @@ test("a scoped user can start a plan only if permitted to run each of its steps"
   } finally {
     await region.close();
     await store.close();
-    rmSync(root, { recursive: true, force: true });
   }
 });
 
 test("maintenance is checked per order, so one confirmation cannot override a later step's guardrail", async () => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-guard-"));
+  const root = temporaryDirectory();
   const store = await openSharedStore(root);
   const guardrails: Guardrail[] = [
     { ...guardrail, name: "drains", acts: ["drain"], regions: ["west"], liftedBy: "approver" },
@@ -255,6 +250,5 @@ test("maintenance is checked per order, so one confirmation cannot override a la
   } finally {
     await west.close();
     await store.close();
-    rmSync(root, { recursive: true, force: true });
   }
 });

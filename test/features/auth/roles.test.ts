@@ -1,12 +1,10 @@
 /** Calls every OpenAPI route with every role, and compares the results with the guide's table. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import { openApi } from "../../../src/agent/api/routes.ts";
 import { type Action, rules } from "../../../src/core/auth/rules.ts";
 import { roles } from "../../../src/core/model/access/users.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { compareTable } from "./guide.ts";
 import { openRegion, openSharedStore } from "./region.ts";
 
@@ -90,7 +88,7 @@ interface Operation {
 }
 
 test("every route admits exactly the roles that the guide lists", async () => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-roles-"));
+  const root = temporaryDirectory();
   const store = await openSharedStore(root);
   const west = await openRegion(root, "west", store);
   try {
@@ -145,6 +143,5 @@ test("every route admits exactly the roles that the guide lists", async () => {
   } finally {
     await west.close();
     await store.close();
-    rmSync(root, { recursive: true, force: true });
   }
 });

@@ -1,24 +1,23 @@
 /** Users and tokens at the agent API: authorization, attribution and two-person confirmation. */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { parseAuditEntry } from "../../../src/core/auth/chain.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { type OpenRegion, openRegion, openSharedStore } from "./region.ts";
 
 const switchover = { kind: "switchover", dataStore: "orders-db", toRegion: "central", by: "mallory" };
 const loss = { ...switchover, kind: "allow-data-loss", toRegion: null, ifEpoch: 7, why: "west is gone" };
 
 async function scene(t: TestContext, ...names: readonly string[]) {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-people-"));
+  const root = temporaryDirectory();
   const store = await openSharedStore(root);
   const regions: OpenRegion[] = [];
   for (const name of ["west", ...names]) regions.push(await openRegion(root, name, store));
   t.after(async () => {
     for (const region of regions) await region.close();
     await store.close();
-    rmSync(root, { recursive: true, force: true });
   });
   const [west, other = west] = regions;
   assert.ok(west);

@@ -1,9 +1,6 @@
 /** Agents run a live drill over one control store, on a clock that the test moves. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import type { AgentParts, MemberParts } from "../../../src/agent/parts.ts";
@@ -14,17 +11,15 @@ import { createDrillRecords } from "../../../src/features/drills/record.ts";
 import type { Store } from "../../../src/ports/store.ts";
 import { crash, errors, topology as oneHostEach, regions, view } from "../../core/review/drill/world.ts";
 import { manualRuntime } from "../../runtime/runtimes.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { openSharedStore } from "../auth/region.ts";
 
 const signal = () => AbortSignal.timeout(20_000);
 
 async function installation(t: TestContext, reads = ["faults"], topology = oneHostEach) {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-live-drills-"));
+  const root = temporaryDirectory();
   const store = await openSharedStore(root);
-  t.after(async () => {
-    await store.close();
-    rmSync(root, { recursive: true, force: true });
-  });
+  t.after(() => store.close());
   const world = { now: 0, kills: 0, faultUntil: 0, isStoreLost: false };
   /** Edge -> the time at which its fault expires. */
   const faults = new Map<string, number>();

@@ -1,15 +1,13 @@
 /** Recording drills: deduplication, pruning, and converting reports into API requests. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { drillBodySchema } from "../../../src/agent/api/schema.ts";
 import { drillsIn } from "../../../src/cli/drill/drill-file.ts";
 import type { DrillBody } from "../../../src/core/model/review/drill.ts";
 import { createDrillRecords } from "../../../src/features/drills/record.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { openSharedStore } from "../auth/region.ts";
 
 const report = {
@@ -86,8 +84,7 @@ test("a file without a drill is rejected with the reason", () => {
 });
 
 test("records of earlier versions are simulated, except their scheduled switchovers", async (t) => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-drills-"));
-  t.after(() => rmSync(root, { recursive: true, force: true }));
+  const root = temporaryDirectory(t);
   const store = await openSharedStore(root);
   t.after(() => store.close());
   const body = only(drillsIn(JSON.stringify(report)));
@@ -113,8 +110,7 @@ test("records of earlier versions are simulated, except their scheduled switchov
 });
 
 test("a drill is recorded once, and the oldest are pruned except the last of each kind", async (t) => {
-  const root = mkdtempSync(join(tmpdir(), "hf-"));
-  t.after(() => rmSync(root, { recursive: true, force: true }));
+  const root = temporaryDirectory(t);
   const store = await openSharedStore(root);
   t.after(() => store.close());
   const rehearsals = createDrillRecords({ store, clock: systemClock });

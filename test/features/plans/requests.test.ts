@@ -1,8 +1,6 @@
 /** Starts of plans that include one another, from agents that share a real control store. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { digest, recordSignerOf, SecretsDirectory } from "../../../src/adapters/adapters.ts";
@@ -12,6 +10,7 @@ import { watchRuns } from "../../../src/features/plans/record.ts";
 import { createRunRequests } from "../../../src/features/plans/requests.ts";
 import { composed, sha256 } from "../../agent/three-regions.ts";
 import { manualRuntime } from "../../runtime/runtimes.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { openSharedStore } from "../auth/region.ts";
 import { seen } from "./decisions/seen.ts";
 
@@ -33,7 +32,7 @@ test("of simultaneously started plans that include the same plan, only one runs,
     sha256,
   );
   assert.ok(compiled.kind === "valid", JSON.stringify(compiled));
-  const root = mkdtempSync(join(tmpdir(), "holdfast-starts-"));
+  const root = temporaryDirectory();
   const store = await openSharedStore(root);
   try {
     const seal = recordSignerOf(new SecretsDirectory(join(root, "secrets")));
@@ -61,6 +60,5 @@ test("of simultaneously started plans that include the same plan, only one runs,
     assert.equal(await start("other"), "taken");
   } finally {
     await store.close();
-    rmSync(root, { recursive: true, force: true });
   }
 });

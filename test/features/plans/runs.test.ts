@@ -1,8 +1,6 @@
 /** Three agents execute a run through a real control store, and are killed in the middle of its steps. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { digest, recordSignerOf, SecretsDirectory, systemClock } from "../../../src/adapters/adapters.ts";
@@ -20,10 +18,11 @@ import type { Store } from "../../../src/ports/store.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
 import { eventually } from "../../eventually.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { openSharedStore } from "../auth/region.ts";
 import { type Seen, seen } from "./decisions/seen.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-runs-"));
+const root = temporaryDirectory();
 const seal = recordSignerOf(new SecretsDirectory(join(root, "secrets")));
 const soon = () => AbortSignal.timeout(5000);
 let store: Store;
@@ -31,10 +30,7 @@ let store: Store;
 before(async () => {
   store = await openSharedStore(root);
 });
-after(async () => {
-  await store.close();
-  rmSync(root, { recursive: true, force: true });
-});
+after(() => store.close());
 
 const plan: ExpandedPlan = {
   name: "leave west",

@@ -3,8 +3,7 @@
  */
 
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import {
@@ -26,18 +25,16 @@ import { startSecrets } from "../../../src/features/secrets/controller.ts";
 import type { Store } from "../../../src/ports/store.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
 import { manualRuntime } from "../../runtime/runtimes.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-keepers-"));
+const root = temporaryDirectory();
 const soon = () => AbortSignal.timeout(5000);
 let store: Store;
 before(async () => {
   const path = join(root, "store.db");
   store = await openStore({ ...threeRegions(), store: { kind: "embedded", path } }, root, 2000);
 });
-after(async () => {
-  await store.close();
-  rmSync(root, { recursive: true, force: true });
-});
+after(() => store.close());
 
 function keeperOf(name: string, parts: AgentParts) {
   const runtime = manualRuntime(parts);

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir, userInfo } from "node:os";
+import { chmodSync, existsSync, readFileSync, writeFileSync } from "node:fs";
+import { userInfo } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import {
@@ -19,10 +19,11 @@ import { createSupervisor, type SupervisorOptions } from "../../../src/features/
 import { monotonicNow } from "../../../src/host/monotonic.ts";
 import { findSingletons } from "../../../src/host/singleton-processes.ts";
 import { eventually } from "../../eventually.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 /** A host that allows `script` as the command `job`. The script runs in the host's directory. */
 function newHost(t: TestContext, script: string) {
-  const root = mkdtempSync(join(tmpdir(), "hf-"));
+  const root = temporaryDirectory();
   chmodSync(root, 0o777);
   const commandsFile = join(root, "commands.yaml");
   const job = {
@@ -32,10 +33,7 @@ function newHost(t: TestContext, script: string) {
   writeFileSync(commandsFile, JSON.stringify({ job, "no-user": { run: job.run } }), { mode: 0o644 });
   const dataDir = join(root, "data");
   const processes = openSingletons({ commandsFile, directory: join(root, "singletons"), dataDir });
-  t.after(async () => {
-    await processes.kill(AbortSignal.timeout(5000));
-    rmSync(root, { recursive: true });
-  });
+  t.after(() => processes.kill(AbortSignal.timeout(5000)));
   const lines = (file: string) =>
     existsSync(join(root, file)) ? readFileSync(join(root, file), "utf8").split("\n").filter(Boolean) : [];
   const state = { order: { kind: "run", epoch: 7 } as SingletonAction, now: 0 };

@@ -1,8 +1,6 @@
 /** Drain orders in a real store: which orders are accepted, and what maintenance records. */
 
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { openStore } from "../../../src/adapters/adapters.ts";
@@ -22,6 +20,7 @@ import type { Log } from "../../../src/runtime/log.ts";
 import type { StorePorts } from "../../../src/runtime/writes.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
 import { agentRecord } from "../../core/parts/member.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const body: DrainBody = {
   service: null,
@@ -118,7 +117,7 @@ test("the last standby of a strict data store cannot be excluded, because writes
 });
 
 test("maintenance must be finished explicitly, and keeps its list of primaries when it is ordered again", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-drains-"));
+  const folder = temporaryDirectory();
   const topology = {
     ...threeRegions(),
     store: { kind: "embedded", path: join(folder, "store.db") },
@@ -155,7 +154,6 @@ test("maintenance must be finished explicitly, and keeps its list of primaries w
     assert.equal(over.order.ended?.because, "the order expired");
   } finally {
     await store.close();
-    rmSync(folder, { recursive: true, force: true });
   }
 });
 
