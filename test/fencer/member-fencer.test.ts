@@ -1,14 +1,13 @@
 /** The fencer on a manual clock, which shows its behaviour before any timer runs. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { MemberFencer } from "../../src/fencer/member-fencer.ts";
 import { FencerStateFile } from "../../src/fencer/state-file.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 async function scene(t: TestContext, kill: () => Promise<number>) {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-fencer-"));
+  const folder = temporaryDirectory();
   const { stateFile, saved } = await FencerStateFile.open(join(folder, "state"));
   const world = { now: 0, said: [] as string[] };
   const parts = {
@@ -20,10 +19,7 @@ async function scene(t: TestContext, kill: () => Promise<number>) {
     aheadMaxMs: 1_000_000,
   };
   const fencer = new MemberFencer(parts, saved, 500);
-  t.after(async () => {
-    await fencer.close("the test is over");
-    rmSync(folder, { recursive: true });
-  });
+  t.after(() => fencer.close("the test is over"));
   return { folder, fencer, world };
 }
 

@@ -1,16 +1,16 @@
 /** The watchdog device, simulated by a file, is fed only while the fencer can enforce its deadline. */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { MemberFencer } from "../../src/fencer/member-fencer.ts";
 import { FencerStateFile } from "../../src/fencer/state-file.ts";
 import { startWatchdog } from "../../src/fencer/watchdog.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 import { until } from "./fake-member.ts";
 
 test("the watchdog is fed while the fencer is armed, gets the magic close character when it is disarmed, and is not fed while the member cannot be killed", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-watchdog-"));
+  const folder = temporaryDirectory();
   const device = join(folder, "watchdog");
   const read = () => (existsSync(device) ? readFileSync(device, "utf8") : "");
   const { stateFile, saved } = await FencerStateFile.open(join(folder, "state"));
@@ -54,6 +54,5 @@ test("the watchdog is fed while the fencer is armed, gets the magic close charac
     stuck = false;
     await fencer.close("the test is over");
     await watchdog.close();
-    rmSync(folder, { recursive: true });
   }
 });
