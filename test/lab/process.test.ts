@@ -1,10 +1,10 @@
 /** Waiting for a lab process that becomes ready, crashes, or is killed by a concurrent fault. */
 import assert from "node:assert/strict";
-import { chmodSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { chmodSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { isOwnDirectory, LabProcess } from "../../src/lab/process.ts";
+import { temporaryDirectory } from "../temporary-directory.ts";
 
 function member(folder: string): LabProcess {
   const script = "setTimeout(() => console.log('it is ready'), 300); setInterval(() => undefined, 1000)";
@@ -22,7 +22,7 @@ function member(folder: string): LabProcess {
 test("a process killed during the wait reports not ready, and can be restarted", {
   timeout: 30_000,
 }, async () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-process-"));
+  const folder = temporaryDirectory();
   const one = member(folder);
   const { signal } = new AbortController();
   try {
@@ -35,14 +35,13 @@ test("a process killed during the wait reports not ready, and can be restarted",
     assert.equal(await one.ready(signal), true);
   } finally {
     await one.end();
-    rmSync(folder, { recursive: true });
   }
 });
 
 test("a process stopped by two faults restarts only when the later one finishes", {
   timeout: 30_000,
 }, async () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-process-"));
+  const folder = temporaryDirectory();
   const one = member(folder);
   try {
     one.start();
@@ -55,21 +54,16 @@ test("a process stopped by two faults restarts only when the later one finishes"
     assert.notEqual(one.pid, null);
   } finally {
     await one.end();
-    rmSync(folder, { recursive: true });
   }
 });
 
 test("the compile cache is not used from a directory that others can write to", () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-process-"));
+  const folder = temporaryDirectory();
   const own = join(folder, "own");
-  try {
-    assert.equal(isOwnDirectory(own), true, "it is made");
-    assert.equal(isOwnDirectory(own), true, "it exists");
-    symlinkSync(own, join(folder, "link"));
-    assert.equal(isOwnDirectory(join(folder, "link")), false);
-    chmodSync(own, 0o777);
-    assert.equal(isOwnDirectory(own), false);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  assert.equal(isOwnDirectory(own), true, "it is made");
+  assert.equal(isOwnDirectory(own), true, "it exists");
+  symlinkSync(own, join(folder, "link"));
+  assert.equal(isOwnDirectory(join(folder, "link")), false);
+  chmodSync(own, 0o777);
+  assert.equal(isOwnDirectory(own), false);
 });

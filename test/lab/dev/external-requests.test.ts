@@ -1,15 +1,14 @@
 /** External requests are read from the access log of the front edge. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
 import { externalRequestsSince } from "../../../src/lab/dev/external-requests.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 test("browser requests count, but the drill's own requests and earlier ones do not", (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-guests-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   const [now, clock] = [Date.now(), monotonicNow()];
   const line = (more: object) =>
     JSON.stringify({

@@ -1,16 +1,15 @@
 /** Instances of a server that locks its directory can run side by side on the same code. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { lockedDirectories, privateDirectories } from "../../../src/lab/dev/private-directories.ts";
 import { userNamespaceProblem } from "../../../src/lab/net/user-namespace.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 test("an instance gets an empty private copy of a directory that another has locked", (t) => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-folder-"));
-  t.after(() => rmSync(root, { recursive: true, force: true }));
+  const root = temporaryDirectory(t);
   const folder = join(root, "code");
   mkdirSync(join(folder, ".next", "dev"), { recursive: true });
   mkdirSync(join(folder, "pages"));

@@ -1,15 +1,14 @@
 /** A service's output: complete lines, and the line that explains its exit. */
 import assert from "node:assert/strict";
-import { appendFileSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { appendFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { adviceOn } from "../../../src/lab/dev/advice.ts";
 import { ServiceLog } from "../../../src/lab/dev/service-log.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 test("output is shown in complete lines, only errors during a drill, and the last lines give the exit reason", (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-log-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   const file = join(folder, "service.log");
   const shown: string[] = [];
   const log = new ServiceLog(file, (line) => shown.push(line));
@@ -40,8 +39,7 @@ test("output is shown in complete lines, only errors during a drill, and the las
 });
 
 test("a drill reports the first database error, whatever a framework prints around it", (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-log-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   const file = join(folder, "service.log");
   const log = new ServiceLog(file, () => undefined);
   t.after(() => log.close());

@@ -2,10 +2,9 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { get } from "node:http";
 import { createServer } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -16,6 +15,7 @@ import { ServiceProxy, type ServiceProxyState } from "../../../src/lab/dev/servi
 import { SqlWaits } from "../../../src/lab/dev/sql-waits.ts";
 import { markedEnvironment, markedWith } from "../../../src/lab/marked-processes.ts";
 import { userNamespaceProblem } from "../../../src/lab/net/user-namespace.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 /** Responds with its region, the response from `beside`, and those from `far` through its proxy, with and without CONNECT. */
 const program = `
@@ -45,7 +45,7 @@ interface Place {
 }
 
 async function place(t: TestContext, region: string): Promise<Place> {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-door-"));
+  const root = temporaryDirectory();
   const folder = join(root, region);
   mkdirSync(folder);
   const mark = `${region}-${process.pid}`;
@@ -64,7 +64,6 @@ async function place(t: TestContext, region: string): Promise<Place> {
     door.close();
     for (const pid of markedWith(mark)) process.kill(pid, "SIGKILL");
     while (markedWith(mark).length > 0) await sleep(10);
-    rmSync(root, { recursive: true, force: true });
   });
   const url = `http://127.0.0.1:${http}`;
   return {

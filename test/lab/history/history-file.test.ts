@@ -1,16 +1,15 @@
 /** History files round-trip, and errors give their line. */
 import assert from "node:assert/strict";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { HistoryRecorder, readHistoryFile } from "../../../src/lab/history/history-file.ts";
 import { parseHistory } from "../../../src/lab/history/history-text.ts";
 import type { History } from "../../../src/lab/history/operation.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { historyOf } from "./story.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "hf-history-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = temporaryDirectory();
 
 const sample = historyOf(`
   a 0-10 write r 1 : ok west@1
