@@ -4,14 +4,14 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import { composeTopology } from "../../../src/lab/compose.ts";
 import { holdfast, type Run } from "../../cli/run.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 interface Place {
   readonly folder: string;
@@ -24,8 +24,7 @@ interface Place {
 
 /** A topology of one region that is not running, in its own directory. */
 async function place(t: TestContext, name = "shop"): Promise<Place> {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-bad-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   // PostgreSQL is checked as another user when the test runs as root.
   chmodSync(folder, 0o755);
   const [agentPort, port, gatePort, httpPort, adminPort, tcpPort, servicePort] = (await findFreePorts(7)) as [

@@ -1,14 +1,13 @@
 /** The questions of `holdfast init`, in a real terminal. */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { exit } from "../../../src/cli/exit.ts";
 import { Terminal } from "../../cli/terminal.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const home = mkdtempSync(join(tmpdir(), "init-prompts-"));
-after(() => rmSync(home, { recursive: true }));
+const home = temporaryDirectory();
 const cli = join(import.meta.dirname, "../../../src/cli/cli.ts");
 const configDir = join(home, "config");
 const init = `${process.execPath} ${cli} init --no-start --config-dir ${configDir} --state-dir ${home}/state`;

@@ -1,9 +1,8 @@
 /** The secrets files of `holdfast install`, its checks of the input, and its requests to other hosts over real sockets. */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
+import { before, test } from "node:test";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { type Guest, identityTls } from "../../../src/agent/process/join/host-identity.ts";
 import { startJoinServer } from "../../../src/agent/process/join/join-server.ts";
@@ -18,9 +17,9 @@ import { databaseKeyFiles, identityFile } from "../../../src/host/witness-secret
 import { holdfast } from "../../cli/run.ts";
 import { eventually } from "../../eventually.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const home = mkdtempSync(join(tmpdir(), "install-"));
-after(() => rmSync(home, { recursive: true }));
+const home = temporaryDirectory();
 const file = join(home, "holdfast.yaml");
 const [configDir, stateDir] = [join(home, "etc"), join(home, "state")];
 const text = readFileSync(new URL("../../../examples/layouts/synchronous.yaml", import.meta.url), "utf8")

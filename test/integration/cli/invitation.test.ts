@@ -1,9 +1,8 @@
 /** Invitations, between a host that invites and one that is invited, over real sockets. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:https";
 import { connect, createServer, type Socket } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { findFreePorts } from "../../../src/adapters/adapters.ts";
@@ -23,8 +22,9 @@ import { makeSecret, readToken, type Token, writeToken } from "../../../src/cli/
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { until } from "../../edge/parts/edges.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const home = mkdtempSync(join(tmpdir(), "holdfast-invite-"));
+const home = temporaryDirectory();
 const secretsDir = join(home, "secrets");
 const topology = {
   name: "shop",
@@ -77,7 +77,6 @@ before(async () => {
 });
 after(() => {
   end();
-  rmSync(home, { recursive: true });
 });
 
 test("an invited host gets the topology and the secrets, but not the inviter's process certificates", async () => {

@@ -3,10 +3,9 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHmac } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
@@ -15,6 +14,7 @@ import { findFreePorts } from "../../../src/adapters/adapters.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { runHere } from "../../cli/run-here.ts";
 import { until } from "../../edge/parts/edges.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 
@@ -25,7 +25,7 @@ interface PagerEvent {
 }
 
 test("an alert acknowledged in PagerDuty is acknowledged in Holdfast", { timeout: 120_000 }, async (t) => {
-  const home = mkdtempSync(join(tmpdir(), "holdfast-pagerduty-"));
+  const home = temporaryDirectory();
   const events: PagerEvent[] = [];
   const pager = createServer((request, response) => {
     void json(request).then((event) => {
@@ -66,7 +66,6 @@ spec:
     if (agent.exitCode === null) await once(agent, "exit");
     pager.closeAllConnections();
     pager.close();
-    rmSync(home, { recursive: true, force: true });
   });
   await until(async () => events.length > 0, "PagerDuty has an alert", 60_000);
   const [opened] = events;

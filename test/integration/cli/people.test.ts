@@ -5,8 +5,7 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -20,9 +19,10 @@ import { holdfast, type Run } from "../../cli/run.ts";
 import { runHere } from "../../cli/run-here.ts";
 import { until } from "../../edge/parts/edges.ts";
 import { compareTable } from "../../features/auth/guide.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
-const home = mkdtempSync(join(tmpdir(), "holdfast-cli-people-"));
+const home = temporaryDirectory();
 let agent: ChildProcess;
 let provider: RunningProvider;
 
@@ -71,7 +71,6 @@ after(async () => {
   provider?.close();
   agent?.kill();
   if (agent && agent.exitCode === null) await once(agent, "exit");
-  rmSync(home, { recursive: true, force: true });
 });
 
 test("a user with an account acts under their own name, within their role", async () => {

@@ -1,17 +1,16 @@
 /** `holdfast restore` with conflicting options does nothing, and names them. */
 import assert from "node:assert/strict";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { isMounted } from "../../../src/cli/restore/from-archive.ts";
 import type { ArchiveDestination } from "../../../src/core/model/topology.ts";
 import { archiveIn } from "../../../src/lab/dropped-table.ts";
 import { layOut } from "../../../src/lab/layout.ts";
 import { holdfast } from "../../cli/run.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-restore-cli-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory();
 
 test("a restore plan changes nothing, conflicting modes are refused, and a missing destination is not reported as intact", async () => {
   const options = { root, profile: "fast", witness: false, store: "embedded", rtoMs: 5000 } as const;

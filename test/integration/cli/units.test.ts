@@ -1,18 +1,9 @@
 /** Holdfast's systemd units pass systemd's own checks, and an operator's edits are kept. */
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import {
-  appendFileSync,
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { appendFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type TestContext, test } from "node:test";
+import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import {
   findInstalled,
@@ -22,6 +13,7 @@ import {
   unitNames,
 } from "../../../src/cli/systemd-units.ts";
 import { holdfast } from "../../cli/run.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const places: UnitPaths = {
   region: "eu-west",
@@ -29,12 +21,6 @@ const places: UnitPaths = {
   stateDir: "/var/lib/holdfast",
   user: "holdfast",
 };
-
-function folderFor(t: TestContext): string {
-  const folder = mkdtempSync(join(tmpdir(), "units-"));
-  t.after(() => rmSync(folder, { recursive: true }));
-  return folder;
-}
 
 /** Empty if systemd finds no problem in them. */
 function objectionsOfSystemd(folder: string): string {
@@ -44,7 +30,7 @@ function objectionsOfSystemd(folder: string): string {
 }
 
 test("systemd accepts every unit, whatever paths it contains", async (t) => {
-  const folder = folderFor(t);
+  const folder = temporaryDirectory(t);
   for (const unit of unitNames.flatMap((name) => makeUnits(name, { ...places, region: null })))
     installUnit(unit, folder);
   assert.equal(objectionsOfSystemd(folder), "");
@@ -62,7 +48,7 @@ test("systemd accepts every unit, whatever paths it contains", async (t) => {
 
 test("systemd rates every sandboxed service as OK, and an upgrade keeps the sandbox but never adds it", async (t) => {
   for (const isHardened of [true, false]) {
-    const folder = folderFor(t);
+    const folder = temporaryDirectory(t);
     const older = { ...places, isHardened };
     for (const unit of unitNames.flatMap((name) => makeUnits(name, older))) installUnit(unit, folder);
     const run = await holdfast(["units", "--install", "--folder", folder, "--state-dir", "/srv/newer"]);
@@ -84,7 +70,7 @@ test("a unit starts this installation's holdfast", () => {
 });
 
 test("a unit of an older version is replaced, and a manually edited one only with --force", async (t) => {
-  const folder = folderFor(t);
+  const folder = temporaryDirectory(t);
   const install = (...args: readonly string[]) =>
     holdfast(["units", "agent", "edge", "--install", "--folder", folder, ...args]);
   const agent = join(folder, "holdfast-agent.service");

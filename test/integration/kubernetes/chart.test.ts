@@ -11,12 +11,12 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { parse, parseAllDocuments } from "yaml";
 import { version } from "../../../src/core/model/version.ts";
 import { holdfast, newTopology, regions, withSecondHost } from "../../cli/container/containers.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const program = "/opt/holdfast-parts/bin/helm";
 const skip = !existsSync(program) && "helm is not installed";
@@ -24,8 +24,7 @@ const root = join(import.meta.dirname, "../../..");
 const chart = join(root, "charts/holdfast");
 const read = (...path: string[]) => readFileSync(join(...path), "utf8");
 
-const temporary = mkdtempSync(join(tmpdir(), "chart-"));
-after(() => rmSync(temporary, { recursive: true }));
+const temporary = temporaryDirectory();
 const shop = join(temporary, "shop");
 await holdfast("kubernetes", shop, ...newTopology);
 

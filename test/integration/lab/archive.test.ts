@@ -7,7 +7,6 @@ import assert from "node:assert/strict";
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -29,6 +28,7 @@ import { startDemo } from "../../../src/lab/demo.ts";
 import { inject } from "../../../src/lab/faults.ts";
 import { type S3Server, startS3, whyNoS3 } from "../../adapters/objects/s3-server.ts";
 import { installations } from "../../adapters/postgres/lab.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { thoroughTest } from "../../thorough.ts";
 
 /** The number of times to restore from each destination, besides the latest. Each takes some seconds. */
@@ -106,7 +106,7 @@ for (const { name, binDir } of installed)
       timeout: 600_000,
     },
     async (t) => {
-      const scratch = mkdtempSync(join(tmpdir(), "holdfast-moments-"));
+      const scratch = temporaryDirectory(t);
       // PostgreSQL runs as another user.
       chmodSync(scratch, 0o755);
       await using s3 = whyNoS3 === "" ? await startS3() : null;
@@ -152,7 +152,6 @@ for (const { name, binDir } of installed)
       } finally {
         writing.abort();
         await demo.close();
-        rmSync(scratch, { recursive: true, force: true });
       }
     },
   );
@@ -205,7 +204,7 @@ thoroughTest(
     const demo = await started;
     const rows: Row[] = [];
     const writing = new AbortController();
-    const scratch = mkdtempSync(join(tmpdir(), "holdfast-kills-"));
+    const scratch = temporaryDirectory(t);
     chmodSync(scratch, 0o755);
     try {
       const { ports, host } = demo.world.region("eu-north");
@@ -230,7 +229,6 @@ thoroughTest(
       writing.abort();
       t.diagnostic(`steps that did not come: ${[...left].map(([step]) => step).join(", ") || "none"}`);
       await demo.close();
-      rmSync(scratch, { recursive: true, force: true });
     }
   },
 );
@@ -284,7 +282,7 @@ async function untilRestorable(
 test("under load, a data store is restored in place in all regions, and the restore can be undone", {
   timeout: 400_000,
 }, async (t) => {
-  const root = mkdtempSync(join(tmpdir(), "holdfast-in-place-"));
+  const root = temporaryDirectory(t);
   chmodSync(root, 0o755);
   const signal = AbortSignal.timeout(380_000);
   const demo = await demoIn(root, signal);
@@ -370,7 +368,6 @@ test("under load, a data store is restored in place in all regions, and the rest
   } finally {
     writing.abort();
     await demo.close();
-    rmSync(root, { recursive: true, force: true });
   }
 });
 
@@ -379,8 +376,8 @@ thoroughTest(
   {
     timeout: 300_000,
   },
-  async () => {
-    const root = mkdtempSync(join(tmpdir(), "holdfast-in-place-"));
+  async (t) => {
+    const root = temporaryDirectory(t);
     chmodSync(root, 0o755);
     const signal = AbortSignal.timeout(280_000);
     const demo = await demoIn(root, signal);
@@ -436,7 +433,6 @@ thoroughTest(
       await lost.end(signal);
     } finally {
       await demo.close();
-      rmSync(root, { recursive: true, force: true });
     }
   },
 );
@@ -446,60 +442,56 @@ thoroughTest(
   {
     timeout: 300_000,
   },
-  async () => {
-    const root = mkdtempSync(join(tmpdir(), "holdfast-lost-"));
+  async (t) => {
+    const root = temporaryDirectory(t);
     chmodSync(root, 0o755);
     const signal = AbortSignal.timeout(280_000);
+    const before = await demoIn(root, signal);
+    const urlOf = ({ world }: typeof before) => world.databaseUrl(world.region("eu-west").ports.edgeTcp);
     try {
-      const before = await demoIn(root, signal);
-      const urlOf = ({ world }: typeof before) => world.databaseUrl(world.region("eu-west").ports.edgeTcp);
-      try {
-        const [place] = (before.topology.dataStores[0]?.archive?.places ?? []).map((one) =>
-          openDestination(one, "orders-db"),
-        );
-        assert.ok(place);
-        while ((await readCatalogue(place, signal)).backups.length === 0)
-          await sleep(200, undefined, { signal });
-        const client = new pg.Client({ connectionString: urlOf(before) });
-        await client.connect();
-        await client.query("create table kept as select n from generate_series(1, 1000) n");
-        const keptAt = Date.now();
-        // Once this commit is archived, the one before it is too.
-        await client.query("create table later (n integer)");
-        await client.end();
-        const isArchived = () =>
-          planRestore(place, null, signal).then(
-            ({ stop }) => keptAt <= Date.parse(stop.lastCommitAt ?? ""),
-            () => false,
-          );
-        while (!(await isArchived())) await sleep(200, undefined, { signal });
-      } finally {
-        await before.close();
-      }
-      for (const name of readdirSync(root))
-        if (!["archive", "secrets", "holdfast.yaml"].includes(name))
-          rmSync(join(root, name), { recursive: true });
-      const options = ["--topology", join(root, "holdfast.yaml"), "--secrets-dir", join(root, "secrets")];
-      execFileSync(
-        process.execPath,
-        ["src/cli/cli.ts", "restore", "--to", "latest", "--as-first", ...options],
-        {
-          stdio: ["ignore", "pipe", "pipe"],
-        },
+      const [place] = (before.topology.dataStores[0]?.archive?.places ?? []).map((one) =>
+        openDestination(one, "orders-db"),
       );
-      const after = await demoIn(root, signal);
-      try {
-        const client = new pg.Client({ connectionString: urlOf(after) });
-        await client.connect();
-        const { rows } = await client.query("select count(*)::int as n from kept");
-        assert.equal(rows[0]?.n, 1000);
-        await client.query("insert into kept values (0)");
-        await client.end();
-      } finally {
-        await after.close();
-      }
+      assert.ok(place);
+      while ((await readCatalogue(place, signal)).backups.length === 0)
+        await sleep(200, undefined, { signal });
+      const client = new pg.Client({ connectionString: urlOf(before) });
+      await client.connect();
+      await client.query("create table kept as select n from generate_series(1, 1000) n");
+      const keptAt = Date.now();
+      // Once this commit is archived, the one before it is too.
+      await client.query("create table later (n integer)");
+      await client.end();
+      const isArchived = () =>
+        planRestore(place, null, signal).then(
+          ({ stop }) => keptAt <= Date.parse(stop.lastCommitAt ?? ""),
+          () => false,
+        );
+      while (!(await isArchived())) await sleep(200, undefined, { signal });
     } finally {
-      rmSync(root, { recursive: true, force: true });
+      await before.close();
+    }
+    for (const name of readdirSync(root))
+      if (!["archive", "secrets", "holdfast.yaml"].includes(name))
+        rmSync(join(root, name), { recursive: true });
+    const options = ["--topology", join(root, "holdfast.yaml"), "--secrets-dir", join(root, "secrets")];
+    execFileSync(
+      process.execPath,
+      ["src/cli/cli.ts", "restore", "--to", "latest", "--as-first", ...options],
+      {
+        stdio: ["ignore", "pipe", "pipe"],
+      },
+    );
+    const after = await demoIn(root, signal);
+    try {
+      const client = new pg.Client({ connectionString: urlOf(after) });
+      await client.connect();
+      const { rows } = await client.query("select count(*)::int as n from kept");
+      assert.equal(rows[0]?.n, 1000);
+      await client.query("insert into kept values (0)");
+      await client.end();
+    } finally {
+      await after.close();
     }
   },
 );

@@ -4,19 +4,18 @@
  */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { agentMetrics } from "../../../src/agent/telemetry/metrics.ts";
 import { openSlo, prometheusRules } from "../../../src/core/config/slo.ts";
 import { initialState } from "../../../src/core/machine/state.ts";
 import { threeRegions } from "../../agent/three-regions.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
-const folder = mkdtempSync(join(tmpdir(), "holdfast-monitoring-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = temporaryDirectory();
 
 const topology = threeRegions();
 const ofAgents = agentMetrics(initialState({ self: "west", boot: "a", topology, at: 0 }), 1, {

@@ -2,10 +2,9 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
@@ -18,6 +17,7 @@ import { threeRegions } from "../../agent/three-regions.ts";
 import { edgeConfig, startHere } from "../../edge/parts/edges.ts";
 import { startOrigin } from "../../edge/parts/origins.ts";
 import { service, signed, table, target } from "../../edge/parts/tables.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const alerts = fileURLToPath(new URL("../../../monitoring/alerts.yml", import.meta.url));
 const topology = threeRegions();
@@ -36,8 +36,8 @@ interface Rules {
 
 test("Prometheus loads the metrics and rules unchanged, and Alertmanager receives the firing alerts", {
   timeout: 90_000,
-}, async () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-prometheus-"));
+}, async (t) => {
+  const folder = temporaryDirectory(t);
   const started: ChildProcess[] = [];
   // An agent that sees no other agent, which raises an alert at once if `for` is short.
   const state = initialState({ self: "west", boot: "a", topology, at: 0 });
@@ -142,6 +142,5 @@ test("Prometheus loads the metrics and rules unchanged, and Alertmanager receive
     }
     agent.close();
     agent.closeAllConnections();
-    rmSync(folder, { recursive: true, force: true });
   }
 });

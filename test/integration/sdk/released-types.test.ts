@@ -1,19 +1,11 @@
 /** Code that was typed against a released SDK compiles against this one. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import {
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const released = join(root, "test/sdk/released");
@@ -53,8 +45,7 @@ function checksOf(version: string, index: string): readonly string[] {
 }
 
 test("the types of every released SDK still fit", (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-sdk-types-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
   const versions = readdirSync(released).map((file) => file.replace(/\.txt$/, ""));
   assert.ok(["0.1.0", "0.2.0", "0.3.0"].every((version) => versions.includes(version)));

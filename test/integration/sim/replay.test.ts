@@ -2,10 +2,9 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import type { AgentEventBody } from "../../../src/core/machine/event.ts";
@@ -13,10 +12,10 @@ import { transition } from "../../../src/core/machine/machine.ts";
 import { encodeEntry, startEntry, stepEntry } from "../../../src/core/machine/observers/recording.ts";
 import { initialState } from "../../../src/core/machine/state.ts";
 import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const hasher = { digest: (text: string) => createHash("sha256").update(text).digest("hex") };
-const folder = mkdtempSync(join(tmpdir(), "holdfast-replay-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = temporaryDirectory();
 
 /** The start of an agent's journal. */
 function recording(): string[] {

@@ -1,16 +1,15 @@
 /** Dependency checks: a response that demands a login counts as up, and a server error does not. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import { probeDependency } from "../../../../src/adapters/http/dependency.ts";
 import { HttpProber } from "../../../../src/adapters/http/prober.ts";
 import { makeCertificate } from "../../../edge/parts/certificates.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 async function portOf(server: Server): Promise<number> {
   await once(server.listen(0, "127.0.0.1"), "listening");
@@ -43,8 +42,7 @@ test("any status below 500 counts as up, and a failed connection has a reason", 
 });
 
 test("a certificate's expiry is reported, and an untrusted certificate is a failure", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "hf-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   const { pem, keyFile, certFile } = makeCertificate(folder, "others", ["localhost"]);
   const server = createTlsServer({ cert: pem, key: readFileSync(keyFile) }, (_, response) => response.end());
   const port = await portOf(server);

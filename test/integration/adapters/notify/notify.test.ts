@@ -6,14 +6,14 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { createHmac } from "node:crypto";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { createServer, type IncomingHttpHeaders } from "node:http";
 import { syncBuiltinESMExports } from "node:module";
 import type { AddressInfo } from "node:net";
-import os, { tmpdir } from "node:os";
+import os from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { SMTPServer } from "smtp-server";
 import { openChannel } from "../../../../src/adapters/notify/open.ts";
@@ -21,9 +21,9 @@ import { messageOf } from "../../../../src/adapters/notify/slack.ts";
 import { findFreePorts } from "../../../../src/adapters/system/free-port.ts";
 import type { Channel, NotificationMessage } from "../../../../src/core/model/notification.ts";
 import type { SendOutcome } from "../../../../src/ports/messenger.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "holdfast-notify-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = temporaryDirectory();
 const never = new AbortController().signal;
 
 const notice: NotificationMessage = {

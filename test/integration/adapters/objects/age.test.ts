@@ -2,15 +2,15 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { generateX25519Identity, identityToRecipient } from "age-encryption";
 import { decrypt, encrypt, NoMatchingKey, parseKeyFile } from "../../../../src/adapters/objects/age.ts";
 import { DirectoryObjects } from "../../../../src/adapters/objects/directory.ts";
 import { openDestination } from "../../../../src/adapters/objects/open.ts";
 import * as released from "../../../adapters/objects/released/age-0.3.0.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const age = ["/opt/holdfast-parts/bin/age", "/usr/bin/age"].find((path) => existsSync(path));
 const [oldKey, newKey] = [await generateX25519Identity(), await generateX25519Identity()];
@@ -18,8 +18,7 @@ const [oldPublic, newPublic] = [await identityToRecipient(oldKey), await identit
 const keys = await parseKeyFile(`# a comment\n${oldKey}\n`);
 const sizes = [0, 1, 65_535, 65_536, 65_537, 262_144, 1_000_000];
 const signal = new AbortController().signal;
-const root = mkdtempSync(join(tmpdir(), "holdfast-age-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory();
 
 function encryptedFolder() {
   const path = mkdtempSync(join(root, "place-"));

@@ -3,19 +3,18 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, utimesSync, writeFileSync } from "node:fs";
 import { stat } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { BucketObjects } from "../../../../src/adapters/objects/bucket.ts";
 import { DirectoryObjects } from "../../../../src/adapters/objects/directory.ts";
 import { PackedObjects } from "../../../../src/adapters/objects/packed.ts";
 import { keepsItsPromises } from "../../../adapters/objects/contract.ts";
 import { startS3, whyNoS3 } from "../../../adapters/objects/s3-server.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-objects-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory();
 const within = () => AbortSignal.timeout(60_000);
 
 test("a directory never overwrites an object, and leaves no partial file", async () => {

@@ -2,10 +2,9 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { SecretsDirectory } from "../../../../src/adapters/adapters.ts";
 import {
   createCa,
@@ -21,9 +20,9 @@ import {
 import type { SecretsBody } from "../../../../src/core/model/secrets.ts";
 import { changeSecrets } from "../../../../src/features/secrets/decisions.ts";
 import { agentOf } from "../../../../src/host/trust/identity.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "hf-revocation-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory();
 const wish = { identity: agentOf("orders", "eu-west"), hosts: [] };
 
 test("every trusted CA has a revocation list, and a revoked process issues itself a new certificate", async () => {

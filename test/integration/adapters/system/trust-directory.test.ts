@@ -3,11 +3,10 @@
  */
 import assert from "node:assert/strict";
 import { generateKeyPairSync } from "node:crypto";
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { type AddressInfo, createServer } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { connect } from "node:tls";
 import {
   createCa,
@@ -19,9 +18,9 @@ import { TlsAcceptor } from "../../../../src/host/trust/accept-tls.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";
 import { agentOf, type Identity, identityIn, uriOf } from "../../../../src/host/trust/identity.ts";
 import { identityMismatch, type Peer, peerOf } from "../../../../src/host/trust/peer.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "holdfast-trust-"));
-after(() => rmSync(folder, { recursive: true }));
+const folder = temporaryDirectory();
 const dayMs = 24 * 3_600_000;
 
 const west = agentOf("orders", "eu-west");

@@ -1,9 +1,8 @@
 /** What a witness gets of the secrets: when it joins, and after each change. */
 import assert from "node:assert/strict";
-import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, existsSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import {
   createAdminKey,
   makeTrust,
@@ -26,9 +25,9 @@ import type { SecretName, SecretsRecord } from "../../../../src/core/model/secre
 import { changeSecrets } from "../../../../src/features/secrets/decisions.ts";
 import { digest } from "../../../../src/host/digest.ts";
 import { makeToken } from "../../../../src/host/token.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-witness-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory();
 
 const userSecrets = { "roles.json": '{"clerk": "password of clerk"}', "archive.key": "key of the archive" };
 

@@ -3,10 +3,9 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { systemClock } from "../../../../src/adapters/adapters.ts";
 import { findFreePorts } from "../../../../src/adapters/system/free-port.ts";
 import { openHostCommands } from "../../../../src/adapters/system/host-commands.ts";
@@ -20,9 +19,9 @@ import { eventually } from "../../../eventually.ts";
 import { openSharedStore } from "../../../features/auth/region.ts";
 import { topology as plain, seen } from "../../../features/plans/decisions/seen.ts";
 import { manualRuntime } from "../../../runtime/runtimes.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-plan-checks-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory();
 
 const view = () => seen({});
 const commandsOf = (region: string) => join(root, `${region}.yaml`);

@@ -18,6 +18,7 @@ import { CertificateOrders, managedCertificateFile, renewalAt } from "../../../.
 import { Metrics } from "../../../../src/edge/telemetry/metrics.ts";
 import { makeCertificate } from "../../../edge/parts/certificates.ts";
 import { hearLog } from "../../../edge/parts/hear-log.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "holdfast-acme-"));
 const acmeAccount = loadOrMakeAcmeAccount(folder, signingKeyIn(makeSigningKey(), "a test"));
@@ -70,8 +71,8 @@ test("HTTP and SQL listeners with the same ACME settings share one certificate f
   assert.equal(managedCertificateFile({ ...config, tls: undefined }, "tls"), undefined);
 });
 
-test("an edge in a restart loop does not order at each start", async () => {
-  const stateDir = mkdtempSync(join(tmpdir(), "holdfast-acme-"));
+test("an edge in a restart loop does not order at each start", async (t) => {
+  const stateDir = temporaryDirectory(t);
   const { complaints } = hearLog();
   const nobody = { ...tls, acme: { ...acme, directory: "https://127.0.0.1:1/directory" } };
   const start = async (): Promise<number> => {
@@ -84,19 +85,14 @@ test("an edge in a restart loop does not order at each start", async () => {
     await orders.close();
     return complaints.length;
   };
-  try {
-    assert.equal(await start(), 1);
-    assert.equal(await start(), 1);
-    utimesSync(join(stateDir, "acme-https.pem.tried"), 0, Date.now() / 1000 - 61);
-    assert.equal(await start(), 2);
-  } finally {
-    rmSync(stateDir, { recursive: true });
-  }
+  assert.equal(await start(), 1);
+  assert.equal(await start(), 1);
+  utimesSync(join(stateDir, "acme-https.pem.tried"), 0, Date.now() / 1000 - 61);
+  assert.equal(await start(), 2);
 });
 
 test("the error for an untrusted CA names the field for its root certificate", async (t) => {
-  const place = mkdtempSync(join(tmpdir(), "holdfast-acme-"));
-  t.after(() => rmSync(place, { recursive: true }));
+  const place = temporaryDirectory(t);
   const { pem, keyFile } = makeCertificate(place, "private", ["localhost"]);
   const key = readFileSync(keyFile);
   const server = createServer({ cert: pem, key }, (_, response) =>

@@ -1,10 +1,9 @@
 /** The agent's part in a console login: who may start and finish one, and where its cookie is valid. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { systemClock } from "../../../../src/adapters/system/clock.ts";
@@ -14,10 +13,10 @@ import { beginLogin, discoverProvider, whyLoginFailed } from "../../../../src/fe
 import { claimsOf } from "../../../../src/features/auth/identity-provider.ts";
 import { browse, startProvider } from "../../../cli/identity-provider.ts";
 import { openRegion, openSharedStore } from "../../../features/auth/region.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 test("a console login sets a cookie that is valid only for the console's own pages", async (t) => {
-  const root = mkdtempSync(join(tmpdir(), "hf-"));
-  t.after(() => rmSync(root, { recursive: true, force: true }));
+  const root = temporaryDirectory(t);
   const store = await openSharedStore(root);
   const west = await openRegion(root, "west", store);
   const provider = await startProvider("holdfast");
@@ -90,8 +89,7 @@ function cookieOf(response: Response, named = "holdfast-"): string {
 }
 
 test("a provider that requires a client secret gets it from the agent, and users never see it", async (t) => {
-  const root = mkdtempSync(join(tmpdir(), "hf-"));
-  t.after(() => rmSync(root, { recursive: true, force: true }));
+  const root = temporaryDirectory(t);
   const store = await openSharedStore(root);
   const west = await openRegion(root, "west", store);
   const secret = "a secret of tests";
@@ -142,8 +140,7 @@ test("an issuer mismatch is reported with the provider's own issuer", async (t) 
 });
 
 test("a login request may carry two large tokens", async (t) => {
-  const root = mkdtempSync(join(tmpdir(), "hf-"));
-  t.after(() => rmSync(root, { recursive: true, force: true }));
+  const root = temporaryDirectory(t);
   const store = await openSharedStore(root);
   const west = await openRegion(root, "west", store);
   t.after(async () => {

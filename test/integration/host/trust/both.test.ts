@@ -1,10 +1,9 @@
 /** Processes that accept TLS and plaintext on one address, with real sockets. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import { type AddressInfo, connect, createServer as createTcpServer, type Socket } from "node:net";
-import { hostname, tmpdir } from "node:os";
+import { hostname } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { TLSSocket } from "node:tls";
@@ -26,6 +25,7 @@ import { isLocalAndOnlyMisdated } from "../../../../src/host/trust/misdated.ts";
 import { overlapOf } from "../../../../src/host/trust/overlap.ts";
 import type { ExpectedPeer } from "../../../../src/host/trust/peer.ts";
 import { revocationsText } from "../../../../src/host/trust/revocations.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const dayMs = 24 * 3_600_000;
 let authority: CertificateAuthority;
@@ -334,19 +334,15 @@ test("a closing server does not wait for silent clients or partial handshakes", 
   for (const socket of silent) socket.destroy();
 });
 
-test("a command that waits for certificates presents its own as soon as they exist", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-both-"));
-  try {
-    const connector = operatorConnector([join(folder, "token")]);
-    const trust = join(folder, "trust");
-    await makeTrust(trust, "orders");
-    const port = await serve(
-      new LiveTrust(await openCredentials(trust, { identity: agentOf("orders", "eu-west"), hosts: [] })),
-    );
-    const client = new Agent({ connect: connector });
-    clients.push(client);
-    assert.equal(await ask(port, client), hostname());
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+test("a command that waits for certificates presents its own as soon as they exist", async (t) => {
+  const folder = temporaryDirectory(t);
+  const connector = operatorConnector([join(folder, "token")]);
+  const trust = join(folder, "trust");
+  await makeTrust(trust, "orders");
+  const port = await serve(
+    new LiveTrust(await openCredentials(trust, { identity: agentOf("orders", "eu-west"), hosts: [] })),
+  );
+  const client = new Agent({ connect: connector });
+  clients.push(client);
+  assert.equal(await ask(port, client), hostname());
 });

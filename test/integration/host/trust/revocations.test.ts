@@ -2,10 +2,9 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import {
   createCa,
   issueLeaf,
@@ -14,9 +13,9 @@ import {
 import { Credentials } from "../../../../src/host/trust/credentials.ts";
 import { agentOf } from "../../../../src/host/trust/identity.ts";
 import { isRevoked, readLists, revocationsIn } from "../../../../src/host/trust/revocations.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "hf-lists-"));
-after(() => rmSync(root, { recursive: true, force: true }));
+const root = temporaryDirectory();
 
 /** A CA that numbers its certificates 01, 02 and so on, as `openssl ca` does. */
 function foreignAuthority(folder: string, name: string) {

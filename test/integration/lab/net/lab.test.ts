@@ -3,8 +3,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -16,6 +15,7 @@ import { holdfast } from "../../../cli/run.ts";
 import { eventually } from "../../../eventually.ts";
 import { isAlive, reaperOf, running } from "../../../lab/net/lab-process.ts";
 import { isLeftOut } from "../../../lab/net/place-probe.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 import { thoroughTest } from "../../../thorough.ts";
 
 const cli = fileURLToPath(new URL("../../../../src/cli/cli.ts", import.meta.url));
@@ -32,16 +32,12 @@ test("an unknown or missing scenario is refused, and the known ones are listed",
   assert.match(none.stderr, /blackhole-primary/);
 });
 
-test("a scenario file with a mistake is refused before anything is started", async () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-scenarios-"));
-  try {
-    writeFileSync(join(folder, "mine.yaml"), "name: mine\nabout: too short\n");
-    const run = await holdfast(["lab", "run", "mine", "--scenarios", folder], patient);
-    assert.equal(run.code, 3);
-    assert.match(run.stderr, /mine\.yaml is not valid:[\s\S]*about[\s\S]*faults[\s\S]*expect/);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+test("a scenario file with a mistake is refused before anything is started", async (t) => {
+  const folder = temporaryDirectory(t);
+  writeFileSync(join(folder, "mine.yaml"), "name: mine\nabout: too short\n");
+  const run = await holdfast(["lab", "run", "mine", "--scenarios", folder], patient);
+  assert.equal(run.code, 3);
+  assert.match(run.stderr, /mine\.yaml is not valid:[\s\S]*about[\s\S]*faults[\s\S]*expect/);
 });
 
 /** Only the checks that hold on any machine, however busy. */
@@ -51,36 +47,32 @@ test("a blackholed region fails over without loss, and a missed objective keeps 
   timeout: 300_000,
 }, async (context) => {
   if (isLeftOut(context)) return;
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-scenarios-"));
-  try {
-    const scenario = {
-      name: "mine",
-      about: "The region of the primary vanishes, and nobody may notice: nobody can.",
-      faults: [{ fault: "blackhole", at: "primary", for: "12s" }],
-      expect: { promotion: "required", leaderChangesMax: 9, writeGapMax: "1ms", safeFailedMax: 9999 },
-    };
-    // JSON is valid YAML.
-    writeFileSync(join(folder, "mine.yaml"), JSON.stringify(scenario));
-    const [json, logs] = [join(folder, "verdicts.json"), join(folder, "logs")];
-    const args = ["lab", "run", "mine", "--scenarios", folder, "--json", json, "--logs", logs];
-    const { code, stdout, stderr } = await holdfast(args, { timeoutMs: 240_000 });
-    assert.equal(code, 7, stderr);
-    const { played } = JSON.parse(readFileSync(json, "utf8")) as { played: Played[] };
-    const checks = new Map(played[0]?.verdict?.checks.map((check) => [check.id, check]));
-    assert.deepEqual(
-      always.filter((id) => checks.get(id)?.met !== true),
-      [],
-      stdout,
-    );
-    assert.equal(checks.get("write-gap")?.met, false);
-    assert.match(stdout, /✗ Longest time without writes[\s\S]*longest stall of this machine/);
-    assert.ok(stderr.includes(`logs and recordings are in ${join(logs, "mine")}`), stderr);
-    for (const region of regionNames)
-      for (const file of ["journal.jsonl", "agent.log", "etcd.log", "postgresql.log"])
-        assert.ok(0 < statSync(join(logs, "mine", region, file)).size, `${region} ${file}`);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  const folder = temporaryDirectory(context);
+  const scenario = {
+    name: "mine",
+    about: "The region of the primary vanishes, and nobody may notice: nobody can.",
+    faults: [{ fault: "blackhole", at: "primary", for: "12s" }],
+    expect: { promotion: "required", leaderChangesMax: 9, writeGapMax: "1ms", safeFailedMax: 9999 },
+  };
+  // JSON is valid YAML.
+  writeFileSync(join(folder, "mine.yaml"), JSON.stringify(scenario));
+  const [json, logs] = [join(folder, "verdicts.json"), join(folder, "logs")];
+  const args = ["lab", "run", "mine", "--scenarios", folder, "--json", json, "--logs", logs];
+  const { code, stdout, stderr } = await holdfast(args, { timeoutMs: 240_000 });
+  assert.equal(code, 7, stderr);
+  const { played } = JSON.parse(readFileSync(json, "utf8")) as { played: Played[] };
+  const checks = new Map(played[0]?.verdict?.checks.map((check) => [check.id, check]));
+  assert.deepEqual(
+    always.filter((id) => checks.get(id)?.met !== true),
+    [],
+    stdout,
+  );
+  assert.equal(checks.get("write-gap")?.met, false);
+  assert.match(stdout, /✗ Longest time without writes[\s\S]*longest stall of this machine/);
+  assert.ok(stderr.includes(`logs and recordings are in ${join(logs, "mine")}`), stderr);
+  for (const region of regionNames)
+    for (const file of ["journal.jsonl", "agent.log", "etcd.log", "postgresql.log"])
+      assert.ok(0 < statSync(join(logs, "mine", region, file)).size, `${region} ${file}`);
 });
 
 thoroughTest(
