@@ -1,16 +1,15 @@
 /** Real shells complete the command line: commands, options, and names that the topology of the host has. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { copyFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
+import { before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { findProgram } from "../../../src/host/find-program.ts";
 import { holdfast } from "../../cli/run.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const home = mkdtempSync(join(tmpdir(), "completion-"));
-after(() => rmSync(home, { recursive: true }));
+const home = temporaryDirectory();
 
 before(async () => {
   for (const shell of ["bash", "zsh", "fish"]) {

@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -11,6 +10,7 @@ import { layOut } from "../../../src/lab/layout.ts";
 import { breakDisk, makeDisk, removeDisksBelow } from "../../../src/lab/net/disk.ts";
 import { eventually } from "../../eventually.ts";
 import { isLeftOut } from "../../lab/net/place-probe.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 
@@ -18,7 +18,7 @@ test("an agent with a dead disk starts without its member, and opens it once the
   timeout: 120_000,
 }, async (context) => {
   if (isLeftOut(context)) return;
-  const root = mkdtempSync(join(tmpdir(), "holdfast-dead-disk-"));
+  const root = temporaryDirectory(context);
   // PostgreSQL's user must be able to enter the directory.
   chmodSync(root, 0o755);
   const layout = await layOut({ root, profile: "fast", witness: true, store: "embedded", rtoMs: 5000 });
@@ -65,6 +65,5 @@ test("an agent with a dead disk starts without its member, and opens it once the
     }
   } finally {
     removeDisksBelow(root);
-    rmSync(root, { recursive: true });
   }
 });

@@ -8,10 +8,10 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { holdfast } from "../../cli/run.ts";
 import { exampleText } from "../../core/config/text.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 test("a directory or state file that the demo did not create is rejected and left unchanged", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-demo-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   const documents = join(folder, "documents");
   mkdirSync(documents);
   const mine = join(documents, "state.json");
@@ -59,8 +59,7 @@ test("a second demo in a folder names the first one, and leaves its state file a
 });
 
 test("the state file of a killed demo does not divert commands from the topology", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-demo-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   const gone = spawn(process.execPath, ["-e", "", "demo"], { stdio: "ignore" });
   await once(gone, "close");
   mkdirSync(join(folder, ".holdfast"));

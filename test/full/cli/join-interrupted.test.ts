@@ -5,10 +5,9 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, readFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
@@ -38,6 +37,7 @@ import { starterText } from "../../../src/core/config/starter.ts";
 import { hasEtcd, leaveOut, startCluster } from "../../adapters/etcd/cluster.ts";
 import { until } from "../../edge/parts/edges.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 /** Linux routes all of 127.0.0.0/8 to its loopback interface, so each address can be a host. */
@@ -50,7 +50,7 @@ test("a join that is killed at any step is completed by the next one", {
   timeout: 240_000,
 }, async (context) => {
   if (!hasEtcd) return leaveOut(context);
-  const home = mkdtempSync(join(tmpdir(), "join-cut-"));
+  const home = temporaryDirectory(context);
   chmodSync(home, 0o755);
   const there = { stateDir: join(home, "west"), secretsDir: join(home, "west", "secrets") };
   const host = { configDir: join(home, "etc"), stateDir: join(home, "state") };
@@ -159,6 +159,5 @@ test("a join that is killed at any step is completed by the next one", {
     relay.closeAllConnections();
     const pid = runningIn(host.stateDir);
     if (pid !== null) await stopRunning(pid);
-    rmSync(home, { recursive: true, force: true });
   }
 });

@@ -1,8 +1,7 @@
 /** A role of the topology gets a new password while its service works, and a host without an agent fetches what was changed. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
-import { chmodSync, cpSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { chmodSync, cpSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -13,6 +12,7 @@ import { exit } from "../../../src/cli/exit.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { holdfast } from "../../cli/run.ts";
 import { eventually } from "../../eventually.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
 
@@ -28,8 +28,8 @@ spec:
 
 test("rotating a role's password adds a second login until the first is retired, and secrets fetch copies the changes to another directory", {
   timeout: 240_000,
-}, async () => {
-  const cwd = realpathSync(mkdtempSync(join(tmpdir(), "holdfast-secrets-")));
+}, async (t) => {
+  const cwd = realpathSync(temporaryDirectory(t));
   chmodSync(cwd, 0o755);
   const [agent, origin, http, admin, address = 0, gate = 0] = await findFreePorts(6);
   const ports = { agent, origin, http, admin };
@@ -108,6 +108,5 @@ test("rotating a role's password adds a second login until the first is retired,
     for (const child of running) child.kill("SIGKILL");
     const dataDir = join(cwd, "pg", "data");
     await killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(5000));
-    rmSync(cwd, { recursive: true, force: true });
   }
 });

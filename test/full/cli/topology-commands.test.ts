@@ -1,15 +1,14 @@
 /** The output of `validate`, `check`, `schema` and `diff`: text, streams and exit codes. */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { exit } from "../../../src/cli/exit.ts";
 import { holdfast } from "../../cli/run.ts";
 import { edit, exampleNames, exampleText } from "../../core/config/text.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "holdfast-cli-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = temporaryDirectory();
 
 const three = exampleText("three-regions.yaml");
 const inFolder = { cwd: folder };

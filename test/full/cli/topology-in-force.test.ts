@@ -1,7 +1,6 @@
 /** Which topology a process starts with: the file of its host, or the last one that was applied. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Command } from "commander";
@@ -12,14 +11,14 @@ import { effectiveTopology, runningTopology } from "../../../src/cli/topology/ef
 import { applyHostDirectories } from "../../../src/cli/topology/host-directories.ts";
 import { composed } from "../../agent/three-regions.ts";
 import { holdfast } from "../../cli/run.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const [file1, applied, file2] = (["fast", "balanced", "cautious"] as const).map((profile) =>
   composed(profile),
 ) as [string, string, string];
 
 test("the applied topology stays in force until an operator changes the file", (context) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-in-force-"));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(context);
   const file = join(folder, "holdfast.yaml");
   const started = () => {
     const found = effectiveTopology(file, folder);
@@ -63,8 +62,7 @@ test("the applied topology stays in force until an operator changes the file", (
 });
 
 test("commands on a host use the applied topology, and read any other file as it is", (context) => {
-  const stateDir = mkdtempSync(join(tmpdir(), "holdfast-running-"));
-  context.after(() => rmSync(stateDir, { recursive: true, force: true }));
+  const stateDir = temporaryDirectory(context);
   const host = { file: join(stateDir, "holdfast.yaml"), stateDir };
   writeRegion({ configDir: stateDir, stateDir }, "eu-west");
   const other = join(stateDir, "other.yaml");
@@ -77,8 +75,7 @@ test("commands on a host use the applied topology, and read any other file as it
 });
 
 test("a command that acts on a file warns if the host runs another topology", async (context) => {
-  const stateDir = mkdtempSync(join(tmpdir(), "holdfast-outdated-"));
-  context.after(() => rmSync(stateDir, { recursive: true, force: true }));
+  const stateDir = temporaryDirectory(context);
   const file = join(stateDir, "holdfast.yaml");
   writeRegion({ configDir: stateDir, stateDir }, "eu-west");
   writeFileSync(file, file1);
@@ -98,8 +95,7 @@ test("a command that acts on a file warns if the host runs another topology", as
 });
 
 test("check uses the applied topology, unless the host's file was edited since", async (context) => {
-  const stateDir = mkdtempSync(join(tmpdir(), "holdfast-checked-"));
-  context.after(() => rmSync(stateDir, { recursive: true, force: true }));
+  const stateDir = temporaryDirectory(context);
   const file = join(stateDir, "holdfast.yaml");
   writeRegion({ configDir: stateDir, stateDir }, "eu-west");
   writeFileSync(file, file1);
@@ -116,8 +112,7 @@ test("check uses the applied topology, unless the host's file was edited since",
 });
 
 test("a command uses the directories that its host was set up with, unless others are given", (context) => {
-  const configDir = mkdtempSync(join(tmpdir(), "holdfast-folders-"));
-  context.after(() => rmSync(configDir, { recursive: true, force: true }));
+  const configDir = temporaryDirectory(context);
   const foldersWith = (...args: readonly string[]) => {
     const command = new Command()
       .option("--topology <file>")

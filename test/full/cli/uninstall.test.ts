@@ -1,24 +1,15 @@
 /** What a purge removes, and what it never touches. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { exit } from "../../../src/cli/exit.ts";
 import { runHere } from "../../cli/run-here.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const home = mkdtempSync(join(tmpdir(), "holdfast-uninstall-"));
-after(() => rmSync(home, { recursive: true, force: true }));
+const home = temporaryDirectory();
 const [config, state, shared] = ["etc", "state", "shared"].map((name) => join(home, name)) as [
   string,
   string,

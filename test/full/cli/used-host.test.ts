@@ -6,16 +6,13 @@ import {
   chownSync,
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
-  rmSync,
   statSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { discover } from "../../../src/adapters/adapters.ts";
 import { exit } from "../../../src/cli/exit.ts";
 import { withRootPrograms } from "../../../src/cli/root-path.ts";
@@ -24,9 +21,9 @@ import { makeSecret, writeToken } from "../../../src/cli/setup/token.ts";
 import { composed } from "../../agent/three-regions.ts";
 import { holdfast } from "../../cli/run.ts";
 import { runHere } from "../../cli/run-here.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const home = mkdtempSync(join(tmpdir(), "holdfast-used-"));
-after(() => rmSync(home, { recursive: true, force: true }));
+const home = temporaryDirectory();
 const [configDir, stateDir] = [join(home, "etc"), join(home, "state")];
 const place = ["--config-dir", configDir, "--state-dir", stateDir, "--no-start"];
 

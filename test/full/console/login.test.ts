@@ -5,8 +5,6 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -17,9 +15,10 @@ import { type RunningProvider, startProvider } from "../../cli/identity-provider
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { runHere } from "../../cli/run-here.ts";
 import { until } from "../../edge/parts/edges.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
-const home = mkdtempSync(join(tmpdir(), "hf-"));
+const home = temporaryDirectory();
 const slowMs = 30_000;
 let agent: ChildProcess;
 let output = "";
@@ -68,7 +67,6 @@ after(async () => {
   provider?.close();
   agent?.kill();
   if (agent && agent.exitCode === null) await once(agent, "exit");
-  rmSync(home, { recursive: true, force: true });
 });
 
 /** Waits until the browser has returned to the console. */

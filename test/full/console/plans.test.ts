@@ -3,8 +3,7 @@
  * the record.
  */
 import assert from "node:assert/strict";
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { chmodSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { type Browser, chromium, type Page } from "playwright-core";
@@ -12,8 +11,9 @@ import type { StatusView } from "../../../src/core/model/status.ts";
 import { holdfast } from "../../cli/run.ts";
 import { eventually } from "../../eventually.ts";
 import { DemoProcess } from "../../lab/demo-process.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "holdfast-console-plans-"));
+const folder = temporaryDirectory();
 let demo: DemoProcess;
 let browser: Browser;
 let page: Page;
@@ -72,7 +72,6 @@ after(
   async () => {
     await browser?.close();
     await demo?.end();
-    rmSync(folder, { recursive: true, force: true });
   },
   { timeout: 60_000 },
 );

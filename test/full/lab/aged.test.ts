@@ -1,8 +1,5 @@
 /** An installation with a year's history is as fast as a new one, at 70 ms and with the local member of etcd down. */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { untilRedundant } from "../../../src/lab/drill.ts";
@@ -14,6 +11,7 @@ import { type Lab, startLab } from "../../../src/lab/scenarios/lab.ts";
 import { openSession } from "../../../src/lab/sql-session.ts";
 import { holdfast } from "../../cli/run.ts";
 import { isLeftOut } from "../../lab/net/place-probe.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { changes, installAgedFixture, writeAgedFixture } from "./aged-fixture.ts";
 
 /** `local` has the standby, and no running member of etcd. */
@@ -26,8 +24,7 @@ test("after a year, an agent's start, the status, a failover and a restore take 
   timeout: 1_500_000,
 }, async (t) => {
   if (isLeftOut(t)) return;
-  const root = mkdtempSync(join(tmpdir(), "holdfast-aged-"));
-  t.after(() => rmSync(root, { recursive: true, force: true }));
+  const root = temporaryDirectory(t);
   const fixture = await writeAgedFixture(t, root);
   const { signal } = t;
   const lab = await startLab({

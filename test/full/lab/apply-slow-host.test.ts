@@ -1,28 +1,19 @@
 /** A topology change on a busy host, where a program takes seconds to start. */
 import assert from "node:assert/strict";
-import {
-  chmodSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { chmodSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../src/adapters/postgres/server/process/binaries.ts";
 import { holdfast } from "../../cli/run.ts";
 import { DemoProcess } from "../../lab/demo-process.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 test("the primary stays, although querying PostgreSQL's version or a setting takes longer than a lease", {
   timeout: 300_000,
 }, async (context) => {
   const { binDir, postgres } = await findBinaries({ account: findOsUser(undefined) });
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-slow-"));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(context);
   chmodSync(folder, 0o755);
   for (const name of readdirSync(binDir))
     if (name !== "postgres") symlinkSync(join(binDir, name), join(folder, name));

@@ -3,8 +3,7 @@
  * changes.
  */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import {
@@ -28,9 +27,10 @@ import { holdfast } from "../../cli/run.ts";
 import { eventually } from "../../eventually.ts";
 import { DemoProcess } from "../../lab/demo-process.ts";
 import { askGate, askHttp, askPostgres, contextOf, nobody, type Shows } from "../../lab/refusals.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const topology = "orders-demo";
-const folder = mkdtempSync(join(tmpdir(), "hf-cert-"));
+const folder = temporaryDirectory();
 let demo: DemoProcess;
 let load: Load;
 let trust: string;
@@ -62,7 +62,6 @@ after(
   async () => {
     await load?.[Symbol.asyncDispose]();
     await demo?.end();
-    rmSync(folder, { recursive: true, force: true });
   },
   { timeout: 60_000 },
 );

@@ -1,12 +1,12 @@
 /** `holdfast dev --check` through a switchover, with a service whose files, logins and job Holdfast does not protect. */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import type { Verdict } from "../../../src/lab/dev/verdict.ts";
 import { holdfast } from "../../cli/run.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const service = `
   const { createServer } = require("node:http");
@@ -24,8 +24,7 @@ const service = `
 test("dev --check runs a switchover, and reports the service's local files, session cookies and duplicated background job", {
   timeout: 600_000,
 }, async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "holdfast-service-"));
-  t.after(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = temporaryDirectory(t);
   writeFileSync(join(directory, "server.js"), service);
   const driver = fileURLToPath(new URL("../../../node_modules/pg", import.meta.url));
   const options = [

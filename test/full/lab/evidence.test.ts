@@ -4,8 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { openStore } from "../../../src/adapters/adapters.ts";
@@ -16,17 +15,15 @@ import { threeRegions } from "../../agent/three-regions.ts";
 import { holdfast } from "../../cli/run.ts";
 import { eventually } from "../../eventually.ts";
 import { DemoProcess } from "../../lab/demo-process.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "holdfast-evidence-"));
+const folder = temporaryDirectory();
 let demo: DemoProcess;
 
 before(async () => {
   demo = await DemoProcess.start(["--no-load"]);
 });
-after(async () => {
-  await demo?.end();
-  rmSync(folder, { recursive: true, force: true });
-});
+after(() => demo?.end());
 
 const command = (...args: readonly string[]) =>
   holdfast([...args, "--state", demo.stateFile], { timeoutMs: 120_000 });

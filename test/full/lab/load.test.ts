@@ -2,21 +2,21 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { createServer, type RequestListener, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { getPriority, tmpdir } from "node:os";
+import { getPriority } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { percentile } from "../../../src/core/model/primitives/percentile.ts";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
 import { configFrom, type Load, type LoadRequest, startLoad } from "../../../src/lab/load/load.ts";
 import { Recorder, type RequestRecord, readHistory } from "../../../src/lab/load/record.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const loadMain = new URL("../../../src/lab/load/load-main.ts", import.meta.url).pathname;
-const folder = mkdtempSync(join(tmpdir(), "holdfast-load-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = temporaryDirectory();
 
 interface FakeEdge extends AsyncDisposable {
   readonly url: string;

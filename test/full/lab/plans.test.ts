@@ -4,10 +4,9 @@
  */
 
 import assert from "node:assert/strict";
-import { chmodSync, existsSync, globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, existsSync, globSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, before, test } from "node:test";
 import { parseAllDocuments } from "yaml";
@@ -16,8 +15,9 @@ import type { RunView } from "../../../src/core/model/run.ts";
 import { holdfast } from "../../cli/run.ts";
 import { eventually } from "../../eventually.ts";
 import { DemoProcess } from "../../lab/demo-process.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "holdfast-runs-"));
+const folder = temporaryDirectory();
 const doneFile = join(folder, "done");
 let demo: DemoProcess;
 let provider: Server;
@@ -71,7 +71,6 @@ after(
   async () => {
     provider?.close();
     await demo?.end();
-    rmSync(folder, { recursive: true, force: true });
   },
   { timeout: 60_000 },
 );

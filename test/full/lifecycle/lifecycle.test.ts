@@ -14,17 +14,17 @@ import { execFileSync } from "node:child_process";
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { layouts } from "../../../src/core/config/starter.ts";
 import { version } from "../../../src/core/model/version.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 import { runInNamespaces } from "../isolation.ts";
 
 const isReady = process.getuid?.() === 0 && existsSync("/opt/holdfast-hosts/image.sh");
 const skip = !isReady && "hosts with systemd need root, and scripts/install-test-parts.sh --lifecycle";
 const beside = (file: string) => join(import.meta.dirname, file);
 
-const work = mkdtempSync(join(tmpdir(), "lifecycle-package-"));
-after(() => rmSync(work, { recursive: true }));
+const work = temporaryDirectory();
 const { HOLDFAST_TEST_FROM: released, HOLDFAST_TEST_STEPS: chosen = "" } = process.env;
 let built = process.env.HOLDFAST_TEST_PACKAGE;
 

@@ -4,8 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
-import { globSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -14,6 +13,7 @@ import { promisify } from "node:util";
 import { captureSetupSql } from "../../../src/adapters/postgres/active-active/capture.ts";
 import { makeRole } from "../../../src/adapters/postgres/active-active/privileges.ts";
 import { startPostgres, type TestPostgres } from "../../examples/postgres.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL("../../..", import.meta.url));
@@ -89,8 +89,7 @@ test("PostgreSQL accepts each SQL example, and the subscriptions deliver rows", 
 });
 
 test("the history checker's example compiles, and finds no anomaly on a single PostgreSQL server", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-example-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
   const { text = "" } = examples.find(({ language }) => language === "ts") ?? {};
   const here = `places: ["${postgres.url}"], operationsMax: 300, forMs: 60_000`;
@@ -156,8 +155,7 @@ test("the Django example reads from the replica only in safe requests", {
   skip: lacks(python, "-c", "import django, psycopg2") && "needs python3-django",
 }, async (t) => {
   await using replica = await startReplica();
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-example-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   writeFileSync(join(folder, "replicas.py"), replicaExample("replicas.py", replica.port));
   const settings = `
 SECRET_KEY, ROOT_URLCONF, ALLOWED_HOSTS, MIDDLEWARE = "test", "__main__", ["*"], []
@@ -185,8 +183,7 @@ test("the Rails example reads from the replica only in safe requests, even right
   skip: lacks("ruby", "-e", "gem 'railties'; gem 'activerecord'; gem 'pg'") && "needs ruby-railties",
 }, async (t) => {
   await using replica = await startReplica();
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-example-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   mkdirSync(join(folder, "config"));
   writeFileSync(join(folder, "config/database.yml"), replicaExample("database.yml", replica.port));
   const [inRecord, inApplication] = replicaExample("app/models", replica.port).split("\n\n");

@@ -4,7 +4,7 @@ import { execFile } from "node:child_process";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { temporaryFolder } from "../../adapters/system/temporary-folder.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const main = fileURLToPath(new URL("month-main.ts", import.meta.url));
 
@@ -15,7 +15,7 @@ const main = fileURLToPath(new URL("month-main.ts", import.meta.url));
 const marginOf = (name: string, bytes: number) => (name === "heap" ? 120 * 4096 : 0.15 * bytes + 100);
 
 test("after 30 days, the heap and every stored size have levelled off", { timeout: 1_200_000 }, async (t) => {
-  const args = ["--expose-gc", main, temporaryFolder(t)];
+  const args = ["--expose-gc", main, temporaryDirectory(t)];
   const { stdout } = await promisify(execFile)(process.execPath, args, { signal: t.signal });
   t.diagnostic(stdout.trim());
   const { before, after, epoch, boots } = JSON.parse(stdout);

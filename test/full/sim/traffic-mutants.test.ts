@@ -1,12 +1,12 @@
 /** Breaks each rule of traffic failover in a copy of its source, and expects a simulated scenario to notice. */
 import assert from "node:assert/strict";
-import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { scenarios } from "../../core/traffic/failover/scenarios.ts";
 import { type Modules, play } from "../../core/traffic/failover/world.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const core = fileURLToPath(new URL("../../../src/core", import.meta.url));
 
@@ -72,16 +72,12 @@ async function mutated(folder: string, file: string, text: string, replacement: 
 }
 
 for (const [file, text, replacement, noticedBy] of mutants)
-  test(`a scenario notices a change of "${text}" in ${file}.ts`, async () => {
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-mutant-"));
-    try {
-      const modules = await mutated(folder, file, text, replacement);
-      const [, scenario] = Object.entries(scenarios).find(([name]) => name.startsWith(noticedBy)) ?? [];
-      assert.ok(scenario);
-      assert.throws(() => {
-        for (const seed of [1, 2]) scenario.check(play(scenario, seed, modules));
-      }, assert.AssertionError);
-    } finally {
-      rmSync(folder, { recursive: true });
-    }
+  test(`a scenario notices a change of "${text}" in ${file}.ts`, async (t) => {
+    const folder = temporaryDirectory(t);
+    const modules = await mutated(folder, file, text, replacement);
+    const [, scenario] = Object.entries(scenarios).find(([name]) => name.startsWith(noticedBy)) ?? [];
+    assert.ok(scenario);
+    assert.throws(() => {
+      for (const seed of [1, 2]) scenario.check(play(scenario, seed, modules));
+    }, assert.AssertionError);
   });

@@ -2,9 +2,8 @@
 
 import assert from "node:assert/strict";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { DirectoryObjects } from "../../../../src/adapters/objects/directory.ts";
 import { PackedObjects } from "../../../../src/adapters/objects/packed.ts";
@@ -20,11 +19,11 @@ import type { Database } from "../../../../src/ports/database.ts";
 import type {} from "../../../../src/ports/member-wal.ts";
 import { installations, Lab, secrets } from "../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../contract/database.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-archive-"));
+const root = temporaryDirectory();
 // PostgreSQL runs as another user.
 chmodSync(root, 0o755);
-after(() => rmSync(root, { recursive: true, force: true }));
 
 const places = await installations();
 

@@ -1,8 +1,7 @@
 /** After a power cut, lock files on disk name process IDs that other processes have since taken. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
@@ -10,6 +9,7 @@ import { couldHaveCreated, killTree } from "../../../../src/adapters/postgres/se
 import { findSegment } from "../../../../src/adapters/postgres/server/process/shared-memory.ts";
 import { installations, Lab } from "../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../contract/database.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const [first] = await installations();
 const binDir = (first as { binDir: string }).binDir;
@@ -58,8 +58,7 @@ test("a shared memory segment is removed only for its creator, not for a process
 });
 
 test("a process that started after a file was created is not its creator", (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-boot-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   assert.equal(couldHaveCreated(process.ppid, folder), true);
   assert.equal(couldHaveCreated(process.pid, folder), true);
   assert.equal(couldHaveCreated(4_194_305, folder), false);

@@ -2,10 +2,8 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { after, test } from "node:test";
 import { rewindSource } from "../../../../src/adapters/postgres/changes/rewind.ts";
 import { ReplicationConnection } from "../../../../src/adapters/postgres/replication/replication.ts";
@@ -14,6 +12,7 @@ import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts"
 import { findBinaries } from "../../../../src/adapters/postgres/server/process/binaries.ts";
 import { until } from "../../../../src/adapters/postgres/until.ts";
 import { within } from "../../../contract/database.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 /** Accepts connections and never responds, like a region that has vanished from the network. */
 const sockets = new Set<Socket>();
@@ -55,10 +54,10 @@ const withoutProc = process.platform !== "linux" && "needs /proc/net/tcp";
 
 test("pg_rewind sends a TCP keepalive to a silent source within two seconds", {
   skip: withoutProc,
-}, async () => {
+}, async (t) => {
   const { pgRewind } = await findBinaries({ account: findOsUser(undefined) });
   assert.ok(pgRewind, "there is no pg_rewind here");
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-silence-"));
+  const folder = temporaryDirectory(t);
   const account = findOsUser(undefined);
   const child = spawn(pgRewind, ["-D", folder, `--source-server=${rewindSource(address, "orders")}`], {
     stdio: "ignore",
@@ -69,7 +68,6 @@ test("pg_rewind sends a TCP keepalive to a silent source within two seconds", {
   } finally {
     child.kill("SIGKILL");
     await once(child, "exit");
-    rmSync(folder, { recursive: true, force: true });
   }
 });
 

@@ -1,17 +1,16 @@
 /** A running process reloads its trust directory, and remembers that every process uses TLS. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { appendFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { appendFileSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { createCa } from "../../../../src/adapters/system/certificate-authority.ts";
 import { HostTrust } from "../../../../src/adapters/system/host-trust.ts";
 import { makeTrust } from "../../../../src/adapters/system/trust-directory.ts";
 import { agentOf } from "../../../../src/host/trust/identity.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
-const root = mkdtempSync(join(tmpdir(), "holdfast-host-trust-"));
-after(() => rmSync(root, { recursive: true }));
+const root = temporaryDirectory();
 
 test("a process gets a certificate once its host has a CA, and keeps it while the CA's file is corrupt", async () => {
   const folder = join(root, "trust");

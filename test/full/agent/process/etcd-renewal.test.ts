@@ -3,8 +3,7 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { cpSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { createAdminKey, queryEtcdEndpoints, SecretsDirectory } from "../../../../src/adapters/adapters.ts";
@@ -20,6 +19,7 @@ import {
 import type { Topology } from "../../../../src/core/model/topology.ts";
 import { findProgram } from "../../../../src/host/find-program.ts";
 import { eventually } from "../../../contract/store-place.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const skip = findProgram("etcd") === null && "etcd is not installed";
 const inYears = (years: number) => Date.now() + years * 365 * 86_400_000;
@@ -27,8 +27,7 @@ const inYears = (years: number) => Date.now() + years * 365 * 86_400_000;
 test("etcd's certificates are renewed after five years, and work with the old ones in both directions", {
   skip,
 }, async (t) => {
-  const root = mkdtempSync(join(tmpdir(), "etcd-renewal-"));
-  t.after(() => rmSync(root, { recursive: true }));
+  const root = temporaryDirectory(t);
   const [old, renewed] = [join(root, "old"), join(root, "renewed")];
   const regions = [{ name: "west", agent: { host: "127.0.0.1", port: 7400 } }];
   const topology = { name: "shop", regions } as unknown as Topology;
@@ -70,8 +69,7 @@ test("etcd's certificates are renewed after five years, and work with the old on
 });
 
 test("a database host extends a witness's own etcd certificate, and no other", async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), "etcd-renewal-"));
-  t.after(() => rmSync(directory, { recursive: true }));
+  const directory = temporaryDirectory(t);
   const agent = { host: "127.0.0.1", port: 7400 };
   const regions = [
     { name: "west", agent },

@@ -1,6 +1,6 @@
 /** `holdfast dev` as a user runs it: the verdict on a service blames the route that fails, and nothing is left. */
 import assert from "node:assert/strict";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,6 +9,7 @@ import { fileURLToPath } from "node:url";
 import type { Verdict } from "../../../../src/lab/dev/verdict.ts";
 import { userNamespaceProblem } from "../../../../src/lab/net/user-namespace.ts";
 import { holdfast } from "../../../cli/run.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 /**
  * Orders use the database, and the order count does not. The service has its own names for the database,
@@ -65,8 +66,7 @@ services:
 test("holdfast dev reports the effect of a region's loss per HTTP route, and removes its PostgreSQL directory", {
   timeout: 600_000,
 }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-service-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   writeFileSync(join(folder, "server.js"), service);
   writeFileSync(join(folder, "docker-compose.yml"), compose);
   writeFileSync(

@@ -3,10 +3,8 @@
  * tampered with.
  */
 import assert from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { after, test } from "node:test";
+import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
 import type { FindingKind } from "../../../../src/lab/history/finding.ts";
@@ -15,9 +13,9 @@ import { runWorkload } from "../../../../src/lab/history/workload.ts";
 import { startWorkload } from "../../../../src/lab/history/workload-process.ts";
 import { eventually } from "../../../eventually.ts";
 import { startPostgres } from "../../../examples/postgres.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
-const folder = mkdtempSync(join(tmpdir(), "hf-history-"));
-after(() => rmSync(folder, { recursive: true, force: true }));
+const folder = temporaryDirectory();
 
 test("a history across a kill -9 of PostgreSQL is valid, and includes failed or unknown operations", {
   timeout: 180_000,

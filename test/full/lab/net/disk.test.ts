@@ -5,17 +5,8 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { open, readFile, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -33,6 +24,7 @@ import {
 import { findTool, runTool, tryTool } from "../../../../src/lab/net/tool.ts";
 import { eventually } from "../../../eventually.ts";
 import { isLeftOut } from "../../../lab/net/place-probe.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const reaperMain = fileURLToPath(new URL("../../../../src/lab/reaper.ts", import.meta.url));
 const longMs = 600_000;
@@ -41,14 +33,13 @@ const patience = AbortSignal.timeout(120_000);
 function withDisk(name: string, body: (disk: string, folder: string) => Promise<void>): void {
   test(name, { timeout: 120_000 }, async (context: TestContext) => {
     if (isLeftOut(context)) return;
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-disk-"));
+    const folder = temporaryDirectory(context);
     const disk = join(folder, "disk");
     try {
       makeDisk(disk, true);
       await body(disk, folder);
     } finally {
       removeDisksBelow(folder);
-      rmSync(folder, { recursive: true, force: true });
     }
   });
 }
@@ -197,13 +188,9 @@ withDisk("a lab that ends while a disk hangs leaves no shared memory of PostgreS
   assert.equal(tryTool("ipcrm", ["-m", `${segment}`]).kind, "failed", "the segment was still there");
 });
 
-test("removing the disks below a directory leaves ordinary files alone", () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-disk-"));
-  try {
-    writeFileSync(join(folder, "file"), "");
-    removeDisksBelow(folder);
-    assert.ok(existsSync(join(folder, "file")));
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+test("removing the disks below a directory leaves ordinary files alone", (t) => {
+  const folder = temporaryDirectory(t);
+  writeFileSync(join(folder, "file"), "");
+  removeDisksBelow(folder);
+  assert.ok(existsSync(join(folder, "file")));
 });

@@ -2,8 +2,7 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
@@ -13,13 +12,14 @@ import { breakDisk, makeDisk, removeDisksBelow } from "../../../../src/lab/net/d
 import { MachineWatch } from "../../../../src/lab/scenarios/machine-watch.ts";
 import { eventually } from "../../../eventually.ts";
 import { isLeftOut } from "../../../lab/net/place-probe.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const standsMs = 800;
 const watchFile = new URL("../../../../src/lab/scenarios/machine-watch.ts", import.meta.url).href;
 
 test("a flush delayed by the disk is reported with its time", { timeout: 60_000 }, async (context) => {
   if (isLeftOut(context)) return;
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-watch-"));
+  const folder = temporaryDirectory(context);
   const disk = join(folder, "disk");
   try {
     makeDisk(disk, false);
@@ -35,30 +35,25 @@ test("a flush delayed by the disk is reported with its time", { timeout: 60_000 
     assert.ok(at < until && until < at + ms, `${at - from} to ${at + ms - from} of ${until - from}`);
   } finally {
     removeDisksBelow(folder);
-    rmSync(folder, { recursive: true });
   }
 });
 
 test("a busy lab process is not reported as a stalled machine", {
   timeout: 60_000,
-}, async () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-watch-"));
-  try {
-    await using watch = await MachineWatch.start(folder);
-    await eventually("it has looked", 10_000, () => watch.longest.cpu !== null);
-    const busyMs = 2000;
-    const from = monotonicNow();
-    while (monotonicNow() - from < busyMs);
-    // Lets the thread's pending messages arrive.
-    await sleep(200);
-    assert.ok((watch.longest.cpu?.ms ?? busyMs) < busyMs / 2, JSON.stringify(watch.longest));
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+}, async (t) => {
+  const folder = temporaryDirectory(t);
+  await using watch = await MachineWatch.start(folder);
+  await eventually("it has looked", 10_000, () => watch.longest.cpu !== null);
+  const busyMs = 2000;
+  const from = monotonicNow();
+  while (monotonicNow() - from < busyMs);
+  // Lets the thread's pending messages arrive.
+  await sleep(200);
+  assert.ok((watch.longest.cpu?.ms ?? busyMs) < busyMs / 2, JSON.stringify(watch.longest));
 });
 
-test("a suspended process is reported as a CPU or disk stall", { timeout: 60_000 }, async () => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-watch-"));
+test("a suspended process is reported as a CPU or disk stall", { timeout: 60_000 }, async (t) => {
+  const folder = temporaryDirectory(t);
   const code = `
     const { MachineWatch } = await import(${JSON.stringify(watchFile)});
     const watch = await MachineWatch.start(${JSON.stringify(folder)});
@@ -84,6 +79,5 @@ test("a suspended process is reported as a CPU or disk stall", { timeout: 60_000
   } finally {
     child.kill("SIGKILL");
     await once(child, "close");
-    rmSync(folder, { recursive: true });
   }
 });

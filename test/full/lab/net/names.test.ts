@@ -3,13 +3,11 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { lookup } from "node:dns/promises";
 import { once } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { assignHostNames, hostsFileOf, writeHostsFile } from "../../../../src/lab/net/host-names.ts";
 import { isLeftOut } from "../../../lab/net/place-probe.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const teller = `
 const { lookup } = require("node:dns/promises");
@@ -23,7 +21,7 @@ test("a process loses and regains the DNS names of regions, which never resolve 
   timeout: 60_000,
 }, async (context) => {
   if (isLeftOut(context)) return;
-  const root = mkdtempSync(join(tmpdir(), "holdfast-names-"));
+  const root = temporaryDirectory(context);
   const west = { name: "eu-west", namespace: "", address: "127.0.0.77", prefix: [] };
   // Nothing listens there, so a lookup fails immediately instead of timing out.
   const [place] = assignHostNames([west], "127.0.0.1", root);
@@ -48,6 +46,5 @@ test("a process loses and regains the DNS names of regions, which never resolve 
   } finally {
     child.kill("SIGKILL");
     await exited;
-    rmSync(root, { recursive: true, force: true });
   }
 });

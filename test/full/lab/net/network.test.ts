@@ -4,8 +4,7 @@
  */
 import assert from "node:assert/strict";
 import type { ChildProcess } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -21,6 +20,7 @@ import {
 } from "../../../../src/lab/net/network.ts";
 import { tryTool } from "../../../../src/lab/net/tool.ts";
 import { isLeftOut, type Probe, startProbe } from "../../../lab/net/place-probe.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const everything = { kind: "all", port: null } as const;
 const longMs = 600_000;
@@ -145,7 +145,7 @@ test("the hub delays packets by the configured time, and cuts apply there too", 
 }, async (context) => {
   if (isLeftOut(context)) return;
   const network = describeNetwork(takeSlot(), ["a", "b"]);
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-hub-"));
+  const folder = temporaryDirectory(context);
   const probes: Probe[] = [];
   let hub: ChildProcess | null = null;
   try {
@@ -173,7 +173,6 @@ test("the hub delays packets by the configured time, and cuts apply there too", 
     for (const probe of probes) await probe.close();
     hub?.kill("SIGKILL");
     removeNetwork(network.record);
-    rmSync(folder, { recursive: true });
   }
 });
 
@@ -181,14 +180,10 @@ test("a hub is removed if its network could not be created", { timeout: 60_000 }
   if (isLeftOut(context)) return;
   // A slot that no lab uses, and an invalid namespace name.
   const network = describeNetwork(9, ["a/b"]);
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-hub-"));
+  const folder = temporaryDirectory(context);
   const links = { delay: 1, jitter: 0, lossPercent: 0, rateMbit: 0 };
-  try {
-    await assert.rejects(makeDistantNetwork(network, links, join(folder, "hub.json")), /netns add/);
-    assert.equal(tryTool("ip", ["link", "show", network.record.link]).kind, "failed", "its device exists");
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  await assert.rejects(makeDistantNetwork(network, links, join(folder, "hub.json")), /netns add/);
+  assert.equal(tryTool("ip", ["link", "show", network.record.link]).kind, "failed", "its device exists");
 });
 
 test("two networks at a time have slots and addresses of their own", { timeout: 60_000 }, async (context) => {

@@ -15,6 +15,7 @@ import {
   setClock,
   wrapPostgres,
 } from "../../../../src/lab/net/wall-clock.ts";
+import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const hour = 3_600_000;
 
@@ -40,7 +41,7 @@ for (const [way, byMs] of [
   }, async (context) => {
     const library = libraryFor(context);
     if (library === null) return;
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-clock-"));
+    const folder = temporaryDirectory(context);
     const file = join(folder, "clock");
     setClock(file, 0);
     const [command, ...args] = [...clockPrefix(library, file), process.execPath, "-e", teller];
@@ -62,7 +63,6 @@ for (const [way, byMs] of [
     } finally {
       child.kill("SIGKILL");
       await new Promise((resolve) => child.once("exit", resolve));
-      rmSync(folder, { recursive: true, force: true });
     }
     const left = () =>
       [`faketime_shm_${child.pid}`, `sem.faketime_sem_${child.pid}`].filter((name) =>

@@ -2,8 +2,7 @@
  * An adopted cluster with its own TLS setup, as on Debian, can be replicated even when plaintext is rejected.
  */
 import assert from "node:assert/strict";
-import { chmodSync, chownSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { chmodSync, chownSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { inspectCluster, markForAdoption } from "../../../../../src/adapters/postgres/adopt/adopt.ts";
@@ -18,6 +17,7 @@ import { LiveTrust } from "../../../../../src/host/trust/live-trust.ts";
 import { Lab } from "../../../../adapters/postgres/lab.ts";
 import { OldCluster } from "../../../../adapters/postgres/old-cluster.ts";
 import { ok, within } from "../../../../contract/database.ts";
+import { temporaryDirectory } from "../../../../temporary-directory.ts";
 
 const leafOf = async (authority: CertificateAuthority, name: string) => {
   const identity = { topology: "lab", region: "here", role: "member", name } as const;
@@ -26,8 +26,7 @@ const leafOf = async (authority: CertificateAuthority, name: string) => {
 };
 
 test("standbys of an adopted TLS cluster are seeded both before and after plaintext is rejected", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-snakeoil-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   chmodSync(folder, 0o755);
   const file = join(folder, "own.pem");
   writeFileSync(file, await leafOf(await createCa("theirs"), "old"), { mode: 0o600 });

@@ -1,7 +1,6 @@
 /** Standbys keep replicating after CREATE TABLESPACE in a directory that exists only on the primary's host. */
 import assert from "node:assert/strict";
-import { chownSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { chownSync, existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { startStandby } from "../../../../../src/adapters/postgres/changes/new-tablespaces.ts";
@@ -11,6 +10,7 @@ import type { Server } from "../../../../../src/adapters/postgres/server/server.
 import { until } from "../../../../../src/adapters/postgres/until.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
+import { temporaryDirectory } from "../../../../temporary-directory.ts";
 
 for (const [at, { name, binDir }] of (await installations()).entries()) {
   const isMade = at === 0;
@@ -52,13 +52,12 @@ for (const [at, { name, binDir }] of (await installations()).entries()) {
   });
 }
 
-test("a standby whose WAL is gone fails with PostgreSQL's reason", async () => {
-  const dataDir = mkdtempSync(join(tmpdir(), "holdfast-wal-"));
+test("a standby whose WAL is gone fails with PostgreSQL's reason", async (t) => {
+  const dataDir = temporaryDirectory(t);
   mkdirSync(join(dataDir, "global"));
   writeFileSync(join(dataDir, "global", "pg_control"), Buffer.alloc(8192));
   const refusal = new DatabaseError("HOLDFAST_PG_START", "could not locate a valid checkpoint record");
   const place = { account: findOsUser(undefined), conf: { member: { name: "pg-a" } } };
   const server = { dataDir, context: place, start: () => Promise.reject(refusal) } as unknown as Server;
   await assert.rejects(startStandby(server, within(5000)), refusal);
-  rmSync(dataDir, { recursive: true });
 });

@@ -1,16 +1,6 @@
 /** Several versions of PostgreSQL on one host: each data directory is run by the binaries of its own major version. */
 import assert from "node:assert/strict";
-import {
-  chmodSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readlinkSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { chmodSync, mkdirSync, readdirSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { DatabaseError } from "../../../../../src/adapters/postgres/database-error.ts";
@@ -22,6 +12,7 @@ import {
 } from "../../../../../src/adapters/postgres/server/process/binaries.ts";
 import { allInstallations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
+import { temporaryDirectory } from "../../../../temporary-directory.ts";
 
 const account = findOsUser(undefined);
 const [one, other] = await allInstallations();
@@ -44,8 +35,7 @@ test("the error for a missing version names its package and the searched directo
 test("a configured directory is skipped if its version differs from the data's", async (t) => {
   const found = (await discover({ account })).found;
   assert.ok(found);
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-newer-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   mkdirSync(join(folder, "bin"));
   const newer = found.major === 18 ? 17 : found.major + 1;
   for (const name of ["postgres", "initdb"]) {
@@ -58,9 +48,8 @@ test("a configured directory is skipped if its version differs from the data's",
 });
 
 test("the unpacked embedded PostgreSQL still runs after its project is removed", async (t) => {
-  const cache = mkdtempSync(join(tmpdir(), "holdfast-cache-"));
+  const cache = temporaryDirectory(t);
   chmodSync(cache, 0o755);
-  t.after(() => rmSync(cache, { recursive: true, force: true }));
   const embedded = () => discover({ account, onlyEmbedded: true }, { HOLDFAST_CACHE: cache });
   const { found, advice } = await embedded();
   assert.ok(found, advice);

@@ -1,7 +1,6 @@
 /** User settings are validated by the installed PostgreSQL before anything is stopped. */
 import assert from "node:assert/strict";
-import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
@@ -11,6 +10,7 @@ import { until } from "../../../../../src/adapters/postgres/until.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { TranslatedPrograms, translated } from "../../../../adapters/postgres/translated.ts";
 import { ok, within } from "../../../../contract/database.ts";
+import { temporaryDirectory } from "../../../../temporary-directory.ts";
 
 const account = findOsUser(undefined);
 
@@ -35,8 +35,7 @@ const wrong: readonly (readonly [name: string, value: string, told: RegExp])[] =
 
 for (const { name, binDir } of await installations()) {
   void test(`${name}: an invalid setting is refused with the reason, and a valid one is applied`, async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), "holdfast-settings-"));
-    t.after(() => rmSync(folder, { recursive: true, force: true }));
+    const folder = temporaryDirectory(t);
     chmodSync(folder, 0o755);
     const installed = { binaries: await findBinaries({ binDir, account }), account };
     const address = { host: "127.0.0.1", port: 1 };

@@ -1,7 +1,6 @@
 /** PostgreSQL's memory settings follow the host's size, and it still starts if it gets less. */
 import assert from "node:assert/strict";
-import { chmodSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { chmodSync, readdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import {
@@ -15,6 +14,7 @@ import {
 import type { Member, Topology } from "../../../../../src/core/model/topology.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
+import { temporaryDirectory } from "../../../../temporary-directory.ts";
 
 const gibibyte = 1024 ** 3;
 
@@ -66,8 +66,7 @@ test("a member gets the largest shared_buffers that its host provides at each st
 }, async (t) => {
   const [installation] = await installations();
   assert.ok(installation);
-  const folder = mkdtempSync(join(tmpdir(), "holdfast-small-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(t);
   chmodSync(folder, 0o755);
   const postgres = join(installation.binDir, "postgres");
   for (const program of readdirSync(installation.binDir))
