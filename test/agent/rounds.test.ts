@@ -7,6 +7,7 @@ import { createChangeFilter, inspectRound, neighboursRound } from "../../src/age
 import type { AgentParts, MemberParts } from "../../src/agent/parts.ts";
 import type { AgentEventBody } from "../../src/core/machine/event.ts";
 import type { LeaseRecord } from "../../src/core/model/record.ts";
+import { eventually } from "../eventually.ts";
 import { timedRuntime } from "../runtime/runtimes.ts";
 
 test("an unchanged member is inspected less often, and frequently again after a wake-up finds it changed", async () => {
@@ -27,10 +28,7 @@ test("an unchanged member is inspected less often, and frequently again after a 
   const runtime = timedRuntime({}, stopping.signal);
   const round = inspectRound(parts, "pg-west", unit, pace, () => undefined, runtime);
   const until = async (is: () => boolean) => {
-    for (let tries = 0; !is(); tries++) {
-      assert.ok(tries < 5000, "in time");
-      await new Promise((wake) => setTimeout(wake, 1));
-    }
+    await eventually(String(is), 10_000, is, 1);
   };
   await until(() => looks > 5);
   now = 6000;

@@ -1,9 +1,8 @@
 /** Runs a command in a pseudo-terminal, with `script` of util-linux, and answers its prompts. */
-import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { setTimeout as sleep } from "node:timers/promises";
 import { stripVTControlCharacters } from "node:util";
+import { eventually } from "../eventually.ts";
 
 export class Terminal {
   readonly #child;
@@ -28,9 +27,8 @@ export class Terminal {
 
   /** Waits for new output that matches, and resolves with all output. */
   async until(expected: RegExp, seconds = 60): Promise<string> {
-    const deadline = performance.now() + 1000 * seconds;
-    for (; !expected.test(this.output.slice(this.#typedAt)); await sleep(20))
-      assert.ok(performance.now() < deadline, `expected ${expected} after:\n${this.output}`);
+    const what = () => `expected ${expected} after:\n${this.output}`;
+    await eventually(what, 1000 * seconds, () => expected.test(this.output.slice(this.#typedAt)));
     return this.output;
   }
 

@@ -5,6 +5,7 @@ import { type TestContext, test } from "node:test";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { MemberInspection } from "../../src/core/model/inspection.ts";
 import type { Database, Outcome, Upstream } from "../../src/ports/database.ts";
+import { eventuallyFind } from "../eventually.ts";
 
 export interface DatabasePlace {
   /** Three members; the first is initialized, the others are seeded from it. */
@@ -399,14 +400,8 @@ async function startLoad(place: DatabasePlace, name: string, clients: number) {
     failures: () => failures,
     async moreThan(count: number) {
       const before = acknowledged.size;
-      const deadline = performance.now() + 5000;
-      while (acknowledged.size <= before + count) {
-        assert.ok(
-          performance.now() < deadline,
-          `no more than ${acknowledged.size - before} writes; ${failures}`,
-        );
-        await new Promise((wake) => setTimeout(wake, 2));
-      }
+      const what = () => `no more than ${acknowledged.size - before} writes; ${failures}`;
+      await eventuallyFind(what, 5000, () => before + count < acknowledged.size || undefined, 2);
     },
     async stop() {
       isStopping = true;
@@ -454,11 +449,10 @@ export async function eventually(
   holds: (seen: MemberInspection) => boolean,
   spanMs = 5000,
 ): Promise<MemberInspection> {
-  const until = performance.now() + spanMs;
-  for (;;) {
-    const seen = await database.inspect(500);
-    if (holds(seen)) return seen;
-    if (until < performance.now()) assert.fail(`still ${JSON.stringify(seen)}`);
-    await new Promise((wake) => setTimeout(wake, 10));
-  }
+  let seen: MemberInspection;
+  const find = async () => {
+    seen = await database.inspect(500);
+    return holds(seen) ? seen : undefined;
+  };
+  return await eventuallyFind(() => `still ${JSON.stringify(seen)}`, spanMs, find, 10);
 }

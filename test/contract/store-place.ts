@@ -7,6 +7,7 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
 import type { Store } from "../../src/ports/store.ts";
+import { eventually as poll } from "../eventually.ts";
 
 export interface StorePlace {
   /** Opens another client of the same store. */
@@ -68,9 +69,5 @@ export async function eventually(
   condition: () => boolean | Promise<boolean>,
   withinMs = 30_000,
 ): Promise<void> {
-  const endsAt = performance.now() + withinMs;
-  while (!(await condition())) {
-    if (endsAt < performance.now()) throw new Error(`not within ${withinMs} ms: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 2));
-  }
+  await poll(what, withinMs, condition, 2);
 }

@@ -7,6 +7,7 @@ import { copyFileSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { findTree } from "../../src/adapters/postgres/server/process/process-tree.ts";
+import { eventually } from "../eventually.ts";
 
 export interface FakeMember {
   readonly folder: string;
@@ -70,9 +71,5 @@ export async function until(
   withinMs: number,
   what: string,
 ): Promise<void> {
-  const end = performance.now() + withinMs;
-  while (!(await holds())) {
-    if (end < performance.now()) throw new Error(`not within ${withinMs} ms: ${what}`);
-    await new Promise((wake) => setTimeout(wake, 2));
-  }
+  await eventually(what, withinMs, holds, 2);
 }

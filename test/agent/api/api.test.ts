@@ -10,6 +10,7 @@ import { createApi } from "../../../src/agent/api/api.ts";
 import type { ApiHandlers } from "../../../src/agent/api/handlers.ts";
 import { openApi, routes } from "../../../src/agent/api/routes.ts";
 import { authRoutes } from "../../../src/features/auth/routes.ts";
+import { eventually } from "../../eventually.ts";
 import { fakeHandlers, statusView } from "./fake-handlers.ts";
 
 const token = "secret-token";
@@ -191,14 +192,6 @@ function listen(port: number): Promise<IncomingMessage> {
   });
 }
 
-async function until(holds: () => boolean, what: string): Promise<void> {
-  const end = performance.now() + 3000;
-  while (!holds()) {
-    assert.ok(performance.now() < end, what);
-    await new Promise((wake) => setTimeout(wake, 2));
-  }
-}
-
 test("the event stream delivers events, detects disconnects, and does not block shutdown", {
   timeout: 30_000,
 }, async (t) => {
@@ -208,16 +201,15 @@ test("the event stream delivers events, detects disconnects, and does not block 
   one.on("data", (chunk) => {
     received += chunk;
   });
-  await until(
-    () => received.includes(`event: status\ndata: {"epoch":7}\nid: 1\n\n`),
-    "the event was received",
+  await eventually("the event was received", 3000, () =>
+    received.includes(`event: status\ndata: {"epoch":7}\nid: 1\n\n`),
   );
   const two = await listen(port);
   two.resume();
   two.on("error", () => {});
-  await until(() => handlers.listening === 2, "both listen");
+  await eventually("both listen", 3000, () => handlers.listening === 2);
   two.destroy();
-  await until(() => handlers.listening === 1, "the second has left");
+  await eventually("the second has left", 3000, () => handlers.listening === 1);
   // A client that keeps a connection open and sends nothing.
   const ended = new Promise((resolve) => one.once("close", resolve));
   await api.close();
@@ -241,8 +233,8 @@ test("an event stream closes when its token is retired", { timeout: 30_000 }, as
   t.after(() => api.close());
   const one = await listen(port);
   const ended = new Promise((resolve) => one.resume().once("end", resolve));
-  await until(() => handlers.listening === 1, "it listens");
-  await until(() => 2 < timersSet, "the token was checked again");
+  await eventually("it listens", 3000, () => handlers.listening === 1);
+  await eventually("the token was checked again", 3000, () => 2 < timersSet);
   assert.equal(handlers.listening, 1);
   tokens = ["next"];
   await ended;
@@ -254,7 +246,7 @@ test("delegating to another API closes event streams, and reconnecting clients r
   const one = await listen(port);
   const ended = new Promise((resolve) => one.once("close", resolve));
   one.resume();
-  await until(() => handlers.listening === 1, "it listens");
+  await eventually("it listens", 3000, () => handlers.listening === 1);
   const next = fakeHandlers();
   api.delegateTo(createApi({ clock: systemClock, handlers: next, token, logger: () => {} }));
   await ended;
@@ -262,7 +254,7 @@ test("delegating to another API closes event streams, and reconnecting clients r
   const again = await listen(port);
   again.on("error", () => {});
   again.resume();
-  await until(() => next.listening === 1, "it listens again");
+  await eventually("it listens again", 3000, () => next.listening === 1);
   again.destroy();
 });
 

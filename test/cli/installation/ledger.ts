@@ -2,6 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
+import { eventually } from "../../eventually.ts";
 
 export interface Commit {
   readonly id: string;
@@ -71,9 +72,9 @@ export async function underWrites(urls: readonly string[], work: () => Promise<u
     }
   });
   const untilMore = async () => {
-    const [wanted, deadline] = [commits.length + 50, performance.now() + 60_000];
-    for (; commits.length < wanted; await sleep(50))
-      if (deadline < performance.now()) throw new Error(`writes do not succeed: ${errors.at(-1)}`);
+    const wanted = commits.length + 50;
+    const what = () => `writes do not succeed: ${errors.at(-1)}`;
+    await eventually(what, 60_000, () => wanted <= commits.length, 50);
   };
   try {
     await untilMore();

@@ -12,6 +12,7 @@ import type { Address } from "../../../src/core/model/topology.ts";
 import { concurrencyRules } from "../../../src/core/traffic/concurrency.ts";
 import type { EdgeConfig } from "../../../src/edge/config.ts";
 import { type RunningEdge, startEdge } from "../../../src/edge/edge.ts";
+import { eventually } from "../../eventually.ts";
 import { adminToken, keys } from "./tables.ts";
 
 const anyPort: Address = { host: "127.0.0.1", port: 0 };
@@ -152,9 +153,5 @@ export async function until(
   // On an idle machine, most conditions hold within milliseconds.
   timeoutMs = 30_000,
 ): Promise<void> {
-  const deadline = performance.now() + timeoutMs;
-  while (!(await holds())) {
-    if (deadline < performance.now()) throw new Error(`after ${timeoutMs} ms still not: ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 5));
-  }
+  await eventually(what, timeoutMs, holds, 5);
 }

@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { parseAuditEntry } from "../../../src/core/auth/chain.ts";
+import { eventually } from "../../eventually.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 import { type OpenRegion, openRegion, openSharedStore } from "./region.ts";
 
@@ -25,11 +26,7 @@ async function scene(t: TestContext, ...names: readonly string[]) {
 }
 
 async function until(isSo: () => boolean): Promise<void> {
-  const end = Date.now() + 10_000;
-  while (!isSo()) {
-    assert.ok(Date.now() < end, "it did not come about within 10 s");
-    await new Promise((done) => setTimeout(done, 10));
-  }
+  await eventually(String(isSo), 10_000, isSo, 10);
 }
 
 test("a record names the authenticated user, whatever the client claims", async (t) => {

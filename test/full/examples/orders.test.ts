@@ -8,6 +8,7 @@ import { type AddressInfo, connect, createServer } from "node:net";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { openDatabase, withRest } from "../../../examples/orders/database.ts";
+import { eventually } from "../../eventually.ts";
 import { freePort, startPostgres, type TestPostgres } from "../../examples/postgres.ts";
 import { startService, type TestService } from "../../examples/service.ts";
 
@@ -25,21 +26,13 @@ before(async () => {
   postgres = await startPostgres();
   await postgres.beginEpoch(7, "pg-west");
   service = await startService({ REGION: "west", DATABASE_URL: postgres.url });
-  await until("the tables exist", async () => (await service.get("/readyz")).status === 200);
+  await eventually("the tables exist", 60_000, async () => (await service.get("/readyz")).status === 200);
 });
 
 after(async () => {
   await service?.[Symbol.asyncDispose]();
   await postgres?.[Symbol.asyncDispose]();
 });
-
-async function until(what: string, holds: () => Promise<boolean>, timeoutMs = 60_000): Promise<void> {
-  const deadline = performance.now() + timeoutMs;
-  while (!(await holds())) {
-    assert.ok(performance.now() < deadline, `never: ${what}`);
-    await sleep(20);
-  }
-}
 
 const tea = { item: "tea", quantity: 2 };
 
@@ -84,15 +77,15 @@ test("orders that wait for a session are batched into one commit", async () => {
     QUERY_TIMEOUT_MS: "20000",
     CONNECT_TIMEOUT_MS: "20000",
   });
-  await until("it is ready", async () => (await narrow.get("/readyz")).status === 200);
+  await eventually("it is ready", 60_000, async () => (await narrow.get("/readyz")).status === 200);
   const keys = Array.from({ length: 20 }, (_, n) => `together-${n}`);
   // Long enough for all requests to arrive, even on a busy machine.
   const lock = "DO $$ BEGIN LOCK TABLE order_keys; PERFORM pg_sleep(2); END $$";
   const unlocked = postgres.sql(lock);
   const isThere = async (what: string) => (await postgres.sql(`SELECT 1 FROM ${what}`)).length > 0;
-  await until("it is locked", () => isThere("pg_stat_activity WHERE wait_event = 'PgSleep'"));
+  await eventually("it is locked", 60_000, () => isThere("pg_stat_activity WHERE wait_event = 'PgSleep'"));
   const first = narrow.post(tea, { "idempotency-key": "alone" });
-  await until("it waits", () => isThere("pg_locks WHERE NOT granted"));
+  await eventually("it waits", 60_000, () => isThere("pg_locks WHERE NOT granted"));
   // One order without a key, and one key twice: the retry finds the first.
   const others = [...keys, ...keys.slice(0, 1)].map((key) => narrow.post(tea, { "idempotency-key": key }));
   const unguarded = narrow.post({ item: "unguarded", quantity: 3 });
@@ -139,7 +132,7 @@ test("a session that opens too late for one query serves the next, without a sec
       because: "no session: none was free within 50 ms",
     });
     writer.resolve();
-    await until("it gets a response", async () => (await database.ask(query)).kind === "rows");
+    await eventually("it gets a response", 60_000, async () => (await database.ask(query)).kind === "rows");
     assert.equal(asked, 1);
   } finally {
     writer.resolve();
@@ -156,13 +149,13 @@ test("a queued request whose client has left is not executed", async () => {
     QUERY_TIMEOUT_MS: "60000",
     CONNECT_TIMEOUT_MS: "60000",
   });
-  await until("it is ready", async () => (await narrow.get("/readyz")).status === 200);
+  await eventually("it is ready", 60_000, async () => (await narrow.get("/readyz")).status === 200);
   const lock = "DO $$ BEGIN LOCK TABLE order_keys; PERFORM pg_sleep(25); END $$";
   const unlocked = assert.rejects(postgres.sql(lock), /canceling statement/);
   const isThere = async (what: string) => (await postgres.sql(`SELECT 1 FROM ${what}`)).length > 0;
-  await until("it is locked", () => isThere("pg_stat_activity WHERE wait_event = 'PgSleep'"));
+  await eventually("it is locked", 60_000, () => isThere("pg_stat_activity WHERE wait_event = 'PgSleep'"));
   const first = narrow.post(tea, { "idempotency-key": "patient" });
-  await until("it waits", () => isThere("pg_locks WHERE NOT granted"));
+  await eventually("it waits", 60_000, () => isThere("pg_locks WHERE NOT granted"));
   const given = new AbortController();
   const second = fetch(`${narrow.url}/orders`, {
     method: "POST",
@@ -288,7 +281,7 @@ test("a cancelled wait for a standby is never a success, although PostgreSQL rep
       answered = true;
     });
     last = { key, answer };
-    await until("it waits or gets a response", async () => {
+    await eventually("it waits or gets a response", 60_000, async () => {
       const rows = await postgres.sql(
         "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND application_name = 'orders@patient'",
       );
@@ -309,8 +302,9 @@ test("a cancelled wait for a standby is never a success, although PostgreSQL rep
   assert.equal(applied, "unknown");
   assert.match(because, /canceling wait for synchronous replication/);
   // PostgreSQL kept the row anyway. A retry with the same key returns it without a duplicate.
-  await until(
+  await eventually(
     "resolved",
+    60_000,
     async () => (await patient.post(tea, { "idempotency-key": last.key })).status === 201,
   );
   assert.deepEqual(await rowsOf(last.key), [1, 1]);
@@ -319,7 +313,7 @@ test("a cancelled wait for a standby is never a success, although PostgreSQL rep
 test("a frozen primary causes a timely 503, and the retry succeeds once it resumes", async () => {
   await waitForNobody("nobody");
   let n = 0;
-  await until("frozen", async () => {
+  await eventually("frozen", 60_000, async () => {
     const response = await service.post(tea, { "idempotency-key": `frozen-${++n}` });
     if (response.status === 201) return false;
     assert.equal(response.status, 503);
@@ -327,8 +321,9 @@ test("a frozen primary causes a timely 503, and the retry succeeds once it resum
     return true;
   });
   await waitForNobody(null);
-  await until(
+  await eventually(
     "thawed",
+    60_000,
     async () => (await service.post(tea, { "idempotency-key": `frozen-${n}` })).status === 201,
   );
   assert.deepEqual(await rowsOf(`frozen-${n}`), [1, 1]);
@@ -338,7 +333,7 @@ test("a write on a standby gets a 503 that marks it as not applied", async () =>
   await postgres.sql("ALTER DATABASE postgres SET default_transaction_read_only = on");
   // Open sessions keep their old settings. Until they are replaced, the outcome is "unknown".
   await endSessions();
-  await until("refused for sure", async () => {
+  await eventually("refused for sure", 60_000, async () => {
     const response = await service.post(tea, { "idempotency-key": "read-only" });
     assert.equal(response.status, 503);
     const { applied } = (await response.json()) as { applied: string };
@@ -351,8 +346,9 @@ test("a write on a standby gets a 503 that marks it as not applied", async () =>
   // Uses a session that can write, whatever the database's default.
   await postgres.sql("BEGIN READ WRITE; ALTER DATABASE postgres RESET default_transaction_read_only; COMMIT");
   await endSessions();
-  await until(
+  await eventually(
     "writable again",
+    60_000,
     async () => (await service.post(tea, { "idempotency-key": "read-only" })).status === 201,
   );
   assert.deepEqual(await rowsOf("read-only"), [1, 1]);
@@ -380,14 +376,14 @@ test("kill -9 under load loses no acknowledged order, duplicates no retried one,
     }
   };
   const clients = Array.from({ length: 12 }, client);
-  await until("load", async () => acknowledged.size > 200);
+  await eventually("load", 60_000, async () => acknowledged.size > 200);
   await postgres.kill();
   const beforeRestart = acknowledged.size;
-  await until("failures are seen", async () => unanswered.size > 12);
+  await eventually("failures are seen", 60_000, async () => unanswered.size > 12);
   assert.equal((await service.get("/healthz")).status, 200, "the process is healthy without its database");
   assert.equal((await service.get("/readyz")).status, 503);
   await postgres.start();
-  await until("orders flow again", async () => acknowledged.size > beforeRestart + 100);
+  await eventually("orders flow again", 60_000, async () => acknowledged.size > beforeRestart + 100);
   stopping = true;
   await Promise.all(clients);
 

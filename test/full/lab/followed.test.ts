@@ -6,8 +6,8 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { setTimeout as pause } from "node:timers/promises";
 import { holdfast } from "../../cli/run.ts";
+import { eventuallyFind } from "../../eventually.ts";
 import { Collector } from "../../host/collector.ts";
 import { PagedRegions } from "../../lab/paging.ts";
 
@@ -31,15 +31,6 @@ after(async () => {
   collector?.[Symbol.dispose]();
 });
 
-async function eventually<T>(find: () => T | undefined, what: string): Promise<T> {
-  for (let tries = 0; tries < 200; tries++) {
-    const found = find();
-    if (found !== undefined) return found;
-    await pause(100);
-  }
-  throw new Error(`never: ${what}`);
-}
-
 type Line = Readonly<Record<string, unknown>>;
 
 function logOf(region: string, role: "agent" | "edge" | "fencer"): readonly Line[] {
@@ -56,7 +47,9 @@ test("a request served by another region is found by its ID, with its region and
   const headers = { traceparent: `00-${traceId}-b7ad6b7169203331-01`, "x-request-id": "request-0001" };
   const answer = await fetch(`http://${edgeHost}:${ports.edge}/orders?limit=1`, { headers });
   assert.equal(answer.status, 200, await answer.text());
-  const span = await eventually(() => collector.spans.find((one) => one.traceId === traceId), "its span");
+  const span = await eventuallyFind("its span", 30_000, () =>
+    collector.spans.find((one) => one.traceId === traceId),
+  );
   assert.equal(span.attributes["holdfast.request_id"], "request-0001");
   assert.notEqual(span.attributes["holdfast.answered_by"], name);
   assert.equal(span.resource["holdfast.region"], name);
@@ -68,24 +61,21 @@ test("a change of primary is one trace of three regions, and the logs of their a
   const order = ["switchover", "--to", to, "--reason", "a test", "--state", regions.world.ownStateFile];
   const run = await holdfast(order, { timeoutMs: 60_000 });
   assert.equal(run.code, 0, `${run.stdout}${run.stderr}`);
-  const root = await eventually(
-    () =>
-      collector.spans.find(({ name, parentSpanId }) => parentSpanId === undefined && /switchover/.test(name)),
-    "the trace begins",
+  const root = await eventuallyFind("the trace begins", 30_000, () =>
+    collector.spans.find(({ name, parentSpanId }) => parentSpanId === undefined && /switchover/.test(name)),
   );
   const { traceId } = root;
-  await eventually(() => {
+  await eventuallyFind("spans of three regions", 30_000, () => {
     const seen = collector.spans.filter((span) => span.traceId === traceId);
     return new Set(seen.map(({ resource }) => resource["holdfast.region"])).size === 3 ? seen : undefined;
-  }, "spans of three regions");
+  });
   const places = [
     ...[from, to, witness].flatMap((region) => [[region, "agent"] as const, [region, "edge"] as const]),
     [to, "fencer"] as const,
   ];
   for (const [region, role] of places) {
-    const line = await eventually(
-      () => logOf(region, role).find(({ trace_id }) => trace_id === traceId),
-      `${role} of ${region} logs it`,
+    const line = await eventuallyFind(`${role} of ${region} logs it`, 30_000, () =>
+      logOf(region, role).find(({ trace_id }) => trace_id === traceId),
     );
     assert.deepEqual([line["holdfast.region"], line["service.name"]], [region, `holdfast-${role}`]);
   }
@@ -104,7 +94,9 @@ test("a collector gets the metrics of agents and edges by the names of /metrics"
           metric.resource["service.name"] === `holdfast-${role}` &&
           metric.resource["holdfast.region"] === "eu-west",
       );
-    await eventually(() => (names.every(isThere) ? true : undefined), `all of ${names.join(", ")}`);
+    await eventuallyFind(`all of ${names.join(", ")}`, 30_000, () =>
+      names.every(isThere) ? true : undefined,
+    );
   }
   assert.deepEqual(collector.problems, []);
 });

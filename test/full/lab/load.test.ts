@@ -8,11 +8,11 @@ import type { AddressInfo } from "node:net";
 import { getPriority } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { percentile } from "../../../src/core/model/primitives/percentile.ts";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
 import { configFrom, type Load, type LoadRequest, startLoad } from "../../../src/lab/load/load.ts";
 import { Recorder, type RequestRecord, readHistory } from "../../../src/lab/load/record.ts";
+import { eventually } from "../../eventually.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const loadMain = new URL("../../../src/lab/load/load-main.ts", import.meta.url).pathname;
@@ -68,16 +68,8 @@ function request(edges: readonly string[], rest: Partial<LoadRequest> = {}): Loa
   };
 }
 
-async function until(what: string, holds: () => boolean, timeoutMs = 60_000): Promise<void> {
-  const deadline = performance.now() + timeoutMs;
-  while (!holds()) {
-    assert.ok(performance.now() < deadline, `never: ${what}`);
-    await sleep(10);
-  }
-}
-
 async function runUntil(load: Load, ended: number): Promise<readonly RequestRecord[]> {
-  await until(`${ended} requests end`, () => {
+  await eventually(`${ended} requests end`, 60_000, () => {
     const totals = load.latest()?.totals;
     return totals !== undefined && totals.ok + totals.failed >= ended;
   });
@@ -207,7 +199,7 @@ test("exceeding the limit of requests in flight is reported as a problem", async
   await using load = startLoad(
     request([edge.url], { inFlightMax: 10, attemptTimeoutMs: 200, deadlineMs: 500 }),
   );
-  await until("overload", () => (load.latest()?.totals.failed ?? 0) > 0);
+  await eventually("overload", 60_000, () => (load.latest()?.totals.failed ?? 0) > 0);
   const { problems, requests } = await load.stop();
   assert.match(problems.join(), /requests not sent: 10 were in flight/);
   assert.ok(requests.some(({ failure }) => failure === "overloaded"));
@@ -216,7 +208,7 @@ test("exceeding the limit of requests in flight is reported as a problem", async
 test("request rates can be changed during a run", async () => {
   await using edge = await startEdge(() => false);
   await using load = startLoad(request([edge.url], { ordersPerSecond: 0, readsPerSecond: 0 }));
-  await until("it runs", () => load.latest() !== null);
+  await eventually("it runs", 60_000, () => load.latest() !== null);
   assert.equal(load.latest()?.totals.sent, 0);
   load.setRates({ ordersPerSecond: 100, readsPerSecond: 0 });
   const requests = await runUntil(load, 20);
@@ -227,7 +219,7 @@ test("stop throws if the load process wrote no record", async () => {
   await using edge = await startEdge(() => false);
   const asked = request([edge.url]);
   await using load = startLoad(asked);
-  await until("it runs", () => load.latest() !== null);
+  await eventually("it runs", 60_000, () => load.latest() !== null);
   process.kill(load.pid, "SIGKILL");
   await assert.rejects(load.stop(), /exited with SIGKILL and wrote no record/);
 });
@@ -247,7 +239,7 @@ test("a load whose parent is gone exits, and leaves its record", async () => {
     stdio: ["pipe", "ignore", "inherit"],
   });
   const exited = once(child, "exit");
-  await until("it sends", () => edge.keys.length > 0);
+  await eventually("it sends", 60_000, () => edge.keys.length > 0);
   child.stdin.end();
   assert.deepEqual(await exited, [0, null]);
   assert.ok(readHistory(config.recordFile).requests.length > 0);
@@ -308,7 +300,7 @@ test("only the load of a network lab runs at a higher priority than agents", asy
   await using edge = await startEdge(() => false);
   await using local = startLoad(request([edge.url]));
   await using remote = startLoad(request([edge.url]), { prefix: ["env"] });
-  await until("both have started", () => local.latest() !== null && remote.latest() !== null);
+  await eventually("both have started", 60_000, () => local.latest() !== null && remote.latest() !== null);
   assert.equal(getPriority(local.pid), getPriority());
   assert.equal(getPriority(remote.pid), process.getuid?.() === 0 ? -15 : getPriority());
 });

@@ -5,11 +5,11 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
 import { startLoad } from "../../../src/lab/load/load.ts";
 import { judgeRun } from "../../../src/lab/oracle/oracle.ts";
 import { readOrders } from "../../../src/lab/oracle/rows.ts";
+import { eventually } from "../../eventually.ts";
 import { startPostgres } from "../../examples/postgres.ts";
 import { startService } from "../../examples/service.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
@@ -19,7 +19,7 @@ test("after kill -9 of the database under load the oracle finds nothing lost or 
   await using postgres = await startPostgres();
   await postgres.beginEpoch(1, "pg-west");
   await using service = await startService({ REGION: "west", DATABASE_URL: postgres.url });
-  await until("ready", async () => (await service.get("/readyz")).status === 200);
+  await eventually("ready", 60_000, async () => (await service.get("/readyz")).status === 200);
 
   await using load = startLoad({
     run: "rows",
@@ -33,13 +33,13 @@ test("after kill -9 of the database under load the oracle finds nothing lost or 
     readsPerSecond: 30,
   });
   const acknowledged = () => load.latest()?.totals.acknowledged ?? 0;
-  await until("load", () => acknowledged() > 100);
+  await eventually("load", 60_000, () => acknowledged() > 100);
   const killedAt = monotonicNow();
   await postgres.kill();
-  await until("failures", () => (load.latest()?.totals.failed ?? 0) > 5);
+  await eventually("failures", 60_000, () => (load.latest()?.totals.failed ?? 0) > 5);
   await postgres.start();
   const before = acknowledged();
-  await until("recovery", () => acknowledged() > before + 100);
+  await eventually("recovery", 60_000, () => acknowledged() > before + 100);
   const history = await load.stop();
 
   const judge = async () => {
@@ -68,11 +68,3 @@ test("after kill -9 of the database under load the oracle finds nothing lost or 
   assert.ok(lied.orders.lost >= 1);
   assert.equal(lied.orders.doubled, 3);
 });
-
-async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + 60_000;
-  while (!(await holds())) {
-    assert.ok(performance.now() < deadline, `never: ${what}`);
-    await sleep(20);
-  }
-}

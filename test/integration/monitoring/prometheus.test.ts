@@ -7,7 +7,6 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
-import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import { agentMetrics } from "../../../src/agent/telemetry/metrics.ts";
@@ -17,6 +16,7 @@ import { threeRegions } from "../../agent/three-regions.ts";
 import { edgeConfig, startHere } from "../../edge/parts/edges.ts";
 import { startOrigin } from "../../edge/parts/origins.ts";
 import { service, signed, table, target } from "../../edge/parts/tables.ts";
+import { eventuallyFind } from "../../eventually.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const alerts = fileURLToPath(new URL("../../../monitoring/alerts.yml", import.meta.url));
@@ -101,12 +101,7 @@ test("Prometheus loads the metrics and rules unchanged, and Alertmanager receive
       return answer?.ok ? ((await answer.json()) as T) : null;
     };
     const until = async <T>(look: () => Promise<T | null | false>, what: string): Promise<T> => {
-      for (let tries = 0; tries < 300; tries++) {
-        const found = await look();
-        if (found) return found;
-        await pause(200);
-      }
-      throw new Error(`never: ${what}`);
+      return await eventuallyFind(what, 90_000, async () => (await look()) || undefined, 200);
     };
     const api = `http://127.0.0.1:${port}/api/v1`;
     for (const name of [

@@ -9,7 +9,6 @@ import { once } from "node:events";
 import type { Socket } from "node:net";
 import { createInterface } from "node:readline";
 import { after, afterEach, before, test } from "node:test";
-import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import {
   type Answer,
@@ -19,6 +18,7 @@ import {
   type Reply,
   type Work,
 } from "../../../src/sdk/sdk.ts";
+import { eventually } from "../../eventually.ts";
 import { startPostgres, type TestPostgres } from "../../examples/postgres.ts";
 
 let postgres: TestPostgres;
@@ -40,7 +40,7 @@ after(async () => {
 
 /** After every test, no session has leaked from the pool, and none is in a transaction. */
 afterEach(async () => {
-  await until("all sessions are given back", () => pool.idleCount === pool.totalCount);
+  await eventually("all sessions are given back", 30_000, () => pool.idleCount === pool.totalCount);
   const open = await postgres.sql("SELECT 1 FROM pg_stat_activity WHERE state LIKE 'idle in transaction%'");
   assert.equal(open.length, 0);
 });
@@ -49,14 +49,6 @@ function openPool(): pg.Pool {
   const opened = new pg.Pool({ connectionString: postgres.url, max: 4, connectionTimeoutMillis: 20_000 });
   opened.on("error", () => {});
   return opened;
-}
-
-async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + 30_000;
-  while (!(await holds())) {
-    assert.ok(performance.now() < deadline, `never: ${what}`);
-    await sleep(20);
-  }
 }
 
 /** Commits wait only once the checkpointer has read the setting, which can be after SHOW reports it. */
@@ -255,7 +247,7 @@ test("a commit that waits for standbys has an unknown outcome, and is confirmed 
   await postgres.sql("ALTER SYSTEM SET synchronous_standby_names = 'nobody'");
   await postgres.sql("SELECT pg_reload_conf()");
   try {
-    await until("commits wait", doCommitsWait);
+    await eventually("commits wait", 30_000, doCommitsWait);
     const [here, elsewhere] = [
       aProcess({ commitWithinMs: 200, waitMs: 100 }),
       aProcess({ commitWithinMs: 200, waitMs: 100 }),
@@ -268,7 +260,7 @@ test("a commit that waits for standbys has an unknown outcome, and is confirmed 
     await postgres.sql("ALTER SYSTEM RESET synchronous_standby_names");
     await postgres.sql("SELECT pg_reload_conf()");
   }
-  await until("the commit is through", async () => (await rowsOf(name)) === 1);
+  await eventually("the commit is through", 30_000, async () => (await rowsOf(name)) === 1);
   const reply = await aProcess().ask(key, name);
   assert.deepEqual([reply.status, fieldOf(reply, "idempotency-replayed")], [201, "true"]);
   assert.equal(await rowsOf(name), 1);
@@ -280,12 +272,12 @@ test("a stored response is replayed only after its own commit, which also waits 
   await postgres.sql("ALTER SYSTEM SET synchronous_standby_names = 'nobody'");
   await postgres.sql("SELECT pg_reload_conf()");
   try {
-    await until("commits wait", doCommitsWait);
+    await eventually("commits wait", 30_000, doCommitsWait);
     const reply = await aProcess({ commitWithinMs: 200 }).ask(key, name);
     assert.deepEqual([reply.status, fieldOf(reply, "x-holdfast-retry")], [503, "writer-changing"]);
     // PostgreSQL reports a cancelled wait as a success, but the SDK treats it as unknown.
     const doubted = aProcess({ commitWithinMs: 20_000 }).ask(key, name);
-    await until("it waits", async () => {
+    await eventually("it waits", 30_000, async () => {
       const cancelled = await postgres.sql(
         "SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'",
       );
@@ -293,7 +285,7 @@ test("a stored response is replayed only after its own commit, which also waits 
     });
     let ended = false;
     doubted.finally(() => (ended = true)).catch(() => undefined);
-    await until("it ended", async () => {
+    await eventually("it ended", 30_000, async () => {
       await postgres.sql("SELECT pg_cancel_backend(pid) FROM pg_stat_activity WHERE wait_event = 'SyncRep'");
       return ended;
     });
@@ -305,7 +297,7 @@ test("a stored response is replayed only after its own commit, which also waits 
     await postgres.sql("ALTER SYSTEM RESET synchronous_standby_names");
     await postgres.sql("SELECT pg_reload_conf()");
   }
-  await until("commits are free", async () => (await aProcess().ask(key, name)).status === 201);
+  await eventually("commits are free", 30_000, async () => (await aProcess().ask(key, name)).status === 201);
 });
 
 test("a session that dies mid-handler gives 503 with `x-holdfast-retry: nothing-done`", async () => {
@@ -329,7 +321,7 @@ test("a request while PostgreSQL is down does nothing, and its key is usable aft
   assert.deepEqual([reply.status, fieldOf(reply, "x-holdfast-retry")], [503, "nothing-done"]);
   assert.equal(fieldOf(reply, "retry-after"), "1");
   await postgres.start();
-  await until("it serves again", async () => (await aProcess().ask(key, name)).status === 201);
+  await eventually("it serves again", 30_000, async () => (await aProcess().ask(key, name)).status === 201);
   assert.deepEqual((await aProcess().ask(known, known)).body, reported.body);
   assert.deepEqual([await rowsOf(name), await rowsOf(known)], [1, 1]);
 });
@@ -346,7 +338,7 @@ test("a handler does not run on a read-only member", async () => {
   });
   assert.deepEqual([reply.status, fieldOf(reply, "x-holdfast-retry")], [503, "nothing-done"]);
   // Its session is not reused either, because it would stay connected to that member.
-  await until("its session has ended", async () => {
+  await eventually("its session has ended", 30_000, async () => {
     const left = await postgres.sql("SELECT 1 FROM pg_stat_activity WHERE pid = $1", [pid]);
     return left.length === 0;
   });

@@ -15,6 +15,7 @@ import { ServiceProxy, type ServiceProxyState } from "../../../src/lab/dev/servi
 import { SqlWaits } from "../../../src/lab/dev/sql-waits.ts";
 import { markedEnvironment, markedWith } from "../../../src/lab/marked-processes.ts";
 import { userNamespaceProblem } from "../../../src/lab/net/user-namespace.ts";
+import { eventually } from "../../eventually.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 
 /** Responds with its region, the response from `beside`, and those from `far` through its proxy, with and without CONNECT. */
@@ -88,11 +89,7 @@ async function place(t: TestContext, region: string): Promise<Place> {
 }
 
 async function answers({ door }: Place): Promise<string> {
-  const until = performance.now() + 20_000;
-  while ((await door.state()).service === null) {
-    assert.ok(performance.now() < until, "the door has found no service");
-    await sleep(50);
-  }
+  await eventually("the proxy finds a service", 20_000, async () => (await door.state()).service !== null);
   return await (await fetch(door.url)).text();
 }
 

@@ -1,7 +1,5 @@
 /** Databases of several regions that replicate tables as agents configure them. */
-import assert from "node:assert/strict";
 import { once } from "node:events";
-import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 import type { Client, ClientConfig } from "pg";
 import type { SharingView } from "../../../../src/adapters/postgres/active-active/sharing.ts";
@@ -9,6 +7,7 @@ import type { SharingOrder } from "../../../../src/adapters/postgres/active-acti
 import type { TableRule } from "../../../../src/core/model/database/active-active.ts";
 import { activeActiveRole } from "../../../../src/core/model/database/postgres.ts";
 import { programFile } from "../../../../src/host/program-file.ts";
+import { eventually } from "../../../eventually.ts";
 import type { Lab } from "../lab.ts";
 
 /** In the order of the topology. */
@@ -128,14 +127,8 @@ export class SharingWorld {
   }
 
   async until(what: string, isSo: () => boolean | Promise<boolean>, withinMs = 30_000): Promise<void> {
-    const end = performance.now() + withinMs;
-    while (!(await isSo())) {
-      assert.ok(
-        performance.now() < end,
-        `${what}: ${JSON.stringify(this.names.map((name) => this.viewOf(name)))}`,
-      );
-      await sleep(50);
-    }
+    const state = () => `${what}: ${JSON.stringify(this.names.map((name) => this.viewOf(name)))}`;
+    await eventually(state, withinMs, isSo, 50);
   }
 
   untilAllShare(): Promise<void> {

@@ -13,13 +13,13 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
 import { stringify } from "yaml";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../src/adapters/postgres/server/process/binaries.ts";
 import { killTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
 import { findFreePorts } from "../../../../src/adapters/system/free-port.ts";
+import { eventually } from "../../../eventually.ts";
 
 export const hasPatroni = existsSync("/usr/bin/patroni") && process.getuid?.() === 0;
 
@@ -121,13 +121,9 @@ export class Patroni implements AsyncDisposable {
   }
 
   async #until(index: number, role: "primary" | "replica"): Promise<void> {
-    const until = performance.now() + readyWithinMs;
-    while (performance.now() < until) {
-      const answer = await fetch(`http://127.0.0.1:${this.#rest[index]}/${role}`).catch(() => null);
-      if (answer?.ok) return;
-      await sleep(200);
-    }
-    throw new Error(`Patroni has no ${role}: ${this.log(index)}`);
+    const url = `http://127.0.0.1:${this.#rest[index]}/${role}`;
+    const hasRole = async () => (await fetch(url).catch(() => null))?.ok === true;
+    await eventually(() => `Patroni has no ${role}: ${this.log(index)}`, readyWithinMs, hasRole, 200);
   }
 
   log(index: number): string {
