@@ -1,13 +1,6 @@
-/** Opens the console in Debian's Chromium, as a user does. */
-import { type Browser, chromium, type Page } from "playwright-core";
+/** Opens the console in a browser, as a user does. */
+import type { Browser, Page } from "playwright-core";
 import { holdfast } from "../../test/cli/run.ts";
-
-export function startBrowser(): Promise<Browser> {
-  return chromium.launch({
-    executablePath: "/usr/bin/chromium",
-    args: ["--no-sandbox", "--disable-gpu"],
-  });
-}
 
 /** The console's URL, including the token. */
 export async function addressAt(stateFile: string, region: string): Promise<string> {

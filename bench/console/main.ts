@@ -11,11 +11,12 @@
 import { mkdirSync } from "node:fs";
 import { resolve } from "node:path";
 import { percentile } from "../../src/core/model/primitives/percentile.ts";
+import { startBrowser } from "../../test/console/browser.ts";
 import { DemoProcess } from "../../test/lab/demo-process.ts";
 import { benchFlags, numberFlag } from "../shared/flags.ts";
 import { median } from "../shared/median.ts";
 import { writeResults } from "../shared/results.ts";
-import { addressAt, openConsole, startBrowser } from "./browser.ts";
+import { addressAt, openConsole } from "./browser.ts";
 import { startLarge } from "./large.ts";
 import { loseRegion } from "./loss.ts";
 import { longestTask, measureOpening, measureOrders, type Opening } from "./measure.ts";

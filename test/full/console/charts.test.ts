@@ -1,15 +1,11 @@
 /** A data store's charts of the last hour in a real browser: the receive and replay lag of standbys. */
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { chromium } from "playwright-core";
-import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { createApi } from "../../../src/agent/api/api.ts";
-import { createConsole } from "../../../src/agent/api/console.ts";
-import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
 import type { RecentView } from "../../../src/core/model/review/recent.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
-import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";
-import { told } from "../../console/told.ts";
+import { statusView } from "../../agent/api/fake-handlers.ts";
+import { startBrowser } from "../../console/browser.ts";
+import { fakeAgent, oneStatus } from "../../console/fake-agent.ts";
 
 const at = Date.UTC(2026, 11, 22, 3);
 const minuteMs = 60_000;
@@ -40,23 +36,11 @@ const status: StatusView = {
     },
   ],
 };
-const api = createApi({
-  clock: systemClock,
-  token: "a-test",
-  logger: () => undefined,
-  otherwise: createConsole(),
-  handlers: fakeHandlers({
-    recent: () => ({ since: at, changes: [], samples }),
-    async *events(signal): AsyncGenerator<ApiEvent> {
-      yield { id: "1", kind: "status", data: told(status) };
-      await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
-    },
-  }),
+const api = fakeAgent({
+  recent: () => ({ since: at, changes: [], samples }),
+  events: oneStatus(() => status),
 });
-const browser = await chromium.launch({
-  executablePath: "/usr/bin/chromium",
-  args: ["--no-sandbox", "--disable-gpu"],
-});
+const browser = await startBrowser();
 after(async () => {
   await browser.close();
   await api.close();

@@ -8,12 +8,13 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { type Browser, type BrowserContext, chromium, type Page } from "playwright-core";
+import type { Browser, BrowserContext, Page } from "playwright-core";
 import { findFreePorts } from "../../../src/adapters/adapters.ts";
 import { exit } from "../../../src/cli/exit.ts";
 import { type RunningProvider, startProvider } from "../../cli/identity-provider.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { runHere } from "../../cli/run-here.ts";
+import { startBrowser } from "../../console/browser.ts";
 import { until } from "../../edge/parts/edges.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 
@@ -54,10 +55,7 @@ before(
     const set = ["--issuer", provider.issuer, "--client-id", "holdfast", "--group", "sre=operator"];
     const named = await runHere(["people", "provider", ...set, ...place]);
     assert.equal(named.code, exit.ok, named.stderr);
-    browser = await chromium.launch({
-      executablePath: "/usr/bin/chromium",
-      args: ["--no-sandbox", "--disable-gpu"],
-    });
+    browser = await startBrowser();
   },
   { timeout: 120_000 },
 );

@@ -1,14 +1,10 @@
 /** Long lists in a real browser: visible rows are drawn first, and the rest on request. */
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { chromium } from "playwright-core";
-import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { createApi } from "../../../src/agent/api/api.ts";
-import { createConsole } from "../../../src/agent/api/console.ts";
-import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
 import type { RegionView, ServiceView, StatusView } from "../../../src/core/model/status.ts";
-import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";
-import { told } from "../../console/told.ts";
+import { statusView } from "../../agent/api/fake-handlers.ts";
+import { startBrowser } from "../../console/browser.ts";
+import { fakeAgent, oneStatus } from "../../console/fake-agent.ts";
 
 const region = (name: string, agentAlive: boolean): RegionView => ({
   name,
@@ -36,22 +32,10 @@ const status: StatusView = {
   regions: [region("eu-west", true), region("eu-central", false)],
   services,
 };
-const api = createApi({
-  clock: systemClock,
-  token: "a-test",
-  logger: () => undefined,
-  otherwise: createConsole(),
-  handlers: fakeHandlers({
-    async *events(signal): AsyncGenerator<ApiEvent> {
-      yield { id: "1", kind: "status", data: told(status) };
-      await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
-    },
-  }),
+const api = fakeAgent({
+  events: oneStatus(() => status),
 });
-const browser = await chromium.launch({
-  executablePath: "/usr/bin/chromium",
-  args: ["--no-sandbox", "--disable-gpu"],
-});
+const browser = await startBrowser();
 
 after(async () => {
   await browser.close();

@@ -1,14 +1,12 @@
 /** The first page in a real browser: which actions it offers, and when. */
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { chromium } from "playwright-core";
-import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { createApi } from "../../../src/agent/api/api.ts";
-import { createConsole } from "../../../src/agent/api/console.ts";
 import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
 import type { PendingDecision } from "../../../src/core/model/pending-decision.ts";
 import type { DataStoreView, StatusView } from "../../../src/core/model/status.ts";
-import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";
+import { statusView } from "../../agent/api/fake-handlers.ts";
+import { startBrowser } from "../../console/browser.ts";
+import { fakeAgent } from "../../console/fake-agent.ts";
 import { told } from "../../console/told.ts";
 
 let isPast = false;
@@ -59,29 +57,20 @@ const change = (kind: "began" | "ended", secondsAgo: number) => ({
 });
 /** Reported after an event that finished later, and wider than a phone's screen. */
 const lasting = { key: "disk/pg-west", text: `full: /${"folder".repeat(12)}` };
-const api = createApi({
-  clock: systemClock,
-  token: "a-test",
-  logger: () => undefined,
-  otherwise: createConsole(),
-  handlers: fakeHandlers({
-    recent: () => ({
-      since: 1,
-      samples: [],
-      changes: [change("began", 112), change("ended", 100), { ...change("began", 105), ...lasting }],
-    }),
-    async *events(signal): AsyncGenerator<ApiEvent> {
-      for (let id = 1; !signal.aborted; id++) {
-        yield { id: String(id), kind: "status", data: told(status()) };
-        await new Promise((resolve) => setTimeout(resolve, 100));
-      }
-    },
+const api = fakeAgent({
+  recent: () => ({
+    since: 1,
+    samples: [],
+    changes: [change("began", 112), change("ended", 100), { ...change("began", 105), ...lasting }],
   }),
+  async *events(signal): AsyncGenerator<ApiEvent> {
+    for (let id = 1; !signal.aborted; id++) {
+      yield { id: String(id), kind: "status", data: told(status()) };
+      await new Promise((resolve) => setTimeout(resolve, 100));
+    }
+  },
 });
-const browser = await chromium.launch({
-  executablePath: "/usr/bin/chromium",
-  args: ["--no-sandbox", "--disable-gpu"],
-});
+const browser = await startBrowser();
 
 after(async () => {
   await browser.close();

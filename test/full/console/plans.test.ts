@@ -6,9 +6,10 @@ import assert from "node:assert/strict";
 import { chmodSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { type Browser, chromium, type Page } from "playwright-core";
+import type { Browser, Page } from "playwright-core";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import { holdfast } from "../../cli/run.ts";
+import { startBrowser } from "../../console/browser.ts";
 import { eventually } from "../../eventually.ts";
 import { DemoProcess } from "../../lab/demo-process.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
@@ -57,10 +58,7 @@ before(
     const next = join(folder, "next.yaml");
     writeFileSync(next, (await done("apply", "--print")) + plan);
     await done("apply", next, "--yes");
-    browser = await chromium.launch({
-      executablePath: "/usr/bin/chromium",
-      args: ["--no-sandbox", "--disable-gpu"],
-    });
+    browser = await startBrowser();
     page = await browser.newPage();
     page.setDefaultTimeout(60_000);
     await page.goto((await done("console", "--agent", "eu-central")).trim());

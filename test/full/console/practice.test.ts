@@ -7,8 +7,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { chromium } from "playwright-core";
 import { drillsIn } from "../../../src/cli/drill/drill-file.ts";
+import { startBrowser } from "../../console/browser.ts";
 import { eventually } from "../../eventually.ts";
 
 const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
@@ -33,10 +33,7 @@ test("with one region lost and another hung, an operator approves the failover a
     );
     return pattern.exec(output)?.[1] ?? "";
   };
-  const browser = await chromium.launch({
-    executablePath: "/usr/bin/chromium",
-    args: ["--no-sandbox", "--disable-gpu"],
-  });
+  const browser = await startBrowser();
   t.after(async () => {
     await browser.close();
     practice.kill("SIGINT");

@@ -2,14 +2,11 @@
 import assert from "node:assert/strict";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import { after, test } from "node:test";
-import { chromium } from "playwright-core";
-import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { createApi } from "../../../src/agent/api/api.ts";
 import { createConsole } from "../../../src/agent/api/console.ts";
-import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
 import type { RegionView, StatusView } from "../../../src/core/model/status.ts";
-import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";
-import { told } from "../../console/told.ts";
+import { statusView } from "../../agent/api/fake-handlers.ts";
+import { startBrowser } from "../../console/browser.ts";
+import { fakeAgent, oneStatus } from "../../console/fake-agent.ts";
 
 const files = createConsole();
 const region = (name: string, agent: string): RegionView => ({
@@ -24,24 +21,12 @@ const status: StatusView = {
   ...statusView,
   regions: [region("eu-west", "http://127.0.0.1:1"), region("eu-central", "http://127.0.0.1:2")],
 };
-const talking = createApi({
-  clock: systemClock,
-  token: "a-test",
-  logger: () => undefined,
-  otherwise: files,
-  handlers: fakeHandlers({
-    async *events(signal): AsyncGenerator<ApiEvent> {
-      yield { id: "1", kind: "status", data: told(status) };
-      await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
-    },
-  }),
+const talking = fakeAgent({
+  events: oneStatus(() => status),
 });
 /** The agent serves the page, but responds to no API request. */
 const silent = createServer((request, answer) => void serve(request, answer));
-const browser = await chromium.launch({
-  executablePath: "/usr/bin/chromium",
-  args: ["--no-sandbox", "--disable-gpu"],
-});
+const browser = await startBrowser();
 
 after(async () => {
   await browser.close();

@@ -1,13 +1,10 @@
 /** A link with less bandwidth than the agent's status updates need, in a real browser. */
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { chromium } from "playwright-core";
-import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { createApi } from "../../../src/agent/api/api.ts";
-import { createConsole } from "../../../src/agent/api/console.ts";
 import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
-import { fakeHandlers } from "../../agent/api/fake-handlers.ts";
+import { startBrowser } from "../../console/browser.ts";
+import { fakeAgent } from "../../console/fake-agent.ts";
 import { told } from "../../console/told.ts";
 import { led, whole } from "../../core/review/worlds.ts";
 
@@ -15,28 +12,19 @@ let status: StatusView = whole;
 let isSlow = false;
 let clockAheadMs = 0;
 let connections = 0;
-const api = createApi({
-  clock: systemClock,
-  token: "a-test",
-  logger: () => undefined,
-  otherwise: createConsole(),
-  handlers: fakeHandlers({
-    async *events(signal): AsyncGenerator<ApiEvent> {
-      connections += 1;
-      // A backlog on the link: each status arrives soon after the previous one, but is more outdated.
-      let queued: StatusView | null = null;
-      for (let id = 1; !signal.aborted; id++) {
-        queued = isSlow && queued ? queued : { ...status, saidAt: Date.now() + clockAheadMs };
-        yield { id: String(id), kind: "status", data: told(queued) };
-        await new Promise((resolve) => setTimeout(resolve, 100));
-      }
-    },
-  }),
+const api = fakeAgent({
+  async *events(signal): AsyncGenerator<ApiEvent> {
+    connections += 1;
+    // A backlog on the link: each status arrives soon after the previous one, but is more outdated.
+    let queued: StatusView | null = null;
+    for (let id = 1; !signal.aborted; id++) {
+      queued = isSlow && queued ? queued : { ...status, saidAt: Date.now() + clockAheadMs };
+      yield { id: String(id), kind: "status", data: told(queued) };
+      await new Promise((resolve) => setTimeout(resolve, 100));
+    }
+  },
 });
-const browser = await chromium.launch({
-  executablePath: "/usr/bin/chromium",
-  args: ["--no-sandbox", "--disable-gpu"],
-});
+const browser = await startBrowser();
 
 after(async () => {
   await browser.close();

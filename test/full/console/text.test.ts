@@ -1,11 +1,7 @@
 /** Text from users, services and third parties is escaped on every console page and in every export. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { type Browser, chromium } from "playwright-core";
-import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { createApi } from "../../../src/agent/api/api.ts";
-import { createConsole } from "../../../src/agent/api/console.ts";
-import type { ApiEvent } from "../../../src/agent/api/handlers.ts";
+import type { Browser } from "playwright-core";
 import { reviewPage } from "../../../src/cli/output/review-page.ts";
 import type { DrillRecord } from "../../../src/core/model/review/drill.ts";
 import type { RecentView } from "../../../src/core/model/review/recent.ts";
@@ -14,8 +10,9 @@ import type { StatusView } from "../../../src/core/model/status.ts";
 import type { RoutersView } from "../../../src/core/model/traffic/data-plane.ts";
 import { emptyTimeline, type IncidentRecord } from "../../../src/core/review/incident.ts";
 import { reviewMarkdown } from "../../../src/core/review/review.ts";
-import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";
-import { told } from "../../console/told.ts";
+import { statusView } from "../../agent/api/fake-handlers.ts";
+import { startBrowser } from "../../console/browser.ts";
+import { fakeAgent, oneStatus } from "../../console/fake-agent.ts";
 
 /** Each occurrence of the input, with its location on the page. */
 const given = new Set<string>();
@@ -245,7 +242,7 @@ const planes: RoutersView = {
 
 const title = hostile("incident title");
 const effect = hostile("outlook");
-const handlers = fakeHandlers({
+const api = fakeAgent({
   status,
   recent: () => recent,
   outlook: () => ({
@@ -256,17 +253,7 @@ const handlers = fakeHandlers({
   incident: async (id) => (id === "i1" ? incident : null),
   review: async (id) => (id === "alarm-1" ? review : null),
   routers: async () => planes,
-  async *events(signal): AsyncGenerator<ApiEvent> {
-    yield { id: "1", kind: "status", data: told(status()) };
-    await new Promise((resolve) => signal.addEventListener("abort", resolve, { once: true }));
-  },
-});
-const api = createApi({
-  clock: systemClock,
-  handlers,
-  token: "a-test",
-  logger: () => undefined,
-  otherwise: createConsole(),
+  events: oneStatus(status),
 });
 let browser: Browser;
 let url = "";
@@ -274,10 +261,7 @@ let url = "";
 before(async () => {
   const { port } = await api.listen({ host: "127.0.0.1", port: 0 });
   url = `http://127.0.0.1:${port}/console/`;
-  browser = await chromium.launch({
-    executablePath: "/usr/bin/chromium",
-    args: ["--no-sandbox", "--disable-gpu"],
-  });
+  browser = await startBrowser();
 });
 
 after(async () => {

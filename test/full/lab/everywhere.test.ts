@@ -13,13 +13,13 @@ import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { after, before, test } from "node:test";
 import { Client } from "pg";
-import { chromium } from "playwright-core";
 import { loadOrMakeSecrets } from "../../../src/adapters/adapters.ts";
 import type { LostVersion } from "../../../src/core/model/database/active-active.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import { inject } from "../../../src/lab/faults.ts";
 import { type LabLayout, layOut } from "../../../src/lab/layout.ts";
 import type { World } from "../../../src/lab/world.ts";
+import { startBrowser } from "../../console/browser.ts";
 import { eventually } from "../../eventually.ts";
 import { newWorld } from "../../lab/world.ts";
 
@@ -176,10 +176,7 @@ test("a version that lost a conflict is restored in the console, and applies in 
     (await ask(region, "select note from carts where product = 'tea'"))[0]?.note;
   await eventually("the later note wins", 30_000, async () => (await noteIn("eu-west")) === "fragile");
   const { token } = loadOrMakeSecrets(layout.secretsDir);
-  const browser = await chromium.launch({
-    executablePath: "/usr/bin/chromium",
-    args: ["--no-sandbox", "--disable-gpu"],
-  });
+  const browser = await startBrowser();
   try {
     const page = await browser.newPage();
     await page.goto(`http://127.0.0.1:${ports.agent}/console/#/data&token=${encodeURIComponent(token)}`);

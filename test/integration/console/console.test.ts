@@ -3,12 +3,12 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { after, before, test } from "node:test";
-import { type Browser, chromium, type Page } from "playwright-core";
+import type { Browser, Page } from "playwright-core";
 import { holdfast } from "../../cli/run.ts";
+import { startBrowser } from "../../console/browser.ts";
 import { DemoProcess } from "../../lab/demo-process.ts";
 
 const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
-const executablePath = "/usr/bin/chromium";
 const slowMs = 60_000;
 
 let demo: DemoProcess;
@@ -19,7 +19,7 @@ const errors: string[] = [];
 before(
   async () => {
     demo = await DemoProcess.start(["--no-load", "--mode", "approve"]);
-    browser = await chromium.launch({ executablePath, args: ["--no-sandbox", "--disable-gpu"] });
+    browser = await startBrowser();
     page = await open(await addressAt("eu-west"));
   },
   { timeout: 180_000 },
