@@ -142,6 +142,13 @@ export class OldCluster implements AsyncDisposable {
     return client;
   }
 
+  /** Runs statements as its superuser, in one session. */
+  async run(...statements: readonly string[]): Promise<void> {
+    const admin = await this.admin();
+    for (const statement of statements) await admin.query(statement);
+    await admin.end();
+  }
+
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#kill();
     if (this.name !== null) {

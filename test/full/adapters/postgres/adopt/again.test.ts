@@ -16,12 +16,7 @@ test("a released cluster is adopted again with its newer writes, and its standby
   await using old = await OldCluster.make("wal_keep_size = 64MB\n");
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a", "pg-b"]);
   const member = { ...lab.member("pg-a"), dataDir: old.dataDir };
-  const write = async (text: string) => {
-    const admin = await old.admin();
-    await admin.query(text);
-    await admin.end();
-  };
-  await write("create table kept (n int)");
+  await old.run("create table kept (n int)");
   const adopt = async () => markForAdoption(member, await inspectCluster({ member, dataDir: old.dataDir }));
   await adopt();
   const a = await lab.open("pg-a", { member });
@@ -40,7 +35,7 @@ test("a released cluster is adopted again with its newer writes, and its standby
   await releaseCluster(member, async () => undefined);
   const released = await a.inspect(500);
   assert.deepEqual([released.state, released.adoptable], ["stopped", undefined]);
-  await write("insert into kept values (1)");
+  await old.run("insert into kept values (1)");
   await adopt();
   assert.equal((await a.inspect(500)).adoptable, true);
   assert.notEqual(await lead(2), "seeded");

@@ -33,19 +33,12 @@ async function look(old: OldCluster, dataDir = old.dataDir) {
   return await inspectCluster({ member: { ...lab.member("pg-a"), dataDir: old.dataDir }, dataDir });
 }
 
-async function run(old: OldCluster, ...statements: readonly string[]): Promise<void> {
-  const admin = await old.admin();
-  for (const statement of statements) await admin.query(statement);
-  await admin.end();
-}
-
 test("leftovers of a restore and of a backup tool are reported with their consequences", {
   timeout: 60_000,
 }, async () => {
   const archives = "archive_mode = on\narchive_command = 'pgbackrest --stanza=main archive-push %p'\n";
   await using old = await OldCluster.make(`${archives}cluster_name = 'shop'\nfsync = off\nwork_mem = 12MB\n`);
-  await run(
-    old,
+  await old.run(
     "alter system set restore_command = 'pgbackrest --stanza=main archive-get %f %p'",
     "alter system set recovery_min_apply_delay = '1h'",
     "alter system set recovery_target_time = '2020-01-01'",
@@ -55,7 +48,7 @@ test("leftovers of a restore and of a backup tool are reported with their conseq
   const [unsynced, ...more] = (await look(old)).survey.obstacles;
   assert.match(unsynced?.command ?? "", /alter system set fsync = on.* && sync$/);
   assert.deepEqual(more, []);
-  await run(old, "alter system set fsync = on", "select pg_reload_conf()");
+  await old.run("alter system set fsync = on", "select pg_reload_conf()");
   await until(async () => (await look(old)).survey.obstacles.length === 0, "it has read that");
   const { survey, adoption } = await look(old);
   const replaced = survey.settings.filter(({ because }) => because !== "").map(({ name }) => name);
@@ -90,8 +83,7 @@ test("settings that would fail silently after an adoption are reported before it
     "wal_level = logical\narchive_mode = on\narchive_command = 'false'\n",
   );
   const database = `"Shop's 100%"`;
-  await run(
-    old,
+  await old.run(
     `create role "Web App" login`,
     "create role md5er login password 'md5c2e2a5c4b3b8d9a5f9e4c0c9a1b2c3d4'",
     "create role scram login password 'x'",
@@ -183,7 +175,7 @@ test("a Debian cluster is still recognized as one if its data directory is a sym
   assert.match(start(), /^disabled$/m, "its own service would start it at boot, beside Holdfast");
   await releaseCluster(member, async () => undefined);
   assert.match(start(), /^auto$/m);
-  await run(old, "select 1");
+  await old.run("select 1");
   assert.ok(lstatSync(link).isSymbolicLink());
 });
 
@@ -240,7 +232,7 @@ test("a cluster whose settings allowed no standby is adopted, and its leftovers 
   const link = join(lab.root, "link");
   symlinkSync(old.dataDir, link);
   const member = { ...lab.member("pg-a"), dataDir: link };
-  await run(old, "create table kept (n int)", "insert into kept values (1)");
+  await old.run("create table kept (n int)", "insert into kept values (1)");
   const found = await inspectCluster({ member, dataDir: link });
   assert.deepEqual(found.survey.obstacles, []);
   await markForAdoption(member, found);
@@ -267,8 +259,7 @@ test("a cluster that is read-only by default and rejects DDL is adopted, and rel
 }, async () => {
   const defaults = "default_transaction_read_only = on\ndefault_transaction_isolation = serializable\n";
   await using old = await OldCluster.make(defaults);
-  await run(
-    old,
+  await old.run(
     "create function refuse() returns event_trigger language plpgsql as $$ begin raise 'no DDL here'; end $$",
     "create event trigger refuse on ddl_command_start execute function refuse()",
   );

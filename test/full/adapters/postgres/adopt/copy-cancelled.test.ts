@@ -18,20 +18,16 @@ import {
   type Handover,
   writeHandover,
 } from "../../../../../src/adapters/postgres/server/storage/handover.ts";
+import { makeHandoverLab } from "../../../../adapters/postgres/adopt/handover-lab.ts";
 import { makeOldPrimary, untilCopied } from "../../../../adapters/postgres/adopt/old-primary.ts";
 import { Lab } from "../../../../adapters/postgres/lab.ts";
 import { ok, within } from "../../../../contract/database.ts";
 
 test("a cancelled and removed copy leaves no state that affects the member's next data", {
   timeout: 120_000,
-}, async () => {
-  const { old, from } = await makeOldPrimary();
-  await using _old = old;
-  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
-  const member = lab.member("pg-a");
-  await beginCopy(member, await inspectRemotePrimary({ member, from }));
-  const a = await lab.open("pg-a");
-  await untilCopied(a);
+}, async (t) => {
+  const { old, from, member, replicate } = await makeHandoverLab(t);
+  const a = await replicate();
   assert.equal(await cancelCopy(member), "");
   assert.equal(handoverOf(member)?.from.password, "");
   assert.equal(existsSync(join(stateDirectoryOf(member), "handover.pgpass")), false);
@@ -52,11 +48,8 @@ test("a cancelled and removed copy leaves no state that affects the member's nex
 
 test("a repeated cancellation reports leftovers on the old primary, until they are all removed", {
   timeout: 120_000,
-}, async () => {
-  const { old, from } = await makeOldPrimary();
-  await using _old = old;
-  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
-  const member = lab.member("pg-a");
+}, async (t) => {
+  const { old, from, member } = await makeHandoverLab(t);
   await beginCopy(member, await inspectRemotePrimary({ member, from }));
   const leftThere = async () => {
     let roles = -1;

@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { beginCopy } from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
 import { inspectRemotePrimary } from "../../../../../src/adapters/postgres/adopt/inspect-remote.ts";
 import { killTree } from "../../../../../src/adapters/postgres/server/process/process-tree.ts";
 import { slotOf } from "../../../../../src/adapters/postgres/server/settings/slot-settings.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
+import { makeHandoverLab } from "../../../../adapters/postgres/adopt/handover-lab.ts";
 import { makeOldPrimary, untilCopied } from "../../../../adapters/postgres/adopt/old-primary.ts";
 import { installations, Lab } from "../../../../adapters/postgres/lab.ts";
 import { translated } from "../../../../adapters/postgres/translated.ts";
@@ -21,14 +21,9 @@ const conf = `lc_messages = '${translated.lc_messages}'\nwal_keep_size = 0\n`;
 
 test("a standby is reseeded if the primary has removed WAL that it needs (COPY-2)", {
   timeout: 120_000,
-}, async () => {
-  const { old, from } = await makeOldPrimary(conf, binDir);
-  await using _old = old;
-  await using lab = await Lab.make(binDir, ["pg-a"]);
-  const member = lab.member("pg-a");
-  await beginCopy(member, await inspectRemotePrimary({ member, from }));
-  const copy = await lab.open("pg-a");
-  await untilCopied(copy);
+}, async (t) => {
+  const { old, lab, replicate } = await makeHandoverLab(t, conf, binDir);
+  const copy = await replicate();
   const { incarnation } = await copy.inspect(500);
 
   await killTree(lab.treePlace("pg-a"), within(5000));
@@ -56,9 +51,7 @@ test("the missing pg_hba.conf rule is reported with this host's address", {
   await using _old = old;
   const rules = join(old.dataDir, "pg_hba.conf");
   writeFileSync(rules, readFileSync(rules, "utf8").replaceAll(/^host +replication.*\n/gm, ""));
-  const admin = await old.admin();
-  await admin.query("select pg_reload_conf()");
-  await admin.end();
+  await old.run("select pg_reload_conf()");
   await using lab = await Lab.make(binDir, ["pg-a"]);
   const { survey } = await inspectRemotePrimary({ member: lab.member("pg-a"), from });
   assert.deepEqual(

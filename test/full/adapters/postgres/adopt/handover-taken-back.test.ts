@@ -28,8 +28,8 @@ import {
   writeHandover,
 } from "../../../../../src/adapters/postgres/server/storage/handover.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
-import { connect, makeOldPrimary, untilCopied } from "../../../../adapters/postgres/adopt/old-primary.ts";
-import { Lab } from "../../../../adapters/postgres/lab.ts";
+import { makeHandoverLab } from "../../../../adapters/postgres/adopt/handover-lab.ts";
+import { connect, untilCopied } from "../../../../adapters/postgres/adopt/old-primary.ts";
 import type { OldCluster } from "../../../../adapters/postgres/old-cluster.ts";
 import { ok, within } from "../../../../contract/database.ts";
 
@@ -54,11 +54,8 @@ const write = (old: OldCluster, from: OldPrimary) =>
 
 test("a handover leaves the old primary writable if the standby is not streaming from it, or the handover was cancelled", {
   timeout: 180_000,
-}, async () => {
-  const { old, from } = await makeOldPrimary();
-  await using _old = old;
-  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
-  const member = lab.member("pg-a");
+}, async (t) => {
+  const { old, from, lab, member } = await makeHandoverLab(t);
   await beginCopy(
     member,
     await inspectRemotePrimary({ member, from: { ...from, tls: { sslmode: "prefer" } } }),
@@ -98,14 +95,9 @@ test("a handover leaves the old primary writable if the standby is not streaming
 
 test("a standby whose agent died before its first start is not mistaken for a promoted one", {
   timeout: 120_000,
-}, async () => {
-  const { old, from } = await makeOldPrimary();
-  await using _old = old;
-  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
-  const member = lab.member("pg-a");
-  await beginCopy(member, await inspectRemotePrimary({ member, from }));
-  const before = await lab.open("pg-a");
-  await untilCopied(before);
+}, async (t) => {
+  const { old, from, lab, member, replicate } = await makeHandoverLab(t);
+  const before = await replicate();
   await before.close();
   await killTree(treePathsOf(member.dataDir), within(5000));
   renameSync(join(member.dataDir, "backup_label.old"), join(member.dataDir, "backup_label"));
@@ -119,11 +111,8 @@ test("a standby whose agent died before its first start is not mistaken for a pr
 
 test("a delayed handover request does not overwrite the state of a handover that has since advanced or been cancelled", {
   timeout: 120_000,
-}, async () => {
-  const { old, from } = await makeOldPrimary();
-  await using _old = old;
-  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
-  const member = lab.member("pg-a");
+}, async (t) => {
+  const { old, from, member } = await makeHandoverLab(t);
   const stateDir = stateDirectoryOf(member);
   const looked = await inspectRemotePrimary({ member, from });
   await beginCopy(member, looked);
@@ -148,14 +137,9 @@ test("a delayed handover request does not overwrite the state of a handover that
 
 test("an old primary that keeps accepting writes is never marked as stopped", {
   timeout: 120_000,
-}, async () => {
-  const { old, from } = await makeOldPrimary();
-  await using _old = old;
-  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
-  const member = lab.member("pg-a");
-  await beginCopy(member, await inspectRemotePrimary({ member, from }));
-  const a = await lab.open("pg-a");
-  await untilCopied(a);
+}, async (t) => {
+  const { old, from, member, replicate } = await makeHandoverLab(t);
+  const a = await replicate();
   const signal = join(old.dataDir, "standby.signal");
   const isMarked = () => handoverOf(member)?.phase === "fenced";
 

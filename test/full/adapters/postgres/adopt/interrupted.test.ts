@@ -65,9 +65,7 @@ test("an adoption killed at any step leaves at most one server, and resumes when
   timeout: 240_000,
 }, async (t) => {
   await using old = await OldCluster.make();
-  const admin = await old.admin();
-  await admin.query("create table kept as select generate_series(1, 100)");
-  await admin.end();
+  await old.run("create table kept as select generate_series(1, 100)");
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = { ...lab.member("pg-a"), dataDir: old.dataDir };
   const request = { topology: "lab", store: lab.store, member, secrets, binDir: old.binaries.binDir };
@@ -112,9 +110,7 @@ test("a cluster that fails to start under Holdfast is restarted as before, and w
   timeout: 60_000,
 }, async () => {
   await using old = await OldCluster.make();
-  const admin = await old.admin();
-  await admin.query("create table kept as select generate_series(1, 100)");
-  await admin.end();
+  await old.run("create table kept as select generate_series(1, 100)");
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = { ...lab.member("pg-a"), dataDir: old.dataDir };
   await markForAdoption(member, await inspectCluster({ member, dataDir: old.dataDir }));

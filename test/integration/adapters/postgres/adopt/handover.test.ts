@@ -12,6 +12,7 @@ import {
 } from "../../../../../src/adapters/postgres/adopt/handover-steps.ts";
 import { inspectRemotePrimary } from "../../../../../src/adapters/postgres/adopt/inspect-remote.ts";
 import { until } from "../../../../../src/adapters/postgres/until.ts";
+import { makeHandoverLab } from "../../../../adapters/postgres/adopt/handover-lab.ts";
 import {
   makeOldPrimary,
   missingOf,
@@ -23,11 +24,8 @@ import { ok, within } from "../../../../contract/database.ts";
 
 test("a standby of an external primary takes over with every acknowledged write", {
   timeout: 120_000,
-}, async () => {
-  const { old, from } = await makeOldPrimary();
-  await using _old = old;
-  await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
-  const member = lab.member("pg-a");
+}, async (t) => {
+  const { old, from, lab, member } = await makeHandoverLab(t);
   const looked = await inspectRemotePrimary({ member, from });
   assert.deepEqual([looked.survey.obstacles, looked.later], [[], []]);
   assert.doesNotMatch(looked.survey.notes.join(), /logical/);
@@ -58,9 +56,7 @@ test("obstacles to replication are found before anything changes, each with the 
     "wal_level = minimal\nmax_wal_senders = 0\nmax_replication_slots = 0\n",
   );
   await using _old = old;
-  const admin = await old.admin();
-  await admin.query("create role holdfast");
-  await admin.end();
+  await old.run("create role holdfast");
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const member = lab.member("pg-a");
   const { survey } = await inspectRemotePrimary({ member, from });
@@ -83,9 +79,7 @@ test("logical replication slots are not carried over, and the report says so", {
 }, async () => {
   const { old, from } = await makeOldPrimary("wal_level = logical\n");
   await using _old = old;
-  const admin = await old.admin();
-  await admin.query("select pg_create_logical_replication_slot('warehouse', 'pgoutput')");
-  await admin.end();
+  await old.run("select pg_create_logical_replication_slot('warehouse', 'pgoutput')");
   await using lab = await Lab.make(old.binaries.binDir, ["pg-a"]);
   const { survey, handover } = await inspectRemotePrimary({ member: lab.member("pg-a"), from });
   const notes = survey.notes.join("\n");
