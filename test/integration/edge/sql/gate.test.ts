@@ -1,6 +1,7 @@
 /** The gate beside a member: what reaches a client, and above all what must not. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
+import type { EdgeConfig } from "../../../../src/edge/config.ts";
 import { monotonicNow } from "../../../../src/host/monotonic.ts";
 import type { GateOrder } from "../../../../src/ports/router.ts";
 import {
@@ -12,8 +13,8 @@ import {
   until,
 } from "../../../edge/parts/edges.ts";
 import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
-import { RepeatingGate } from "../../../edge/parts/repeating-gate.ts";
-import { adminToken, service, signed, table, target } from "../../../edge/parts/tables.ts";
+import { gateOf } from "../../../edge/parts/repeating-gate.ts";
+import { service, signed, table, target } from "../../../edge/parts/tables.ts";
 import {
   chainedCommit,
   completeFirstWrite,
@@ -35,13 +36,17 @@ function gateConfig(stateDir: string, port: number) {
   return edgeConfig(stateDir, { gates: [gate] });
 }
 
-function gateOf(edge: TestEdge): RepeatingGate & AsyncDisposable {
-  const url = new URL(edge.admin);
-  const gate = new RepeatingGate({
-    admin: { host: url.hostname, port: Number(url.port) },
-    token: adminToken,
-  });
-  return Object.assign(gate, { [Symbol.asyncDispose]: () => gate.close() });
+/** A gate in front of a fake PostgreSQL server, and its control client. All are closed after the test. */
+async function startGate<Edge extends TestEdge>(
+  t: TestContext,
+  start: (config: EdgeConfig) => Promise<Edge>,
+) {
+  const stack = new AsyncDisposableStack();
+  t.after(() => stack.disposeAsync());
+  const state = stack.use(folder());
+  const postgres = stack.use(await startWireServer());
+  const edge = stack.use(await start(gateConfig(state.path, postgres.port)));
+  return { postgres, edge, gate: stack.use(gateOf(edge)) };
 }
 
 function order(mode: GateOrder["mode"], epoch: number, holdAt = NEVER, cutAt = NEVER): GateOrder {
@@ -60,11 +65,8 @@ test("a gate accepts no client before its first order", async () => {
   assert.equal(postgres.sockets.size, 0);
 });
 
-test("an open gate without a certificate declines TLS, and forwards everything else", async () => {
-  using state = folder();
-  await using postgres = await startWireServer();
-  await using edge = await startHere(gateConfig(state.path, postgres.port));
-  await using gate = gateOf(edge);
+test("an open gate without a certificate declines TLS, and forwards everything else", async (t) => {
+  const { postgres, edge, gate } = await startGate(t, startHere);
   assert.equal(await gate.order(order("open", 3)), true);
   using client = startWireClient(portOf(edge), sslRequest);
   await until(() => client.received() === "N", "TLS is refused");
@@ -76,11 +78,8 @@ test("an open gate without a certificate declines TLS, and forwards everything e
   await until(() => client.received().includes("SELECT 1"), "the response arrived");
 });
 
-test("each kind of encryption is declined once, and a second request closes the connection", async () => {
-  using state = folder();
-  await using postgres = await startWireServer();
-  await using edge = await startHere(gateConfig(state.path, postgres.port));
-  await using gate = gateOf(edge);
+test("each kind of encryption is declined once, and a second request closes the connection", async (t) => {
+  const { edge, gate } = await startGate(t, startHere);
   await gate.order(order("open", 1));
   const gssRequest = Buffer.from([0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x30]);
   using polite = startWireClient(portOf(edge), Buffer.concat([gssRequest, sslRequest, startup()]));
@@ -91,11 +90,8 @@ test("each kind of encryption is declined once, and a second request closes the 
   }
 });
 
-test("a gate that was suspended past its deadline forwards no byte of an acknowledgement", async () => {
-  using state = folder();
-  await using postgres = await startWireServer();
-  await using edge = await startProcess(gateConfig(state.path, postgres.port));
-  await using gate = gateOf(edge);
+test("a gate that was suspended past its deadline forwards no byte of an acknowledgement", async (t) => {
+  const { postgres, edge, gate } = await startGate(t, startProcess);
   await gate.order(order("open", 1));
   using client = startWireClient(portOf(edge));
   await until(() => client.received().endsWith("I"), "the session is ready");
@@ -118,11 +114,8 @@ test("a gate that was suspended past its deadline forwards no byte of an acknowl
   assert.equal(late.received(), "");
 });
 
-test("a gate that was suspended past holdAt but not cutAt holds the acknowledgement until a renewal", async () => {
-  using state = folder();
-  await using postgres = await startWireServer();
-  await using edge = await startProcess(gateConfig(state.path, postgres.port));
-  await using gate = gateOf(edge);
+test("a gate that was suspended past holdAt but not cutAt holds the acknowledgement until a renewal", async (t) => {
+  const { postgres, edge, gate } = await startGate(t, startProcess);
   await gate.order(order("open", 1));
   using client = startWireClient(portOf(edge));
   await until(() => client.received().endsWith("I"), "the session is ready");
@@ -145,11 +138,8 @@ test("a gate that was suspended past holdAt but not cutAt holds the acknowledgem
   assert.equal(client.isClosed, false);
 });
 
-test("an order with a lower epoch is refused, and one with a higher epoch closes existing sessions", async () => {
-  using state = folder();
-  await using postgres = await startWireServer();
-  await using edge = await startHere(gateConfig(state.path, postgres.port));
-  await using gate = gateOf(edge);
+test("an order with a lower epoch is refused, and one with a higher epoch closes existing sessions", async (t) => {
+  const { edge, gate } = await startGate(t, startHere);
   await gate.order(order("open", 4));
   using client = startWireClient(portOf(edge));
   await until(() => client.received().endsWith("I"), "the session is ready");
@@ -159,11 +149,8 @@ test("an order with a lower epoch is refused, and one with a higher epoch closes
   await until(() => client.isClosed, "the session of epoch 4 ended");
 });
 
-test("a routing table with a higher epoch closes the gate", async () => {
-  using state = folder();
-  await using postgres = await startWireServer();
-  await using edge = await startHere(gateConfig(state.path, postgres.port));
-  await using gate = gateOf(edge);
+test("a routing table with a higher epoch closes the gate", async (t) => {
+  const { edge, gate } = await startGate(t, startHere);
   await gate.order(order("open", 4));
   using client = startWireClient(portOf(edge));
   await until(() => client.received().endsWith("I"), "the session is ready");
@@ -174,11 +161,8 @@ test("a routing table with a higher epoch closes the gate", async () => {
   assert.equal(await gate.order(order("open", 4)), false);
 });
 
-test("a drain lets a transaction finish, holds idle sessions, and counts busy ones", async () => {
-  using state = folder();
-  await using postgres = await startWireServer();
-  await using edge = await startHere(gateConfig(state.path, postgres.port));
-  await using gate = gateOf(edge);
+test("a drain lets a transaction finish, holds idle sessions, and counts busy ones", async (t) => {
+  const { postgres, edge, gate } = await startGate(t, startHere);
   await gate.order(order("open", 1));
   using busy = startWireClient(portOf(edge));
   using idle = startWireClient(portOf(edge));
@@ -216,11 +200,8 @@ test("a drain lets a transaction finish, holds idle sessions, and counts busy on
   );
 });
 
-test("waiting clients connect one at a time when the gate opens", async () => {
-  using state = folder();
-  await using postgres = await startWireServer();
-  await using edge = await startHere(gateConfig(state.path, postgres.port));
-  await using gate = gateOf(edge);
+test("waiting clients connect one at a time when the gate opens", async (t) => {
+  const { postgres, edge, gate } = await startGate(t, startHere);
   await gate.order(order("hold", 1));
   using clients = new DisposableStack();
   const waiting = Array.from({ length: 20 }, () => clients.use(startWireClient(portOf(edge))));
@@ -231,11 +212,8 @@ test("waiting clients connect one at a time when the gate opens", async () => {
   assert.ok(postgres.mostStarting() < 10, `${postgres.mostStarting()} at once`);
 });
 
-test("a drain does not extend the deadline", async () => {
-  using state = folder();
-  await using postgres = await startWireServer();
-  await using edge = await startHere(gateConfig(state.path, postgres.port));
-  await using gate = gateOf(edge);
+test("a drain does not extend the deadline", async (t) => {
+  const { postgres, edge, gate } = await startGate(t, startHere);
   await gate.order(order("open", 1));
   using client = startWireClient(portOf(edge));
   await until(() => client.received().endsWith("I"), "the session is ready");
@@ -250,11 +228,8 @@ test("a drain does not extend the deadline", async () => {
   assert.equal(client.received(), before);
 });
 
-test("held clients use no PostgreSQL connection until the gate opens", async () => {
-  using state = folder();
-  await using postgres = await startWireServer();
-  await using edge = await startHere(gateConfig(state.path, postgres.port));
-  await using gate = gateOf(edge);
+test("held clients use no PostgreSQL connection until the gate opens", async (t) => {
+  const { postgres, edge, gate } = await startGate(t, startHere);
   await gate.order(order("hold", 1));
   using asking = startWireClient(portOf(edge), sslRequest);
   using starting = startWireClient(portOf(edge));

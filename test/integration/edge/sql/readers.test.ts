@@ -4,8 +4,8 @@ import { test } from "node:test";
 import { monotonicNow } from "../../../../src/host/monotonic.ts";
 import { edgeConfig, folder, startHere, until } from "../../../edge/parts/edges.ts";
 import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
-import { RepeatingGate } from "../../../edge/parts/repeating-gate.ts";
-import { adminToken, service, signed, table, target } from "../../../edge/parts/tables.ts";
+import { gateOf } from "../../../edge/parts/repeating-gate.ts";
+import { service, signed, table, target } from "../../../edge/parts/tables.ts";
 
 const anyPort = { host: "127.0.0.1", port: 0 };
 
@@ -20,11 +20,7 @@ test("a gate serves readers until its agent's deadline, and closes them before i
     target: to,
   }));
   await using standby = await startHere(edgeConfig(state.path, { gates }));
-  const url = new URL(standby.admin);
-  const gate = new RepeatingGate({
-    admin: { host: url.hostname, port: Number(url.port) },
-    token: adminToken,
-  });
+  const gate = gateOf(standby);
   const near = standby.gates["pg-west"] ?? anyPort;
   using other = folder();
   const copies = [{ member: "pg-west", region: "west", gate: near }];
@@ -99,9 +95,7 @@ test("OWNWRITES-4: a busy reader leaves a distant standby, returns to the local 
   const startGates = async (region: string, members: readonly string[]) => {
     const gates = members.map((member) => ({ member, dataStore: "db", listen: anyPort, target: to }));
     const edge = stack.use(await startHere(edgeConfig(stack.use(folder()).path, { region, gates })));
-    const admin = { ...anyPort, port: Number(new URL(edge.admin).port) };
-    const control = new RepeatingGate({ admin, token: adminToken });
-    stack.defer(() => control.close());
+    const control = stack.use(gateOf(edge));
     const locations = members.map((member) => ({ member, region, gate: edge.gates[member] ?? anyPort }));
     return { edge, control, locations };
   };

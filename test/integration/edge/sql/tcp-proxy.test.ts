@@ -1,7 +1,7 @@
 /** A data store's TCP listener routes sessions only to the gate of the current primary. */
 import assert from "node:assert/strict";
 import { type AddressInfo, createServer } from "node:net";
-import { test } from "node:test";
+import { type TestContext, test } from "node:test";
 import type { StoreRoute } from "../../../../src/core/model/routing.ts";
 import { GateDialer } from "../../../../src/edge/sql/gate-dialer.ts";
 import { TcpProxy } from "../../../../src/edge/sql/proxy/tcp-proxy.ts";
@@ -17,7 +17,7 @@ import {
 } from "../../../edge/parts/edges.ts";
 import { startOrigin } from "../../../edge/parts/origins.ts";
 import { clientOf, startPostgres } from "../../../edge/parts/postgres.ts";
-import { RepeatingGate } from "../../../edge/parts/repeating-gate.ts";
+import { gateOf, RepeatingGate } from "../../../edge/parts/repeating-gate.ts";
 import { adminToken, service, signed, table, target } from "../../../edge/parts/tables.ts";
 import {
   cancelRequest,
@@ -46,6 +46,15 @@ async function point(edge: TestEdge, generation: number, store: StoreRoute): Pro
 
 function tcpConfig(stateDir: string, tcpHoldMaxMs = 5000) {
   return edgeConfig(stateDir, { tcp: { "orders-db": anyPort }, tcpHoldMaxMs });
+}
+
+/** An edge without a routing table, and a fake PostgreSQL server. Both are closed after the test. */
+async function startProxy(t: TestContext) {
+  const stack = new AsyncDisposableStack();
+  t.after(() => stack.disposeAsync());
+  const state = stack.use(folder());
+  const one = stack.use(await startWireServer("one"));
+  return { one, edge: stack.use(await startHere(tcpConfig(state.path))) };
 }
 
 const tcpPort = (edge: TestEdge): number => edge.tcp["orders-db"]!.port;
@@ -91,10 +100,8 @@ test("an edge for SQL only needs no service and no HTTP listener", async () => {
   await until(() => client.received().includes("one"), "the primary responds");
 });
 
-test("a session is closed when its primary gets a new epoch", async () => {
-  using state = folder();
-  await using one = await startWireServer("one");
-  await using edge = await startHere(tcpConfig(state.path));
+test("a session is closed when its primary gets a new epoch", async (t) => {
+  const { one, edge } = await startProxy(t);
   await point(edge, 1, storeAt(1, one.port));
   using client = startWireClient(tcpPort(edge));
   await until(() => client.received().includes("one"), "the primary responds");
@@ -102,10 +109,8 @@ test("a session is closed when its primary gets a new epoch", async () => {
   await until(() => client.isClosed, "the session of the old epoch ended");
 });
 
-test("a session opened during a change that keeps the same primary stays open when the routing table with the new epoch arrives", async () => {
-  using state = folder();
-  await using one = await startWireServer("one");
-  await using edge = await startHere(tcpConfig(state.path));
+test("a session opened during a change that keeps the same primary stays open when the routing table with the new epoch arrives", async (t) => {
+  const { one, edge } = await startProxy(t);
   await point(edge, 1, { ...storeAt(1, one.port), changing: true });
   using client = startWireClient(tcpPort(edge));
   await until(() => client.received().includes("one"), "the primary responds");
@@ -115,10 +120,8 @@ test("a session opened during a change that keeps the same primary stays open wh
   assert.deepEqual([client.isClosed, one.sockets.size], [false, 2]);
 });
 
-test("a client waits while there is no primary, and its startup packet reaches the next one", async () => {
-  using state = folder();
-  await using one = await startWireServer("one");
-  await using edge = await startHere(tcpConfig(state.path));
+test("a client waits while there is no primary, and its startup packet reaches the next one", async (t) => {
+  const { one, edge } = await startProxy(t);
   await point(edge, 1, storeAt(1, null));
   using client = startWireClient(tcpPort(edge));
   await until(
@@ -134,7 +137,7 @@ for (const processes of [1, 2])
     using state = folder();
     await using one = await startWireServer("one", { asksPassword: true });
     await using other = await startWireServer("other");
-    const gateOf = (member: string) => ({
+    const gateConfigOf = (member: string) => ({
       member,
       dataStore: "orders-db",
       listen: anyPort,
@@ -143,7 +146,7 @@ for (const processes of [1, 2])
     await using edge = await startProcess({
       ...tcpConfig(state.path),
       processes,
-      gates: [gateOf("pg-here")],
+      gates: [gateConfigOf("pg-here")],
     });
     const url = new URL(edge.admin);
     await using stack = new AsyncDisposableStack();
@@ -183,10 +186,8 @@ for (const processes of [1, 2])
     await until(() => next.received().includes("other"), "the table's primary responds");
   });
 
-test("a cancel request reaches the primary although its client has already closed its side", async () => {
-  using state = folder();
-  await using one = await startWireServer("one");
-  await using edge = await startHere(tcpConfig(state.path));
+test("a cancel request reaches the primary although its client has already closed its side", async (t) => {
+  const { one, edge } = await startProxy(t);
   await point(edge, 1, storeAt(1, null));
   using client = startWireClient(tcpPort(edge), cancelRequest);
   client.socket.end();
@@ -255,10 +256,8 @@ test("a client that finds no primary is disconnected at its deadline", async () 
   await until(() => client.isClosed, "it is ended", 1500);
 });
 
-test("a slow client receives every byte that the primary sent before it closed", async () => {
-  using state = folder();
-  await using one = await startWireServer("one");
-  await using edge = await startHere(tcpConfig(state.path));
+test("a slow client receives every byte that the primary sent before it closed", async (t) => {
+  const { one, edge } = await startProxy(t);
   await point(edge, 1, storeAt(1, one.port));
   using client = startWireClient(tcpPort(edge));
   await until(() => client.received().includes("one"), "the primary responds");
@@ -282,11 +281,7 @@ test("sessions to real PostgreSQL work through edge and gate, drain without an e
     ...config,
     gates: [{ ...gateAddress, target: { host: "127.0.0.1", port: postgres.port } }],
   });
-  const url = new URL(edge.admin);
-  const gate = new RepeatingGate({
-    admin: { host: url.hostname, port: Number(url.port) },
-    token: adminToken,
-  });
+  const gate = gateOf(edge);
   const order = (mode: "open" | "hold" | "closed", epoch: number) =>
     gate.order({
       member: "pg-west",
@@ -403,11 +398,7 @@ test("repeated drains during transactions cause no error and no duplicate row", 
       gates: [{ ...gateConfig, target: { host: "127.0.0.1", port: postgres.port } }],
     }),
   );
-  const url = new URL(edge.admin);
-  const gate = new RepeatingGate({
-    admin: { host: url.hostname, port: Number(url.port) },
-    token: adminToken,
-  });
+  const gate = gateOf(edge);
   const order = (mode: "open" | "hold") =>
     gate.order({
       member: "pg-west",
