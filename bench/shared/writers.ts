@@ -1,6 +1,6 @@
 /** Clients that insert rows through several addresses, and what their acknowledgements show: pauses, lost rows and two writers. */
 import { setTimeout as pause } from "node:timers/promises";
-import { Client } from "pg";
+import { Client, type QueryConfig } from "pg";
 import { groupBy } from "../../src/core/model/primitives/group-by.ts";
 
 export interface Acknowledged {
@@ -12,11 +12,22 @@ export interface Acknowledged {
   readonly at: number;
 }
 
-export async function connect(url: string): Promise<Client> {
-  const client = new Client({ connectionString: url, connectionTimeoutMillis: 10_000 });
+export async function connect(url: string, timeoutMs = 10_000): Promise<Client> {
+  const client = new Client({ connectionString: url, connectionTimeoutMillis: timeoutMs });
   client.on("error", () => undefined);
   await client.connect();
   return client;
+}
+
+/** Counts the `expected` IDs that `query` does not return in its column `id`. */
+export async function countMissing<Id>(
+  client: Client,
+  query: QueryConfig,
+  expected: readonly Id[],
+): Promise<number> {
+  const { rows } = await client.query<{ id: Id }>(query);
+  const stored = new Set(rows.map(({ id }) => id));
+  return expected.filter((id) => !stored.has(id)).length;
 }
 
 export class Writers {
@@ -63,10 +74,8 @@ export class Writers {
 
   /** Acknowledged rows that the database lacks. */
   async lost(client: Client): Promise<number> {
-    const expected = [...this.acknowledged];
-    const { rows } = await client.query<{ id: number }>("select id from ticks");
-    const stored = new Set(rows.map(({ id }) => id));
-    return expected.filter(({ id }) => !stored.has(id)).length;
+    const expected = this.acknowledged.map(({ id }) => id);
+    return await countMissing(client, { text: "select id from ticks" }, expected);
   }
 
   async stop(): Promise<void> {

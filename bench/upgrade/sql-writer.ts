@@ -1,6 +1,7 @@
 /** A PostgreSQL client that inserts rows through the edges, and retries each until it is acknowledged. */
 import { setTimeout as pause } from "node:timers/promises";
-import pg from "pg";
+import type { Client } from "pg";
+import { connect, countMissing } from "../shared/writers.ts";
 
 export interface SqlFigures {
   readonly acknowledged: number;
@@ -21,19 +22,13 @@ export function startSqlWriter(run: string, urls: readonly string[]) {
   const repeated: Record<string, number> = {};
   let longestWaitMs = 0;
   let stopped = false;
-  let client: pg.Client | null = null;
+  let client: Client | null = null;
   let edge = 0;
 
   const send = async (id: string) => {
     if (client === null) {
-      const made = new pg.Client({
-        connectionString: urls[edge % urls.length],
-        connectionTimeoutMillis: 20_000,
-      });
-      made.on("error", () => undefined);
-      await made.connect();
-      client = made;
-      await made.query("CREATE TABLE IF NOT EXISTS written (id text PRIMARY KEY)");
+      client = await connect(urls[edge % urls.length] ?? "", 20_000);
+      await client.query("CREATE TABLE IF NOT EXISTS written (id text PRIMARY KEY)");
     }
     await client.query("INSERT INTO written VALUES ($1) ON CONFLICT DO NOTHING", [id]);
   };
@@ -66,15 +61,11 @@ export function startSqlWriter(run: string, urls: readonly string[]) {
       stopped = true;
       await ended;
       await client?.end().catch(() => undefined);
-      const reader = new pg.Client({ connectionString: direct });
-      await reader.connect();
-      const { rows } = await reader.query<{ id: string }>(
-        "SELECT id FROM written WHERE starts_with(id, $1)",
-        [`${run}-`],
-      );
+      // No timeout.
+      const reader = await connect(direct, 0);
+      const query = { text: "SELECT id FROM written WHERE starts_with(id, $1)", values: [`${run}-`] };
+      const lost = await countMissing(reader, query, acknowledged);
       await reader.end();
-      const there = new Set(rows.map(({ id }) => id));
-      const lost = acknowledged.filter((id) => !there.has(id)).length;
       return { acknowledged: acknowledged.length, lost, longestWaitMs, repeated };
     },
   };
