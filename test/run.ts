@@ -66,9 +66,10 @@ const running = runSideBySide(jobs, {
   signal: stopping.signal,
   tell,
 });
-for await (const { job, leftBehind, ...time } of running) {
+for await (const { job, leftBehind, unreported, ...time } of running) {
   times.set(job.name, time);
   outcomeOf(job.name).problems.push(...leftBehind.map((what) => `left behind by ${job.name}, ${what}`));
+  outcomeOf(job.name).problems.push(...unreported.map((file) => `${file} reported no result`));
 }
 if (interruptedBy) whole.problems.push(`interrupted by ${interruptedBy}: not all tests were run`);
 rmSync(folder, { recursive: true, force: true, maxRetries: 5 });

@@ -17,6 +17,8 @@ export interface Finished {
   readonly workedMs: number;
   /** The processes and files that it left behind. They have been removed. */
   readonly leftBehind: readonly string[];
+  /** The files of a shared process that have no result, although the process may have succeeded. */
+  readonly unreported: readonly string[];
 }
 
 interface Options {
@@ -109,8 +111,12 @@ async function runJob(job: Job, folder: string, options: Options, isLive: boolea
     : null;
   if (keptIn !== null) for (const file of files) keepEvidence(file, keptIn);
   for (const file of files) rmSync(file, { recursive: true, force: true, maxRetries: 5 });
+  const results = reported.flatMap(({ type, data }) =>
+    type === "test:pass" || type === "test:fail" ? [data.name] : [],
+  );
   return {
     job,
+    unreported: isOne ? [] : job.files.filter((file) => !results.includes(file)),
     tookMs,
     workedMs,
     leftBehind: [

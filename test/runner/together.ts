@@ -4,6 +4,8 @@ import { resolve } from "node:path";
 import { suite } from "node:test";
 import { pathToFileURL } from "node:url";
 
+// If the event loop becomes empty, as while a test waits for `AbortSignal.timeout`, Node reports no later suite, even a failing one.
+const keepAlive = setInterval(() => undefined, 3_600_000);
 for (const file of process.env.HOLDFAST_TEST_FILES?.split("\n") ?? []) {
   await suite(file, async () => {
     await import(pathToFileURL(resolve(file)).href);
@@ -13,3 +15,4 @@ for (const file of process.env.HOLDFAST_TEST_FILES?.split("\n") ?? []) {
   // Synchronous tests never yield, so their results would be lost if a later file hangs.
   await new Promise(setImmediate);
 }
+clearInterval(keepAlive);

@@ -1,8 +1,7 @@
 /** The test runner: every file runs once, parallel files are isolated, and each one terminates. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { globSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { globSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
@@ -13,6 +12,7 @@ import { giveOwnNetworks } from "../../runner/own-network.ts";
 import { type Job, mayBegin, planOf } from "../../runner/plan.ts";
 import { runSideBySide } from "../../runner/side-by-side.ts";
 import { remainder, secondsOf, select, shardsOf, tierOf } from "../../runner/tiers.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 
@@ -57,9 +57,8 @@ test("every path in declaredNeeds matches a test file", () => {
   );
 });
 
-test("a file fails if it has no test, does not load or has a failing hook, also in a shared process", async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), "runner-"));
-  t.after(() => rmSync(folder, { recursive: true, force: true }));
+test("a file fails if it has no test, does not load, has a failing hook or reports no result, also in a shared process", async (t) => {
+  const folder = temporaryDirectory(t);
   // With this variable, Node refuses to run test files from a test.
   delete process.env.NODE_TEST_CONTEXT;
   const good = 'import { after, test } from "node:test"; test("passes", () => {});';
@@ -69,13 +68,21 @@ test("a file fails if it has no test, does not load or has a failing hook, also 
     empty: "",
     broken: "throw 1;",
     hook: `${good} after(() => { throw 1; });`,
+    // While it waits, nothing keeps the event loop alive.
+    idle: `${good} test("waits", () => new Promise((resolve) => setTimeout(resolve, 50).unref()));`,
+    exits: `${good} after(() => setImmediate(() => process.exit(0)));`,
   };
   const pathOf = (name: string) => join(folder, `${name}.test.ts`);
   for (const [name, text] of Object.entries(texts)) writeFileSync(pathOf(name), text);
   const [light] = planOf(root, select(root, "fast", ["runner/outcome."]));
   assert.ok(light);
   const names = ["good", "good other", "empty", "good empty other", "broken good", "hook good"];
-  const jobs = names.map((name) => ({ ...light, name, files: name.split(" ").map(pathOf) }));
+  const endingEarly = ["idle good", "idle broken", "exits good"];
+  const jobs = [...names, ...endingEarly].map((name) => ({
+    ...light,
+    name,
+    files: name.split(" ").map(pathOf),
+  }));
   const passed: string[] = [];
   const running = runSideBySide(jobs, {
     folder,
@@ -89,8 +96,17 @@ test("a file fails if it has no test, does not load or has a failing hook, also 
       if (!hasFailed(outcome)) passed.push(name);
     },
   });
-  for await (const { leftBehind } of running) assert.deepEqual(leftBehind, []);
-  assert.deepEqual(passed, ["good", "good other"]);
+  const incomplete: [string, readonly string[]][] = [];
+  for await (const { job, leftBehind, unreported } of running) {
+    assert.deepEqual(leftBehind, []);
+    if (unreported.length > 0) incomplete.push([job.name, unreported]);
+  }
+  // The runner also fails an incomplete job.
+  assert.deepEqual(passed, ["good", "good other", "idle good", "exits good"]);
+  assert.deepEqual(
+    incomplete.map(([name, files]) => [name, files.at(-1)]),
+    [["exits good", pathOf("good")]],
+  );
 });
 
 test("a file that starts a deployment is never planned as a light job", () => {
@@ -115,8 +131,7 @@ test("jobs run in parallel up to the machine's capacity, and those that need the
 });
 
 test("parallel files can use the same port, a hung file is killed, and leftovers are reported", (context) => {
-  const folder = mkdtempSync(join(tmpdir(), "runner-"));
-  context.after(() => rmSync(folder, { recursive: true, force: true }));
+  const folder = temporaryDirectory(context);
   const networks = join(folder, "networks");
   mkdirSync(networks);
   const { execPath } = process;
