@@ -62,22 +62,22 @@ export function needs(file: string, need: keyof typeof declaredNeeds): boolean {
 }
 
 /**
- * A file of the fast tier shares a process with the others whose first match is the same directory, because loading the product takes
- * longer than most tests. The processes start in this order.
+ * A file of the fast tier shares a process with the others whose longest match is the same directory, because loading the product takes
+ * longer than most tests. The processes start in this order: the long ones first, so that none is left to run alone at the end.
  */
 export const sharedProcesses = [
   "core/",
-  "sim/",
-  "agent/",
-  "edge/sql/",
-  "edge/requests/",
-  "edge/clients/",
-  "edge/table/",
-  "edge/",
   "adapters/postgres/",
-  "adapters/",
-  "features/",
+  "sim/",
   "cli/",
-  "lab/",
   "",
+  "agent/",
+  "edge/",
+  "features/",
+  "edge/requests/",
+  "lab/",
+  "edge/clients/",
+  "adapters/",
+  "edge/table/",
+  "edge/sql/",
 ].map((directory) => `test/${directory}`);

@@ -44,10 +44,11 @@ export function planOf(root: string, { files, isThorough }: Selection): readonly
     hasProperties: mentions(root, file, /"fast-check"/),
     isThorough,
   });
+  const longestFirst = sharedProcesses.toSorted((a, b) => b.length - a.length);
   const groups = groupBy(files, (file) => {
     const isLong = needs(file, "deployment") || (isThorough && needs(file, "wholeCore"));
     const shares = tierOf(file) === "fast" && !isLong && !needsOwnProcess(root, file);
-    return shares ? sharedProcesses.find((directory) => file.startsWith(directory)) : undefined;
+    return shares ? longestFirst.find((directory) => file.startsWith(directory)) : undefined;
   });
   const shared = sharedProcesses.flatMap((directory): Job[] => {
     const group = groups.get(directory) ?? [];
