@@ -30,7 +30,7 @@ writeFileSync(join(root, "psql"), '#!/bin/sh\necho "$@"\n', { mode: 0o755 });
 const psql = (...args: readonly string[]) =>
   spawnSync(process.execPath, [programFile("src/cli/cli.ts"), "psql", ...args], {
     cwd: root,
-    env: { PATH: `${root}:${process.env.PATH}` },
+    env: { PATH: `${root}:${process.env.PATH}`, NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE },
     encoding: "utf8",
   });
 

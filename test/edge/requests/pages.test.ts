@@ -31,7 +31,8 @@ test("a page whose region freezes is requested from another region", async () =>
   const serve = (response: ServerResponse, path: string) => {
     if (path === "/page") response.writeHead(200, html).write("west");
   };
-  await using world = await startWorld(serve, { ...patient, tryTimeoutMs: 700 });
+  // West still accepts connections, so it counts as busy for three quarters of the response timeout (`busyMaxMs`).
+  await using world = await startWorld(serve, { ...patient, tryTimeoutMs: 700, answerTimeoutMs: 12_000 });
   assert.equal(await (await world.get()).text(), "central");
 });
 
