@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { exampleText, topologyOf } from "../core/config/text.ts";
+import { isThorough } from "../thorough.ts";
 import { cautiously, examples, played } from "./tabletop-player.ts";
 
 const threeRegions = exampleText("three-regions.yaml");
@@ -9,7 +10,10 @@ const document = (kind: string, name: string, spec: string) =>
   `---\napiVersion: holdfast/v1\nkind: ${kind}\nmetadata: { name: ${name} }\nspec: ${spec}\n`;
 const pager = document("Notification", "on-call", '{ to: { webhook: { url: "https://pager.example" } } }');
 
-for (const [file, topology] of examples)
+/** The two largest examples take most of the time, and test/full/cli/tabletop.test.ts plays every outage on them. */
+const large = isThorough ? [] : ["hosts-and-zones.yaml", "sovereignty.yaml"];
+
+for (const [file, topology] of [...examples].filter(([file]) => !large.includes(file)))
   test(`${file}: the loss of a region pages, and writes resume elsewhere`, async () => {
     const { isServed, exercise, text, missing } = await played(topology, "region", cautiously);
     assert.ok(isServed && exercise.world.lease()?.epoch === 2, text);

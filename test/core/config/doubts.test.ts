@@ -4,6 +4,7 @@ import { test } from "node:test";
 import fc from "fast-check";
 import { accept } from "../../../src/core/traffic/accept.ts";
 import { compileTable } from "../../../src/core/traffic/compile.ts";
+import { isThorough } from "../../thorough.ts";
 import { topologyArb } from "./arbitrary.ts";
 import { compile, dropDocument, edit, exampleNames, exampleText, sha256 } from "./text.ts";
 import { writeTopology } from "./write.ts";
@@ -328,7 +329,7 @@ test("edges accept the first routing table of every valid topology", () => {
       const request = { topology, facts, previous: null, issuedAt: 0, issuedBy: "r", digest: sha256 };
       assert.deepEqual(accept(null, compileTable(request), sha256), { kind: "take" });
     }),
-    { numRuns: 100 },
+    { numRuns: isThorough ? 100 : 30 },
   );
 });
 

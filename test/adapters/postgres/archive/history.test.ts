@@ -36,11 +36,12 @@ const known: Record<string, string> = {
 for (const [title, steps] of Object.entries(known))
   test(`restores yield the expected rows if ${title}`, async () => {
     for (const isLegacy of [false, true])
-      for (const seed of [1, 2, 3]) assert.ok(5 < (await play(seed, steps.split(" ") as Step[], isLegacy)));
+      for (const seed of isThorough ? [1, 2, 3] : [1])
+        assert.ok(5 < (await play(seed, steps.split(" ") as Step[], isLegacy)));
   });
 
 test("restores yield the expected rows after random histories", { timeout: 600_000 }, async () => {
-  const seeds = isThorough ? 40 : 15;
+  const seeds = isThorough ? 40 : 6;
   let restores = 0;
   for (let seed = 1; seed <= seeds; seed++) restores += await play(seed, drawHistory(seed, 30), false);
   assert.ok(10 * seeds < restores, `only ${restores} restores were compared`);
