@@ -183,8 +183,7 @@ export class GateLink {
   }
 
   /**
-   * Called when the member that is expected to become primary has changed. An established session stays until a routing table names
-   * another primary.
+   * Called when the member that is expected to become primary has changed. An established session stays.
    */
   primaryExpected(): void {
     const next = this.#listener.expected;

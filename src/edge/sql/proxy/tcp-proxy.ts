@@ -3,7 +3,7 @@
  *
  * - SAFE-4, SAFE-5. A connection to a primary that the routing table no longer names is closed at once.
  * - The edge learns of a promotion in its own region before the routing table arrives. Waiting clients may already log in there, because
- *   the gate passes nothing but the login (GATE-5).
+ *   the gate passes nothing but the login (GATE-5). Sessions that cannot move close then, so that their clients log in early too.
  * - Clients of an active-active data store use the nearest part whose primary the table names and this edge has not found down. So they
  *   leave a dead primary even while no agent can publish a table. That is safe, because each part's gate enforces its own lease.
  */
@@ -204,7 +204,14 @@ export class TcpProxy implements SessionListener<TcpSession> {
       return;
     this.#expected = expected;
     this.moves.primaryChanged(expected !== null || this.#route?.writer?.region === this.config.region);
-    for (const session of this.#sessions) session.primaryExpected();
+    const hasFailed = expected !== null && this.#isFailoverTo(expected);
+    for (const session of this.#sessions) session.primaryExpected(hasFailed);
+  }
+
+  /** A member is expected only after its claim and its promotion, so a primary of a lower epoch is fenced. */
+  #isFailoverTo({ member, epoch }: ExpectedPrimary): boolean {
+    const route = this.#routedStore === this.config.store ? this.#route : null;
+    return route !== null && !route.changing && route.epoch < epoch && route.writer?.member !== member;
   }
 
   serveReadOnly(standby: Replica | null): void {

@@ -134,8 +134,13 @@ export class TcpSession implements SqlClientOwner, GateLinkOwner, MovableSession
       this.#toClient(this.#recorder.fromServer(cancelled));
   }
 
-  primaryExpected(): void {
+  /** `hasFailed`: the current primary has been replaced without a switchover, and will never respond. */
+  primaryExpected(hasFailed: boolean): void {
     this.#link.primaryExpected();
+    const { established } = this.#link;
+    const isAtOldPrimary = established?.replica === null && established.expected === null;
+    if (hasFailed && isAtOldPrimary && !this.maySurviveFailover && !this.#mover.failOver(established))
+      this.destroy();
   }
 
   /** `isInPlace`: the same member is primary again after a planned change, such as a restore. */

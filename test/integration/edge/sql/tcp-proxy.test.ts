@@ -168,8 +168,11 @@ for (const processes of [1, 2])
       return client;
     };
 
-    await point(edge, 1, storeAt(1, null));
+    await point(edge, 1, storeAt(1, other.port));
+    const stranded = stack.use(startWireClient(tcpPort(edge)));
+    await until(() => stranded.received().includes("other"), "the old primary responds");
     await order("login", 2);
+    await until(() => stranded.isClosed, "a session that cannot move does not wait for the routing table");
     const client = await logIn();
     await point(edge, 2, named(2));
     await order("open", 2);
