@@ -10,6 +10,11 @@ import type { Range } from "./keys.ts";
  * shortest fitted lease come more often, and so need none.
  */
 const HEARTBEAT_MS = 320;
+/**
+ * A timeout passes in such slices, so that a stall of this process counts as only one. The process sends no heartbeat during a stall,
+ * and a local member has probably stalled too. A move to a distant endpoint would delay a failover by more than a second.
+ */
+const SLICE_MS = 100;
 
 export class WatchStream implements Disposable {
   readonly #stop = new AbortController();
@@ -67,7 +72,14 @@ export class WatchStream implements Disposable {
       // When a stopped process wakes up, its timers run first. Data that arrived meanwhile takes precedence.
       const onTimeout = () =>
         setImmediate(() => setImmediate(settle, () => reject(streamFailure("an endpoint does not respond"))));
-      const timer = setTimeout(onTimeout, ms);
+      let timer: NodeJS.Timeout;
+      const wait = (leftMs: number) => {
+        timer = setTimeout(
+          leftMs <= SLICE_MS ? onTimeout : () => wait(leftMs - SLICE_MS),
+          Math.min(leftMs, SLICE_MS),
+        );
+      };
+      wait(ms);
       const onAbort = () => settle(() => reject(streamFailure("the watch was ended")));
       const settle = (finish: () => void) => {
         clearTimeout(timer);
