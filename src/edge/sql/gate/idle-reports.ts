@@ -2,7 +2,8 @@
  * Schedules the state reports of a gate's sessions, so that a change of primary finds little left to do.
  *
  * - IDLEREPORT-1. A session is reported soon after it has become idle, so that it survives a failover. A report costs PostgreSQL some
- *   milliseconds, so they run one at a time, and on average for at most half of the time.
+ *   milliseconds, so they run one at a time, and on average for at most half of the time. If they cannot keep up, those that will stay
+ *   current the longest go first: in order of arrival, each would be made just before its session's next statement.
  * - IDLEREPORT-2. Before a switchover, only the sessions that are likely to speak during the pause log in at the next primary (PRELOGIN-1).
  * - IDLEREPORT-3. Beyond those, sessions that have long been idle give up their backends, so that the pause does not include the exit of
  *   thousands of processes.
@@ -19,6 +20,8 @@ const reportAfterMs: SpanMs = 1500;
 /** From a preparation until its drain, which a checkpoint may delay, sessions are reported this soon. */
 const eagerReportAfterMs: SpanMs = 200;
 const roundPauseMs: SpanMs = 50;
+/** After so many reports, the sessions are ranked again. */
+const roundSize = 25;
 /** After a quiet time, reports may run without pauses for this long. */
 const burstMs: SpanMs = 5000;
 const eagerForMs: SpanMs = 30_000;
@@ -61,8 +64,10 @@ export class IdleReports {
     while (this.#group.isOpen()) {
       const due = [...this.#group.sessions].filter((session) => this.#isDue(session));
       if (due.length === 0 && !this.#isEager) break;
-      for (const session of due) await this.#report(session);
-      await pause(roundPauseMs, undefined, { ref: false });
+      const now = monotonicNow();
+      due.sort((a, b) => expectedIdleMs(b, now) - expectedIdleMs(a, now) || 0);
+      for (const session of due.slice(0, roundSize)) await this.#report(session);
+      await pause(roundSize < due.length ? 0 : roundPauseMs, undefined, { ref: false });
     }
     this.#eagerUntil = 0;
     this.#isReporting = false;
@@ -128,4 +133,9 @@ export class IdleReports {
   #untilReported({ reporter }: GateSession): Promise<void> {
     return this.#group.until(() => !reporter?.holdsRequests && !reporter?.waitsForCatalog, reportWithinMs);
   }
+}
+
+/** A session is expected to pause as long as the last time. The longer it is overdue, the more likely it stays idle. */
+function expectedIdleMs({ startedAt, previousStartedAt }: GateSession, now: InstantMs): SpanMs {
+  return Math.abs(startedAt - previousStartedAt - (now - startedAt));
 }
