@@ -91,13 +91,13 @@ test("half a second after the gate opens, all sessions may connect", (t) => {
   assert.equal(inside.length, 41);
 });
 
-test("a new login does not wait for all pre-promotion logins, nor they for all new ones", (t) => {
+test("LOGINQUEUE-2: a new login does not wait for all pre-promotion logins, nor they for all new ones", (t) => {
   const { entry, entrants, inside } = crowd(t, 103, [], 100);
   while (inside.length < 8) entry.remove(entrants[inside.at(-1)!]!);
   assert.deepEqual(inside, [0, 100, 1, 101, 2, 102, 3, 4]);
 });
 
-test("after half a second, pre-promotion logins resume a few at a time, and new logins at once", (t) => {
+test("LOGINQUEUE-3: after half a second, pre-promotion logins resume a few at a time, and new logins at once", (t) => {
   const { entry, entrants, inside, pass } = crowd(t, 1020, [], 1000);
   for (let ms = 0; ms < 500; ms += 50) pass(50);
   const resumed = () => inside.filter((n) => n < 1000);

@@ -48,8 +48,10 @@ function essentialsOf(topology: Topology) {
     etcd: store.kind === "etcd" ? store.endpoints.map(hostAt) : [],
     edges: edges.map((edge) => ({ host: hostOf(edge), tcpTls: edge.tcpTls })),
     endpoints: services.flatMap(({ endpoints }) => endpoints.map(({ region, url }) => [region, hostAt(url)])),
-    dataStores: dataStores.map(({ members, walCopy, settings: _, databases: __, ...rest }) => ({
+    dataStores: dataStores.map(({ members, walCopy, ...rest }) => ({
       ...rest,
+      settings: null,
+      databases: null,
       members: members.map((member) => ({ host: hostOf(member), promotable: member.promotable })),
       walCopy: walCopy && hostOf(walCopy),
     })),
