@@ -297,7 +297,7 @@ export class ClientConnection implements Responder {
       return null;
     }
     this.#isRequestComplete = reader.isAtEnd;
-    if (reader.surplusBytes > 0) this.#unread = bytes.subarray(bytes.length - reader.surplusBytes);
+    if (reader.surplusBytes > 0) this.#unread = copyIfShared(bytes.subarray(-reader.surplusBytes));
     return body;
   }
 
