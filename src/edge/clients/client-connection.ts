@@ -9,6 +9,8 @@
  *   meaning of the bytes that follow is uncertain.
  * - CLIENT-3. The head, pauses in the body, the idle time and a client that does not read its response have deadlines, which the
  *   listener's sweep enforces. A client whose request is not complete by then gets a 408.
+ * - CLIENT-4. The end of a streamed body is passed on only after one more read. A client's close arrives behind its body, so a
+ *   service would otherwise execute an upload whose client left while it was held.
  */
 import type { Socket } from "node:net";
 import { PassThrough } from "node:stream";
@@ -321,9 +323,12 @@ export class ClientConnection implements Responder {
     if (stream === null) return;
     const body = this.#decodeBody(bytes);
     if (body === null) return;
-    if (body.length > 0 && !stream.write(body)) this.#socket.pause();
-    if (!this.#isRequestComplete) return;
-    stream.end();
+    if (!this.#isRequestComplete) {
+      if (body.length > 0 && !stream.write(body)) this.#socket.pause();
+      return;
+    }
+    // CLIENT-4. The event loop polls its sockets between the two callbacks.
+    setImmediate(() => setImmediate(() => (this.#phase === "closed" ? stream.destroy() : stream.end(body))));
     this.#stream = null;
     this.#phase = "response";
     // The body timeout no longer applies, but the timeout for a client that does not read still does.

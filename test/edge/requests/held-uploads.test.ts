@@ -16,7 +16,7 @@ const framings = {
 };
 
 for (const [name, framed] of Object.entries(framings))
-  test(`SLAB-1: a request that is pipelined behind a held upload ${name} arrives intact`, async (t) => {
+  test(`CLIENT-4, SLAB-1: a held upload ${name} completes only if its client waits, and the next request is intact`, async (t) => {
     const completed: string[] = [];
     let open = 0;
     const origin = createServer((request, response) => {
@@ -51,8 +51,10 @@ for (const [name, framed] of Object.entries(framings))
     const upload = (path: string) => `POST ${path} HTTP/1.1\r\nhost: shop\r\n${framed}`;
 
     await announce(1, true);
+    using gone = openRaw(edge.http, upload("/gone"));
     using waiting = openRaw(edge.http, upload("/held") + upload("/pipelined"));
-    await until(async () => /^holdfast_edge_held 1$/m.test(await edge.metrics()), "it is held");
+    await until(async () => /^holdfast_edge_held 2$/m.test(await edge.metrics()), "both are held");
+    gone.socket.destroy();
     await announce(2, false);
     await until(() => waiting.text.match(/ 200 /g)?.length === 2 && open === 0, "all uploads are over");
     assert.deepEqual(completed, [`/held ${body.length}`, `/pipelined ${body.length}`]);
