@@ -46,6 +46,8 @@ export class Try extends Attempt {
   #requestSentAt = this.since;
   #concurrency: number;
   #holdsSlots = true;
+  /** The try counts against the limit on writes. It does not while a body streams, which takes as long as the client likes. */
+  #holdsWriteSlot: boolean;
   /** The try puts no load on the target: its body streams at the client's speed, or it is a long poll. */
   #isPassive = false;
   #hasResponse = false;
@@ -88,6 +90,7 @@ export class Try extends Attempt {
     this.#trackers = [this.#kindTracker, upstream.tracker];
     for (const tracker of this.#trackers) tracker.inFlight++;
     if (isRetry) backend.activeRetries++;
+    this.#holdsWriteSlot = isWrite;
     if (isWrite) backend.writes.began();
   }
 
@@ -97,6 +100,7 @@ export class Try extends Attempt {
     if (this.#kindTracker.isLongPoll) this.#markPassive();
     const isBodyPending = call ? call.completeAt === null : body !== null && !Buffer.isBuffer(body);
     if (!isBodyPending) return;
+    this.#releaseWriteSlot();
     this.#markPassive();
     if (call) call.onComplete = () => this.#onRequestSent();
     else (body as Readable).once("end", () => this.#onRequestSent());
@@ -106,6 +110,10 @@ export class Try extends Attempt {
     if (!this.#isPassive || this.#hasResponse) return;
     this.#requestSentAt = monotonicNow();
     if (this.#kindTracker.isLongPoll) return;
+    if (this.isWrite && !this.#isOverdue && !this.#holdsWriteSlot) {
+      this.#holdsWriteSlot = true;
+      this.#backend.writes.resumed(this);
+    }
     this.#markActive();
     this.#concurrency = this.target.activeTries;
   }
@@ -113,6 +121,7 @@ export class Try extends Attempt {
   /** Called when a streamed response begins. */
   beginStreaming(): void {
     this.#hasResponse = true;
+    this.#releaseWriteSlot();
     this.#markPassive();
   }
 
@@ -145,6 +154,11 @@ export class Try extends Attempt {
     this.#isPassive = true;
     this.target.pool.markPassive();
     this.#context.holdQueues.slotFreed(this.#backend, this.target);
+  }
+
+  #releaseWriteSlot(): void {
+    if (this.#holdsWriteSlot) this.#backend.writes.ended(this);
+    this.#holdsWriteSlot = false;
   }
 
   #markActive(): void {
@@ -265,7 +279,7 @@ export class Try extends Attempt {
   #becomeOverdue(isFailing: boolean): void {
     this.#isOverdue = true;
     if (this.#isRetry) this.#backend.activeRetries--;
-    if (this.isWrite) this.#backend.writes.ended(this);
+    this.#releaseWriteSlot();
     if (isFailing || !this.#isPassive) this.recordLatency(true);
     if (isFailing) this.target.failed();
   }
@@ -316,10 +330,8 @@ export class Try extends Attempt {
     if (--this.target.inFlight === 0) this.target.isBlocked = false;
     if (this.#watched !== null) this.target.streams.delete(this.#watched);
     if (this.#isPassive) this.#markActive();
-    if (!this.#isOverdue) {
-      if (this.#isRetry) this.#backend.activeRetries--;
-      if (this.isWrite) this.#backend.writes.ended(this);
-    }
+    if (this.#isRetry && !this.#isOverdue) this.#backend.activeRetries--;
+    this.#releaseWriteSlot();
     this.#context.holdQueues.slotFreed(this.#backend, this.target);
   }
 }

@@ -48,6 +48,11 @@ export class WriteLimiter {
     if (this.#changedAt <= since) this.#inFlight--;
   }
 
+  /** A write that has `ended` for the time of its upload counts again. */
+  resumed({ since }: Pick<WriteAttempt, "since">): void {
+    if (this.#changedAt <= since) this.#inFlight++;
+  }
+
   /** The limit is active, so each finished write must wake the waiting ones. */
   get areLimited(): boolean {
     return this.#ramp !== unlimited;
