@@ -70,6 +70,8 @@ const passwordMessage = "p".charCodeAt(0);
 
 export class GateSession implements ReportedSession, RespondingSession {
   readonly isLocal: boolean;
+  /** The gate was full when this connection arrived, so it must not log in. */
+  isOverLimit = false;
   readonly #client: GateClient;
   readonly #target: Address;
   #owner: SessionOwner<GateSession>;
@@ -379,6 +381,8 @@ export class GateSession implements ReportedSession, RespondingSession {
         else this.destroy();
         return;
       }
+      // Refused this early, a login costs PostgreSQL no process.
+      if (this.isOverLimit && this.#client.startupParser.packet.kind === "start") return this.destroy();
       // SESSION-4. Routing tables may still name this member as the primary.
       if (this.#owner.fallback && this.#client.startupParser.packet.kind === "encryption")
         return this.destroy();
@@ -520,6 +524,7 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   /** `rest`: what the client has sent after the startup packet. */
   #forwardStartup(packet: Buffer, rest: Buffer): void {
+    if (this.isOverLimit) return this.destroy();
     this.identity.origin = originIn(packet) ?? this.identity.origin;
     const startup = parseStartup(packet);
     // Any other client would mistake the standby for the primary.

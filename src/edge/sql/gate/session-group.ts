@@ -34,8 +34,10 @@ import { IdleReports } from "./idle-reports.ts";
 import { LoginQueue } from "./login-queue.ts";
 import type { SessionOwner } from "./session-owner.ts";
 
-/** This limit exceeds PostgreSQL's usual `max_connections`. Further connections are reset. */
+/** This limit exceeds PostgreSQL's usual `max_connections`. Further logins are reset, and their edges retry them. */
 const defaultSessionsMax = 5000;
+/** Connections beyond that limit whose first bytes are still read: cancel requests, probes and heartbeats need no session. */
+const excessMax = 1000;
 const loggedMoveRefusalsMax = 20;
 /** The pause between sessions that reconnect to this gate. A login takes 15 ms of a core. */
 const reconnectEveryMs: SpanMs = 20;
@@ -107,13 +109,15 @@ export class SessionGroup implements SessionOwner<GateSession> {
     return busy;
   }
 
-  /** Creates a session for the client. At the session limit, it resets the connection and returns null. */
+  /** Creates a session for the client. Far beyond the session limit, it resets the connection and returns null. */
   admit(client: Socket, tcpSocket: Socket): GateSession | null {
-    if ((this.#options.sessionsMax ?? defaultSessionsMax) <= this.#sessions.size) {
+    const excess = this.#sessions.size - (this.#options.sessionsMax ?? defaultSessionsMax);
+    if (excessMax <= excess) {
       reset(tcpSocket);
       return null;
     }
     const session = new GateSession(client, this.#options.target, this, tcpSocket);
+    session.isOverLimit = 0 <= excess;
     this.#sessions.add(session);
     return session;
   }
