@@ -37,7 +37,7 @@ export function autoFailover(settings: AutoFailoverSettings): System {
   ];
   return {
     name: `pg_auto_failover-${pace}-${replication === "synchronous" ? "sync" : "async"}`,
-    settings: `${pace === "tuned" ? reported.join(", ") : "as it comes"}, ${replication}`,
+    settings: `${pace === "tuned" ? reported.join(", ") : "its defaults"}, ${replication}`,
     family: "pg_auto_failover",
     replication,
     rpoMs: null,

@@ -18,15 +18,19 @@ const baselineMs = 5000;
 /** Latency counts as normal only if it stayed so for this many seconds before the fault was removed. */
 const calmSeconds = 3;
 
-/** From the fault to the end of the last second in which over a tenth of the requests were slow or failed. Null: that lasted. */
+/**
+ * From the fault to the end of the last second in which over a tenth of the requests were slow or failed. Null: that lasted.
+ * Clients at `lostPlaces` do not count: the lab has no DNS failover, so they retry their dead entry point every few seconds.
+ */
 export function normalAfterMs(
-  requests: readonly Pick<RequestRecord, "dueAt" | "doneAt" | "failure">[],
+  requests: readonly Pick<RequestRecord, "place" | "dueAt" | "doneAt" | "failure">[],
   faultAt: number,
   endedAt: number,
+  lostPlaces: readonly string[],
 ): number | null {
   const percentile90 = (from: number, until: number) => {
     const times = requests
-      .filter(({ dueAt }) => from <= dueAt && dueAt < until)
+      .filter(({ place, dueAt }) => from <= dueAt && dueAt < until && !lostPlaces.includes(place))
       .map(({ dueAt, doneAt, failure }) => (failure === "" ? doneAt - dueAt : Number.MAX_VALUE))
       .sort((a, b) => a - b);
     return times[Math.floor(times.length * 0.9)] ?? 0;

@@ -10,13 +10,13 @@ import { continueLater } from "../../src/lab/scenarios/inject-fault.ts";
 import type { RunningSystem, SystemRegion } from "./system.ts";
 
 export const faultTexts = {
-  "primary-crash": "the postmaster of the primary is killed (SIGKILL); its manager lives",
+  "primary-crash": "the postmaster of the primary is killed (SIGKILL); its manager keeps running",
   "region-kill": "every process of the primary's region is killed (SIGKILL), and started again later",
   "region-blackhole": "nothing reaches the primary's region, and nothing that it sends arrives",
-  "host-blackhole": "the same for only the primary's host; the other hosts of its region live",
-  "region-freeze": "every process of the primary's region is stopped (SIGSTOP), and goes on later",
+  "host-blackhole": "the same for only the primary's host; the other hosts of its region stay reachable",
+  "region-freeze": "every process of the primary's region is stopped (SIGSTOP), and resumed later",
   "manager-freeze": "only the manager of the primary is stopped (SIGSTOP): agent, patroni or pg_autoctl",
-  switchover: "nothing breaks: the primary hands over, as a person asks for it",
+  switchover: "no fault: an operator requests a switchover",
 } as const;
 
 export type FaultName = keyof typeof faultTexts;
@@ -45,7 +45,7 @@ export interface Struck {
 
 export async function strike(fault: Fault): Promise<Struck> {
   const { name, system, region, atMostMs } = fault;
-  const hosts = hostsOf(fault);
+  const hosts = lostHostsOf(fault);
   const at = monotonicNow();
   switch (name) {
     case "primary-crash": {
@@ -65,7 +65,7 @@ export async function strike(fault: Fault): Promise<Struck> {
     }
     case "region-blackhole":
     case "host-blackhole":
-      isolate(system.network, name === "host-blackhole" ? [region.name] : hosts, atMostMs);
+      isolate(system.network, hosts, atMostMs);
       return {
         at,
         end: async () => heal([...system.network.regions, system.network.clients]),
@@ -114,14 +114,16 @@ function signalAll(fault: Fault, signal: NodeJS.Signals): number {
   return pids.length;
 }
 
-/** The primary's host, and the others in its region. */
-function hostsOf({ system, region }: Fault): string[] {
+/** The hosts that a fault takes away as a whole. */
+export function lostHostsOf({ name, system, region }: Pick<Fault, "name" | "system" | "region">): string[] {
+  if (name === "host-blackhole") return [region.name];
+  if (!name.startsWith("region-")) return [];
   return system.regions.filter((host) => regionNameOf(host) === regionNameOf(region)).map(({ name }) => name);
 }
 
 function processesOf(fault: Fault): number[] {
   const { regions, record } = fault.system.network;
-  const hosts = hostsOf(fault);
+  const hosts = lostHostsOf(fault);
   const namespaces = regions.filter(({ name }) => hosts.includes(name)).map(({ namespace }) => namespace);
   return processesIn({ ...record, namespaces }).filter((pid) => !fault.spared.has(pid));
 }

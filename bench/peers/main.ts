@@ -9,7 +9,7 @@
  *
  * `--busy` sends 200 requests a second, keeps 300 pooled SQL sessions, and also reports the time until latency is normal.
  *
- * Every run starts its system anew, breaks the region of its primary once, and removes all of it; a round of all is more than an hour.
+ * Every run starts a new system, breaks the region of its primary once, and removes all of it; a round of all is more than an hour.
  * Rounds alternate between systems, so that a busy minute of the machine does not fall on one of them. It needs what
  * `holdfast test lab` needs, and the Debian packages of the peers. `--with` merges the runs of earlier files: each system and fault is
  * run until it has `--runs` of them, so that an interrupted series resumes; `--runs 0` only merges. `--evidence` keeps all responses
@@ -171,6 +171,6 @@ function lineOf(figures: Figures): string {
     `two writers ${ms(overlapMs)} (${overlapWrites} writes), lost ${lost ?? "?"} of ${figures.acknowledged}`,
     `requests failed ${http.safeFailed} + ${http.unsafeFailed} of ${http.requests}`,
     ...(figures.busy ? [`latency normal after ${ms(figures.busy.normalAfterMs)}`] : []),
-    ...(problems.length > 0 ? [`PROVES LITTLE: ${problems.join("; ")}`] : []),
+    ...(problems.length > 0 ? [`INCONCLUSIVE: ${problems.join("; ")}`] : []),
   ].join("; ");
 }

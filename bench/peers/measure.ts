@@ -15,7 +15,7 @@ import { MachineWatch } from "../../src/lab/scenarios/machine-watch.ts";
 import { median } from "../shared/median.ts";
 import { busySite, normalAfterMs } from "./busy.ts";
 import type { FaultName } from "./faults.ts";
-import { strike } from "./faults.ts";
+import { lostHostsOf, strike } from "./faults.ts";
 import { type Evidence, type Figures, figuresOf } from "./figures.ts";
 import { ask, untilAnswered, untilRow } from "./peer-database.ts";
 import type { RunningSystem, Surroundings, System, SystemRegion } from "./system.ts";
@@ -106,8 +106,9 @@ async function measureRunning(request: RunRequest, running: RunningSystem): Prom
   await sleep(returnMs, undefined, { signal });
   const stalls = machine.longest;
   const [outsideRecord, insideRecord, http] = await Promise.all([outside.stop(), inside.stop(), load.stop()]);
+  const lostPlaces = lostHostsOf({ name: fault, system: running, region }).map((host) => `near ${host}`);
   const busy = pool && {
-    normalAfterMs: normalAfterMs(http.requests, struck.at, endedAt),
+    normalAfterMs: normalAfterMs(http.requests, struck.at, endedAt, lostPlaces),
     sessionErrors: Object.values((await pool.stop()).failures).reduce((sum, count) => sum + count, 0),
   };
   const evidence: Evidence = {

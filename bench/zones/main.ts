@@ -1,5 +1,5 @@
 /**
- * `npm run bench -- zones`: commit latency, lost writes and write pauses of a layout, with 40 ms between regions.
+ * `npm run bench -- zones`: commit latency, lost writes and write pauses of a layout, with 70 ms between regions.
  *
  *     npm run bench -- zones [--layout two-regions] [--steps host,host,host] [--json FILE]
  *
@@ -83,7 +83,7 @@ site.hasPassed = problems.length === 0;
 process.exitCode = site.hasPassed ? 0 : 1;
 
 async function install(): Promise<void> {
-  await site.machines.connect(site.home, 40, [west, east]);
+  await site.machines.connect(site.home, 70, [west, east]);
   const option = (flag: string, hosts: readonly string[]) =>
     hosts.length === 0 ? [] : [flag, `${hosts[0]}=${hosts.map(site.machines.address).join()}`];
   const regions = [

@@ -126,9 +126,19 @@ test("latency is normal after the last second with slow or failed requests, if i
     dueAt: at * 100,
     doneAt: at * 100 + (100 <= at && at < 150 ? 3000 : 20),
     failure: 170 <= at && at < 180 ? "status-503" : "",
+    place: "near east",
   }));
   assert.deepEqual(
-    [30_000, 19_000].map((endedAt) => normalAfterMs(requests, 10_000, endedAt)),
+    [30_000, 19_000].map((endedAt) => normalAfterMs(requests, 10_000, endedAt, [])),
     [8000, null],
+  );
+  const stranded = requests.map((one) => ({
+    ...one,
+    place: "near west",
+    doneAt: one.dueAt + (one.dueAt < 10_000 ? 50 : 5000),
+  }));
+  assert.deepEqual(
+    [[], ["near west"]].map((lost) => normalAfterMs([...requests, ...stranded], 10_000, 30_000, lost)),
+    [null, 8000],
   );
 });
