@@ -14,7 +14,8 @@ const stages = releaseStages(directory);
 const usage = `Usage: npm run release [-- STAGE...]
 
 Runs the named stages, or else all that have not passed yet. Publishes nothing.
-After a fix, the checks, the fast tier and the artifacts run again, and chaos if leases, fencing or the gate changed.
+After a fix, the checks, the fast tier and the artifacts run again, and if leases, fencing or the gate changed,
+also the simulator and chaos-synchronous.
 Commit ${resultsDirectory}/${version}/stages.json to continue in another clone.
 Needs root. Without a STAGE, it first installs what the stages need:
   sh scripts/install-test-parts.sh --kubernetes --lifecycle --drivers

@@ -63,7 +63,8 @@ export function releaseStages(directory: string): readonly Stage[] {
       ...logs,
       `--seed=${seed}`,
     );
-    return { ...stage, dependsOn: (path) => guards.test(path) };
+    // One run repeats after a change of the guards: the one that may lose no write, and whose histories are checked.
+    return { ...stage, dependsOn: (path) => name === "chaos-synchronous" && guards.test(path) };
   };
   const testsIn = (folder: string, name: string, summary: string): Stage =>
     once(select(root, "full", [folder]).files, tests(name, summary, "test:full", folder));

@@ -86,15 +86,7 @@ test("after a new commit, only the release stages that depend on its changed fil
   const shards = simulated.map(({ name }) => name).filter((name) => name.startsWith("full-"));
   assert.notEqual(shards.length, 0);
   for (const path of ["src/core/lease/lease.ts", "src/fencer/main.ts", "src/edge/sql/gate/gate.ts"])
-    assert.deepEqual(repeatedBy(path), [
-      "checks",
-      "fast",
-      ...shards,
-      "chaos-synchronous",
-      "chaos-zones",
-      "chaos-two-regions",
-      "artifacts",
-    ]);
+    assert.deepEqual(repeatedBy(path), ["checks", "fast", ...shards, "chaos-synchronous", "artifacts"]);
   const shard = stages.find(({ name }) => name === "full-1");
   assert.ok(shard);
   assert.equal(
