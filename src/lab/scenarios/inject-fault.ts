@@ -35,6 +35,8 @@ export interface InjectedFault {
   readonly text: string;
   /** The host that it struck, if it has a place and may impair that host. */
   readonly host?: string;
+  /** The other end of a cut link. */
+  readonly peer?: string;
   /** Only for the fault `request` and `backup`: the request with its response. */
   readonly asked?: SubmittedRequest;
   end(signal: AbortSignal): Promise<void>;
@@ -58,10 +60,10 @@ async function injectAt(parts: FaultContext, fault: ScenarioFault, region: strin
     case "cut-out":
     case "clients-cut":
       return byItself(cut(parts.network, { kind: fault.fault, region }, forMs));
-    case "link":
-      return byItself(
-        cut(parts.network, { kind: "link", region, to: await regionOf(parts, fault.to) }, forMs),
-      );
+    case "link": {
+      const peer = await regionOf(parts, fault.to);
+      return { ...byItself(cut(parts.network, { kind: "link", region, to: peer }, forMs)), peer };
+    }
     case "replication-cut":
     case "gate-cut": {
       const { postgres, gate } = parts.world.region(region).ports;

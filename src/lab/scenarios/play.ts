@@ -12,7 +12,7 @@ import { monotonicNow } from "../../host/monotonic.ts";
 import { leaseOf, regionsByMember, runDrill } from "../drill.ts";
 import { checkHistory, type HistoryVerdict } from "../history/history.ts";
 import { type RunningWorkload, startWorkload } from "../history/workload-process.ts";
-import { hostsWith, runs } from "../hosts.ts";
+import { hostsWith, regionNameOf, runs } from "../hosts.ts";
 import { dataStoreName } from "../layout.ts";
 import { type Load, startLoad } from "../load/load.ts";
 import type { LoadHistory } from "../load/record.ts";
@@ -20,6 +20,7 @@ import type { StoredOrders } from "../oracle/evidence.ts";
 import { readOrders } from "../oracle/rows.ts";
 import { withAvailability } from "./availability.ts";
 import { withHostStartTime } from "./chaos.ts";
+import { cutNames } from "./cut.ts";
 import { etcdLeader, moveEtcdLeader } from "./etcd-leader.ts";
 import { type InjectedFault, injectFault, regionOf } from "./inject-fault.ts";
 import type { Lab } from "./lab.ts";
@@ -29,7 +30,7 @@ import { clientsDirectory } from "./save-logs.ts";
 import type { Scenario, ScenarioFault } from "./scenario.ts";
 import { withStatusChecks } from "./status-verdict.ts";
 import { watchStatus } from "./status-watch.ts";
-import { judge, type Verdict } from "./verdict.ts";
+import { type InjectedCut, judge, type Verdict } from "./verdict.ts";
 
 export interface ScenarioOptions {
   readonly lab: Lab;
@@ -132,6 +133,7 @@ export async function executeScenario(options: ScenarioOptions): Promise<Verdict
     const judged = judge({
       scenario: options.isRandom ? withHostStartTime(scenario, healedAt - faultAt) : scenario,
       faultAt,
+      cuts: cutsOf(options, faults),
       healedAt,
       epoch,
       loadAverage,
@@ -168,6 +170,18 @@ function untilRequestsFinished({ lab, scenario, signal }: ScenarioOptions): Prom
     ({ requests }) => [...requests.values()].every(({ status }) => !["pending", "running"].includes(status)),
     signal,
   );
+}
+
+/** `injected` has the order of the scenario's faults. */
+function cutsOf({ lab, scenario }: ScenarioOptions, injected: readonly InjectedFault[]): InjectedCut[] {
+  return injected.flatMap(({ at, host, peer }, index) => {
+    const planned = scenario.faults[index];
+    if (!planned || !cutNames.some((name) => name === planned.fault)) return [];
+    const places = lab.world.layout.regions
+      .filter(({ name }) => name === host || name === peer)
+      .map((one) => [one.name, regionNameOf(one), `http://${one.host}:${one.ports.edge}`]);
+    return { endsAt: at + planned.for, places };
+  });
 }
 
 function logsOf({ world }: Lab): string {

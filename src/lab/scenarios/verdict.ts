@@ -21,7 +21,6 @@ import { type Findings, judgeRun } from "../oracle/oracle.ts";
 import { lostAge } from "../oracle/orders.ts";
 import { type CheckedWriters, checkWriters, type WriterTerm } from "../oracle/writers.ts";
 import type { Objective } from "../report/report.ts";
-import { cutNames } from "./cut.ts";
 import type { Stall, Stalls } from "./machine-watch.ts";
 import { nameOf, type SubmittedRequest } from "./operator-request.ts";
 import { isRecovered, type RecoveredCommit } from "./recovered-commits.ts";
@@ -33,6 +32,12 @@ export interface ClientGroup {
   readonly history: LoadHistory;
 }
 
+export interface InjectedCut {
+  readonly endsAt: InstantMs;
+  /** The host that was cut off, or both ends of a link. Each has the names that requests record: host, region and edge URL. */
+  readonly places: readonly (readonly string[])[];
+}
+
 export interface Evidence {
   readonly scenario: Scenario;
   readonly groups: readonly ClientGroup[];
@@ -40,6 +45,7 @@ export interface Evidence {
   readonly recoveredCommits: readonly RecoveredCommit[];
   readonly regionOf: Readonly<Record<MemberName, RegionName>>;
   readonly faultAt: InstantMs;
+  readonly cuts: readonly InjectedCut[];
   /** When the last fault ended. */
   readonly healedAt: InstantMs;
   /** When all standbys streamed again, or null if they did not. */
@@ -307,16 +313,13 @@ function isDirect(
 
 /**
  * JUDGED-2: a response that crossed a link counts from when its request was sent, if it arrived only in a later term, or was
- * still awaited when a cut ended.
+ * still awaited when a cut on its path ended.
  */
 function ageOfLoss(
-  { groups, regionOf, scenario, faultAt }: Evidence,
+  { groups, regionOf, cuts }: Evidence,
   findings: readonly Findings[],
   { writers }: CheckedWriters,
 ): SpanMs {
-  const cutEnds = scenario.faults
-    .filter(({ fault }) => cutNames.some((name) => name === fault))
-    .map((cut) => faultAt + cut.after + cut.for);
   const dated = (requests: readonly RequestRecord[], group: number) =>
     requests.map((request) => {
       const { receipt, doneAt, lastTryAt } = request;
@@ -324,7 +327,13 @@ function ageOfLoss(
       const isLate = writers.terms.some(
         ({ epoch, firstAckAt }) => receipt.byEpoch < epoch && firstAckAt <= doneAt,
       );
-      const wasCut = cutEnds.some((at) => lastTryAt < at && at <= doneAt);
+      const path = [request.edge, request.region, regionOf[receipt.byMember]];
+      const wasCut = cuts.some(
+        ({ endsAt, places }) =>
+          lastTryAt < endsAt &&
+          endsAt <= doneAt &&
+          places.every((names) => names.some((name) => path.includes(name))),
+      );
       return isLate || wasCut ? { ...request, doneAt: lastTryAt } : request;
     });
   return lostAge(

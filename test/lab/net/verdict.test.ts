@@ -102,6 +102,7 @@ function evidence(
       keys: rows.map(({ id, tag }) => ({ key: tag, orderId: id })),
     },
     recoveredCommits: [],
+    cuts: [{ endsAt: 18_000, places: [["west"]] }],
     regionOf,
     faultAt,
     healedAt: 20_000,
@@ -246,6 +247,10 @@ test("a response that the network delayed until after the failover does not incr
   const before = requests.filter(({ receipt }) => receipt?.byEpoch === 1);
   assert.equal(age(evidence([...before, late(10_000)])), 500);
   assert.equal(age(evidence([...before, late(19_000)])), 9500, "no cut delayed this response");
+  for (const places of [[["north"]], [["west"], ["north"]]]) {
+    const cuts = [{ endsAt: 18_000, places }];
+    assert.equal(age(evidence([...before, late(10_000)], [], { cuts })), 9500, "the cut was on another path");
+  }
 });
 
 for (const [what, changed, missed] of [
