@@ -1,4 +1,4 @@
-/** Compiles the package into `dist`, for whoever installs it. A checkout runs its sources, and never looks there. */
+/** Compiles the package into `dist`. A checkout runs its sources, and does not use `dist`. */
 import { execFileSync } from "node:child_process";
 import {
   cpSync,
@@ -26,7 +26,7 @@ if (env.npm_lifecycle_event === "postpack") {
   process.exit();
 }
 linkNode();
-// `npm ci` is for work in a checkout. All other ways, an installation from a git URL among them, need what is compiled.
+// `npm ci` is for work in a checkout. Other installations, such as from a git URL, need the compiled files.
 if (env.npm_command === "ci") process.exit();
 // `npm install -g GIT_URL` first installs its clone globally, too (npm/cli#8440), and prepares it only then.
 if (isGlobal && env._PACOTE_NO_PREPARE_) process.exit();
@@ -44,7 +44,7 @@ if (!existsSync(tsc))
     },
   );
 
-// Types are checked by `npm run check`. What was renamed since would be packed too.
+// `npm run check` checks the types. Old output is removed, or renamed files would be packed twice.
 rmSync(join(root, "dist"), { recursive: true, force: true });
 execFileSync(tsc, ["-p", join(root, "tsconfig.build.json"), "--noCheck"], { stdio: "inherit" });
 await buildSdk(join(root, "dist", "sdk"));
@@ -55,14 +55,14 @@ for (const file of [
   "src/cli/manual.txt",
 ])
   cpSync(join(root, file), join(root, "dist", file), { recursive: true });
-// Loaded here, since `npm ci` may have brought it a moment ago.
+// Imported late, because `npm ci` may only just have installed it.
 const { consoleScript } = await import("./console.mjs");
 writeFileSync(join(root, "dist", "src", "console", "console.js"), await consoleScript(root));
-// Of the libraries in that script.
+// The licenses of the bundled libraries.
 for (const file of ["preact/LICENSE", "htm/LICENSE"])
   cpSync(join(root, "node_modules", file), join(root, "dist", "src", "console", file));
 await (await import("./bundle-edge.mjs")).bundleEdge(root);
-// A packed `prepare` runs nowhere, and yet npm warns of it at each installation.
+// A packed `prepare` never runs, but npm warns of it at each installation.
 if (env.npm_lifecycle_event === "prepack") rename("prepare", "prepared");
 
 /** The Node that runs the sources. npm 10 removes its link together with the package for another processor. */
@@ -73,7 +73,7 @@ function linkNode() {
     symlinkSync(program, join(links, "node"));
 }
 
-/** In one step: others may read the file meanwhile. */
+/** Writes atomically, because other processes may read the file meanwhile. */
 function rename(script, name) {
   const file = join(root, "package.json");
   writeFileSync(`${file}.tmp`, readFileSync(file, "utf8").replace(`"${script}": `, `"${name}": `));

@@ -1,4 +1,4 @@
-/** Makes one script of the console: over a slow link a page of many files waits for each of them. */
+/** Bundles the console into one script, because each further file costs a round trip. */
 import { join } from "node:path";
 import { build, stop } from "esbuild";
 
@@ -13,7 +13,7 @@ export async function consoleScript(root) {
     charset: "utf8",
     write: false,
   });
-  // Its process would wait for more.
+  // Otherwise esbuild's process keeps running.
   await stop();
   return outputFiles[0].text;
 }

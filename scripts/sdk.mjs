@@ -1,6 +1,6 @@
 /**
- * The SDK as services get it: one file of CommonJS, its names for ES modules, and types for both. `scripts/build.mjs` puts it into the
- * package, as `holdfast/sdk`. By itself (`npm run pack:sdk`) this packs `@holdfast/sdk`, a package of its own, into the folder where it runs.
+ * Builds the SDK: one CommonJS file, an ES module that re-exports it, and types for both. `scripts/build.mjs` ships it as
+ * `holdfast/sdk`. Run directly (`npm run pack:sdk`), this script packs `@holdfast/sdk` into the current directory.
  */
 import { execFileSync } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -11,12 +11,12 @@ import { fileURLToPath } from "node:url";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 
-/** Empties nothing: `folder` is new, or its files are ours. */
+/** Does not empty `folder`, which must be new or hold only an earlier build. */
 export async function buildSdk(folder) {
   const project = join(root, "src/sdk/tsconfig.json");
   const tsc = join(root, "node_modules/.bin/tsc");
   execFileSync(tsc, ["-p", project, "--noCheck", "--outDir", folder], { stdio: "inherit" });
-  // Loaded here, since `npm ci` may have brought it a moment ago.
+  // Imported late, because `npm ci` may only just have installed it.
   const { build } = await import("esbuild");
   const file = join(folder, "sdk.js");
   await build({
@@ -44,7 +44,7 @@ async function pack() {
     const written = { name: "@holdfast/sdk", version, license, ...own };
     writeFileSync(join(folder, "package.json"), `${JSON.stringify(written, null, 2)}\n`);
     cpSync(join(root, "LICENSE"), join(folder, "LICENSE"));
-    // Links lead to pages that are not in this package.
+    // Links point to pages that are not in this package.
     const guide = readFileSync(join(root, "docs/guide/sdk.md"), "utf8");
     writeFileSync(join(folder, "README.md"), guide.replace(/\[([^\]]+)\]\((?!https?:|#)[^)]*\)/g, "$1"));
     execFileSync("npm", ["pack", folder, "--loglevel", "error"], { stdio: "inherit" });

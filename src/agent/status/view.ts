@@ -71,9 +71,9 @@ export function shownStatus(
   const silentVoters = votersOf(state.topology).filter(isSilentHost);
   // An agent that stops cleanly may be back soon, so it triggers no page yet. But no predicted takeover
   // relies on it.
-  const gone = silentVoters.filter((name) => typeof silence?.(name) === "number");
+  const vanished = silentVoters.filter((name) => typeof silence?.(name) === "number");
   const silentStoreMembers = store.silentMembers?.() ?? [];
-  const view = viewStatus(state, now, silentVoters, silentStoreMembers, isSettled, gone, external);
+  const view = viewStatus(state, now, silentVoters, silentStoreMembers, isSettled, vanished, external);
   const clientCertificates = Object.entries(state.localProcesses ?? {}).flatMap(
     ([name, { certificates = {} }]) =>
       Object.entries(certificates).map(([file, endsAt]) => ({
@@ -103,11 +103,11 @@ function goneAfterMs({ timing: { heartbeatMs } }: AgentState): SpanMs {
   return Math.max(2500, 2.5 * heartbeatMs);
 }
 
-/** `gone`: hosts on which no takeover counts, although the lease still waits for them. `vanished`: those that did not shut down cleanly. */
+/** `silentVoters`: hosts on which no takeover counts, although the lease still waits for them. `vanished`: those that did not shut down cleanly. */
 export function viewStatus(
   state: AgentState,
   now: InstantMs,
-  gone: readonly HostName[] = [],
+  silentVoters: readonly HostName[] = [],
   silentStoreMembers: readonly string[] = [],
   isSettled: (loss: string) => boolean = () => false,
   vanished: readonly HostName[] = [],
@@ -117,7 +117,7 @@ export function viewStatus(
   const managed = topology.dataStores.map(({ name }): DataStoreView => {
     const seen = viewStore(state, state.dataStores[name] as DataStoreState, now);
     const store = seen.losses ? { ...seen, losses: seen.losses.filter(({ id }) => !isSettled(id)) } : seen;
-    return { ...store, ...viewSurvival(state, store, now, gone, silentStoreMembers) };
+    return { ...store, ...viewSurvival(state, store, now, silentVoters, silentStoreMembers) };
   });
   const dataStores = [...managed, ...external];
   const seen = topology.regions.map((region) => viewRegion(state, region, now, vanished));

@@ -48,7 +48,7 @@ export function evidencePage({ topology, from, to, incompleteBefore, madeAt, ite
 ${articles.map(({ of: article, asks, kinds: wanted, see }) => html`<tr><th>${article}</th><td>${asks}</td><td>${wanted.map((kind) => html`<a href="#${kind}">${kinds[kind]}: ${of(kind).length}</a><br>`)}</td><td>${see}</td></tr>`)}
 </tbody></table>
 ${all.map(([kind, name]) => html`<h2 id="${kind}">${name}</h2>${of(kind).length === 0 ? html`<p class="small">None.</p>` : of(kind).map(section)}`)}
-<h2>Is this what happened?</h2>
+<h2>Verify this report</h2>
 <p><code>holdfast security evidence --check FOLDER</code> finds any changed byte, without a network. Without Holdfast:</p>
 <pre>sha256sum -c SHA256SUMS
 openssl pkeyutl -verify -pubin -inkey key.pem -rawin -in SHA256SUMS -sigfile SHA256SUMS.sig</pre>
