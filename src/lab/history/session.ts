@@ -9,6 +9,7 @@ import {
   credit,
   currentPrimary,
   debit,
+  lockAccounts,
   type Mark,
   marked,
   openBank,
@@ -110,6 +111,7 @@ export class Session {
     try {
       await this.#client.query(beginSnapshot);
       row = (await this.query(marked(currentPrimary, mark)))[0];
+      await this.query(lockAccounts(invocation));
       done = (await this.query(debit(invocation))).length === 1;
       if (done) await this.query(credit(invocation));
       if (row === undefined) throw new Error("no epoch has begun");

@@ -125,6 +125,17 @@ export const currentPrimary: Statement = {
 };
 export const beginSnapshot = "BEGIN ISOLATION LEVEL REPEATABLE READ";
 
+/**
+ * Locks both accounts in a fixed order, so that transfers never deadlock. PostgreSQL would not detect that under `clock-wrong`,
+ * because libfaketime shows its timers' signal handler the real time.
+ */
+export function lockAccounts({ key, from, to }: Extract<Invocation, { kind: "transfer" }>): Statement {
+  return {
+    text: "SELECT FROM history_accounts WHERE key = $1 AND account IN ($2, $3) ORDER BY account FOR UPDATE",
+    values: [key, from, to],
+  };
+}
+
 export function debit(ask: Extract<Invocation, { kind: "transfer" }>): Statement {
   return {
     text: "UPDATE history_accounts SET balance = balance - $3 WHERE key = $1 AND account = $2 AND $3 <= balance RETURNING 1",
