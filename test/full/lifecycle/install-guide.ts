@@ -1,34 +1,13 @@
 /** Runs the commands of docs/guide/installation.md, and compares the output that the guides show with the real one. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
+import { exampleIn, outdatedLines } from "../../guide-examples.ts";
 import { Host } from "./host.ts";
 import { currentPackage, joinCommands } from "./site.ts";
 import { within } from "./within.ts";
 
-/** The shell block of a guide that contains `words`, and the block of output after it. */
-function exampleIn(guide: string, words: string) {
-  const page = readFileSync(new URL(`../../../docs/guide/${guide}.md`, import.meta.url), "utf8");
-  const blocks = [...page.matchAll(/^```sh\n([^`]*)```\n(?:\n```text\n([^`]*)```)?/gm)];
-  const [, command = "", shown = ""] = blocks.find(([, one]) => one?.includes(words)) ?? assert.fail(words);
-  return { command, shown };
-}
-
-const generalized = (line: string) =>
-  line
-    .replace(/holdfast-[\w-]{30,}/g, "TOKEN")
-    .replace(/request \w+/, "request ID")
-    .replace(/\d+(\.\d+)*( ?(ms|s|bytes|KiB|MiB)\b)?/g, "N")
-    .replace(/ +/g, " ")
-    .trim();
-
-/** Numbers may differ, and `...` stands for omitted lines or the rest of a line. */
 export function compareWithGuide(guide: string, words: string, output: string): void {
-  const { shown } = exampleIn(guide, words);
-  const printed = output.split("\n").map(generalized);
-  const isPrinted = (line: string) =>
-    printed.some((one) => (line.endsWith("...") ? one.startsWith(line.slice(0, -3)) : one === line));
-  const outdated = shown.split("\n").filter((line) => line !== "" && !isPrinted(generalized(line)));
-  if (shown !== "" && outdated.length === 0) return;
+  const outdated = outdatedLines(guide, words, output);
+  if (outdated.length === 0) return;
   // The run fails at its end, so that it reports every outdated block.
   console.error(`${guide}.md shows\n${outdated.join("\n")}\nbut the output is\n${output}`);
   process.exitCode = 1;

@@ -25,9 +25,11 @@ import { compileTopology } from "../../../src/core/config/spec.ts";
 import { readyIn } from "../../../src/features/restore/decisions.ts";
 import { digest } from "../../../src/host/digest.ts";
 import { startDemo } from "../../../src/lab/demo.ts";
+import { dropAndRestore } from "../../../src/lab/dropped-table.ts";
 import { inject } from "../../../src/lab/faults.ts";
 import { type S3Server, startS3, whyNoS3 } from "../../adapters/objects/s3-server.ts";
 import { installations } from "../../adapters/postgres/lab.ts";
+import { outdatedLines } from "../../guide-examples.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 import { thoroughTest } from "../../thorough.ts";
 
@@ -278,6 +280,21 @@ async function untilRestorable(
     );
   while (!(await mayRestore())) await sleep(200, undefined, { signal });
 }
+
+thoroughTest("the restore of a dropped table prints what the guide shows", { timeout: 120_000 }, async () => {
+  const signal = AbortSignal.timeout(110_000);
+  const demo = await demoIn(null, signal);
+  try {
+    const { world, topology } = demo;
+    const lines: string[] = [];
+    await dropAndRestore({ world, topology, signal, reportProgress: (line) => lines.push(line) });
+    const output = lines.join("\n").replaceAll(world.layout.root, "/var/lib/holdfast");
+    for (const flag of ["--to", "--table", "--end"])
+      assert.deepEqual(outdatedLines("point-in-time-recovery", `restore ${flag}`, output), [], output);
+  } finally {
+    await demo.close();
+  }
+});
 
 test("under load, a data store is restored in place in all regions, and the restore can be undone", {
   timeout: 400_000,
