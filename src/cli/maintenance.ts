@@ -61,6 +61,10 @@ export async function beginMaintenance(options: Maintenance): Promise<void> {
   if (refusal !== "") fail(refusal, exit.refused);
   for (const store of primariesIn(view, region))
     for (const text of lostBySwitchover(store)) print(`note: ${text}`);
+  if (alone)
+    print(
+      `note: until ${region} is back, new writes may exist only in the primary's region, and would be lost with it`,
+    );
   const finish = await startPlan(options, view, request);
   const servesNoRequests = movesNoRequests(view, region);
   let drainedAt = 0;

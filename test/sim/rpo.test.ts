@@ -46,7 +46,7 @@ function play(shape: Shape, faults: readonly Fault[], untilS: number, before?: S
   const [store] = view.dataStores;
   assert.ok(store);
   const { longestGap, lastAckAt } = world.oracle;
-  return { view, store, longestPause: Math.max(longestGap, seconds(untilS) - lastAckAt) };
+  return { state, view, store, longestPause: Math.max(longestGap, seconds(untilS) - lastAckAt) };
 }
 
 for (const [name, shape, remote] of [
@@ -76,8 +76,10 @@ for (const [name, shape, remote] of [
   });
 
   test(`${name}: after a failover, remote protection is still shown as off for a standby that was lost earlier`, () => {
-    const { store } = play(shape, [remoteLost(), fault("kill-postgres", seconds(7))], 11);
+    const { store, state } = play(shape, [remoteLost(), fault("kill-postgres", seconds(7))], 11);
     assert.deepEqual([store.epoch, store.rpo], [2, { state: "off" }]);
+    const [alone] = viewStatus(state, state.lastStoreWriteAt, ["central"]).dataStores;
+    assert.doesNotMatch(alone!.takeover!.text, /forced failover/, "no member is left to promote");
   });
 
   test(`${name}: a withdrawn standby takes over only if an operator accepts data loss (RPO-3)`, () => {
@@ -90,6 +92,7 @@ for (const [name, shape, remote] of [
   test(`${name}: a strict data store holds writes while its remote standby is lost (RPO-3)`, () => {
     const { longestPause, store, view } = play({ ...shape, strict: true }, [remoteLost()], 9);
     assert.equal(store.rpo?.state, "held");
+    if (shape === zones) assert.doesNotMatch(store.takeover!.text, /0 of/, "the other zone still streams");
     const held = conditionsOf(view).find(({ code }) => code === "writes-held");
     assert.match(held?.advice ?? "", /holdfast maintenance central\S* --begin --alone/);
     assert.ok(seconds(4) < longestPause, `${longestPause} µs`);

@@ -152,10 +152,17 @@ function standbyTakeoverOf(
   );
   const isProvable =
     0 < acknowledgements && sealsNeeded(store.durable) <= store.durable.standbys.filter(isLeft).length;
-  if (store.rpo?.state === "off" && !(dataStore.survive ? isProvable : store.durable.standbys.some(isLeft)))
+  if (store.rpo?.state === "off" && !(dataStore.survive ? isProvable : store.durable.standbys.some(isLeft))) {
+    // A silent standby that has streamed from this primary may only be cut off.
+    const hasStandby =
+      store.rpo.lagBytes !== undefined ||
+      store.members.some((one) => isLeft(one.name) && isReporting(hostOf(one)));
     return none(
-      `no member can take over without an operator: remote protection is off, and a forced failover would lose ${unreplicatedText(store.rpo)}`,
+      hasStandby
+        ? `no member can take over without an operator: remote protection is off, and a forced failover would lose ${unreplicatedText(store.rpo)}`
+        : "no member can take over: remote protection is off, and no other member is reachable",
     );
+  }
   if (dataStore.survive && !isProvable && !rpo)
     return none(
       "no member can take over without an operator: no standby in another region is within the RPO",
@@ -200,6 +207,8 @@ function standbyTakeoverOf(
     return none(`${noSuccessorText}: no standby of the new primary streams yet`);
   if (acknowledgements === 0 && !isAsynchronous)
     return none(`${noSuccessorText}: no standby provably holds every acknowledged write`);
+  if (isByRpo && streaming.length === 0)
+    return none(`${noSuccessorText}: no standby in another region is streaming`);
   if (streaming.length < needed)
     return none(
       `${noSuccessorText}: ${streaming.length} of ${standbys.length} ${walCopy ? "copies" : "standbys"} that commits may wait for are streaming, but ${needed} must stream to prove that no write is lost`,

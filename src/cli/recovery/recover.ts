@@ -135,6 +135,11 @@ export async function recoverStore(options: RecoverOptions): Promise<void> {
   const finish = own && !localEtcdMember(topology, name) ? `, and then on ${name}` : "";
   if (joining.length > 0 && !isContainer(local))
     printStep("next", `to restore redundancy, run "holdfast join" on ${describeNames(joining)}${finish}`);
+  if (lost.length > 0 && !isContainer(local))
+    printStep(
+      "next",
+      "replace any host that is gone for good: docs/guide/add-a-region.md#replace-a-lost-host",
+    );
 }
 
 function walSourcesOf({ configDir }: LocalHost): WalSources {

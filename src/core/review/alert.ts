@@ -19,6 +19,7 @@
  * ALARM-7. A receiver that last heard that users may not be served is notified after `repeatAfterMs` that they are, and of the
  *     remaining conditions. That is sent as `worse`, the only update that all receivers support, and is no new alert.
  * ALARM-8. A silenced condition joins no alert. One that has already joined is not repeated, and is resolved only when it is over.
+ * ALARM-9. No alert resolves while an outage is about to join it, as in the first seconds of an agent after a recovery.
  */
 import type { Diagnostic } from "../model/diagnostic.ts";
 import { alertJson } from "../model/diagnostic-json.ts";
@@ -98,12 +99,18 @@ export function nextAlertStep(last: AlertRecord | null, facts: AlertFacts): Aler
     follow(open ?? opened(facts, before?.closedAt ?? null), worth, silenced, facts),
   );
   const hasLapsed = Boolean(open?.acknowledged) && followed.acknowledged === null;
-  const alarm = isQuiet(Object.values(followed.conditions), facts.now)
-    ? { ...followed, closedAt: followed.closedAt ?? facts.now }
-    : followed;
+  // ALARM-9.
+  const isOutage = current.some(
+    ({ key, severity, params }) =>
+      severity === "error" && affectsCustomers(key) && !params.isPassing && !silenced.has(key),
+  );
+  const alarm =
+    !isOutage && isQuiet(Object.values(followed.conditions), facts.now)
+      ? { ...followed, closedAt: followed.closedAt ?? facts.now }
+      : followed;
   const isServed = verdictOf(facts.view, current).served === "yes";
   const due = facts.notifiers.flatMap((notifier) => {
-    const due = dueTo(notifier, alarm, facts.now, { hasLapsed, isServed, silenced });
+    const due = dueTo(notifier, alarm, facts.now, { hasLapsed, isServed, isOutage, silenced });
     if (due === null) return [];
     const last = alarm.told[notifier.name];
     const isAnother = due.about === "worse" && last?.number !== due.number && hasGrown(alarm, newsAt(last));
@@ -342,8 +349,14 @@ function dueTo(
   {
     hasLapsed,
     isServed,
+    isOutage,
     silenced,
-  }: { readonly hasLapsed: boolean; readonly isServed: boolean; readonly silenced: ReadonlySet<string> },
+  }: {
+    readonly hasLapsed: boolean;
+    readonly isServed: boolean;
+    readonly isOutage: boolean;
+    readonly silenced: ReadonlySet<string>;
+  },
 ): DueNotification | null {
   const last = alert.told[notifier.name];
   const worth = relevantTo(notifier, Object.values(alert.conditions));
@@ -354,7 +367,7 @@ function dueTo(
   const next = (about: NotificationMessage["about"]) => ({ about, number: last.number + 1 });
   const isNew = worth.some(({ since, until, joinedAt = since }) => until === null && newsAt(last) < joinedAt);
   // ALARM-4.
-  const isOver = alert.closedAt !== null || isQuiet(worth, now);
+  const isOver = alert.closedAt !== null || (!isOutage && isQuiet(worth, now));
   if (last.about === "over" && !isOver) return isNew ? next("opened") : null;
   if (last.about !== "over" && isOver) return next("over");
   if (!last.isDone) return { about: last.about, number: last.number };

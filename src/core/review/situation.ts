@@ -42,7 +42,7 @@ export const operatorActionTexts: Readonly<Record<SituationView["you"], string>>
 
 /** Says whether an operator must act. A region without a majority may itself be the one that is cut off. */
 export function operatorActionText(view: StatusView, you: SituationView["you"]): string {
-  if (you === "wait" && conditionsOf(view).some(indicatesErrors))
+  if (you === "wait" && conditionsOf(view).some((one) => indicatesErrors(one) || one.code === "writes-held"))
     return "Users may be affected: keep watching, and act if this lasts";
   return you === "act" && !reachesMajority(view)
     ? `${operatorActionTexts.act}, as far as ${view.region} can tell`
@@ -208,6 +208,13 @@ function decision(
   if (kind === "approval")
     return { ...about, text: `writes to ${name} wait for your approval`, advice: `holdfast approve ${name}` };
   const order = forcedFailoverCommand(name, epoch);
+  const excluded = hostViews(view).flatMap((host) => (host.isExcluded ? host.name : []));
+  if (awaits.length > 0 && awaits.every((host) => excluded.includes(host)))
+    return {
+      ...about,
+      text: `writes to ${name} wait for the recovery without ${describeNames(awaits)}`,
+      advice: `let "holdfast server store recover" finish; only if it has finished without a primary: ${order}`,
+    };
   return awaits.length === 0
     ? { ...about, text: `writes to ${name} resume only if you accept that some are lost`, advice: order }
     : {

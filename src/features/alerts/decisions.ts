@@ -86,8 +86,8 @@ export function alertsToPost(
   return [...alerts, ...resolved.map((alert) => ({ ...alert, until: now }))];
 }
 
-/** Returns the alert with all its conditions marked as resolved long ago. */
+/** Returns the alert as closed, with all its conditions marked as resolved long ago. */
 export function expired(alert: AlertRecord): AlertRecord {
   const conditions = Object.entries(alert.conditions).map(([key, one]) => [key, { ...one, until: 0 }]);
-  return { ...alert, conditions: Object.fromEntries(conditions) };
+  return { ...alert, closedAt: alert.openedAt, conditions: Object.fromEntries(conditions) };
 }

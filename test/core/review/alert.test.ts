@@ -21,6 +21,7 @@ import {
 import { alertSummaryOf, headlineOf, mostUrgentCondition } from "../../../src/core/review/alert-text.ts";
 import { reviewOf } from "../../../src/core/review/review.ts";
 import { impactMsOf } from "../../../src/core/review/trends.ts";
+import { expired } from "../../../src/features/alerts/decisions.ts";
 import { statusView } from "../../agent/api/fake-handlers.ts";
 import { alerting } from "../../diagnostics.ts";
 import { led, lost, regions, shop, whole } from "./worlds.ts";
@@ -422,11 +423,12 @@ test("the first notification names the approval that writes will wait for", () =
   ]);
 });
 
-test("a resolution's title says if customers are still not served", () => {
+test("the resolution of a replaced alert says if customers are still not served", () => {
   const world = new World();
   world.view = { ...whole, dataStores: [{ ...led, primary: null }] };
   world.tick({ "control-store-silent/west": "page" });
-  world.tick({}, 130);
+  world.record = expired(world.record!);
+  world.tick({});
   assert.match(world.sent.at(-1)?.title ?? "", /: over: .*; writes to orders are not served$/);
 });
 
@@ -622,4 +624,16 @@ test("an alert's start and impact period never precede the close of the previous
   world.tick({ burn: "page" }, 2);
   assert.equal(firstConditionAt(world.record), closedAt);
   assert.deepEqual(impactPeriodOf(world.record, world.now), { from: closedAt, to: world.now });
+});
+
+test("ALARM-9: an alert is not resolved while writes are down, even if the agent has only just seen that", () => {
+  const world = new World();
+  world.tick({ "region-silent/west": "page" }, 5);
+  world.tick({}, 119);
+  world.view = { ...lost, dataStores: lost.dataStores.map((store) => ({ ...store, primary: null })) };
+  world.tick({}, 3);
+  assert.deepEqual([world.to("pager"), world.record?.closedAt], [["opened"], null]);
+  world.view = whole;
+  world.tick({});
+  assert.deepEqual(world.to("pager"), ["opened", "over"]);
 });

@@ -5,7 +5,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { DataStoreView, MemberView, RegionView, StatusView } from "../../../src/core/model/status.ts";
-import { operatorActionText, summarizeSituation } from "../../../src/core/review/situation.ts";
+import {
+  operatorActionText,
+  operatorActionTexts,
+  summarizeSituation,
+} from "../../../src/core/review/situation.ts";
 import { about, led, lost, member, region, regions, store, unprotected, whole } from "./worlds.ts";
 
 test("a healthy installation needs no action, and computes no loss forecast", () => {
@@ -367,4 +371,17 @@ test("lost protection just after a switchover needs no action, unless another st
 test("in mode approve, the takeover forecast mentions the approval", () => {
   const dataStores = [{ ...led, primary: null, unledMs: 2000 }];
   assert.match(about({ ...whole, mode: "approve", dataStores }).byItself.join(), /and an operator approves/);
+});
+
+test("during a recovery, the status does not ask for the hosts that the recovery has given up", () => {
+  const regions = lost.regions.map((one) => ({ ...one, isExcluded: one.name === "west" }));
+  const asks = { kind: "loss", awaits: ["west"] } as const;
+  const [first] = about({ ...lost, regions, dataStores: [{ ...store, primary: null, asks }] }).now;
+  assert.match(first?.advice ?? "", /holdfast server store recover.*--allow-data-loss$/);
+});
+
+test("held writes are never described as needing no action", () => {
+  const view = { ...whole, dataStores: [{ ...store, frozen: true }] };
+  assert.equal(about(view).you, "wait");
+  assert.notEqual(operatorActionText(view, "wait"), operatorActionTexts.wait);
 });
