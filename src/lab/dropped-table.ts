@@ -6,7 +6,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { openDestination, readCatalogue } from "../adapters/adapters.ts";
+import { openDestination, planRestore, readCatalogue } from "../adapters/adapters.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { programFile } from "../host/program-file.ts";
@@ -40,6 +40,19 @@ export async function untilBackedUp({ dataStores }: Topology, signal: AbortSigna
         await pause(200, signal);
 }
 
+/** Resolves when the destination has a base backup, and the WAL that was written during it. */
+export async function untilRestorable(
+  place: ReturnType<typeof openDestination>,
+  signal: AbortSignal,
+): Promise<void> {
+  const mayRestore = () =>
+    planRestore(place, null, signal).then(
+      ({ stop }) => stop.lsn !== 0,
+      () => false,
+    );
+  while (!(await mayRestore())) await pause(200, signal);
+}
+
 /**
  * Resolves when the table is restored. `at` and `until` bound its absence, in CLOCK_MONOTONIC milliseconds.
  */
@@ -59,7 +72,7 @@ export async function dropAndRestore({
   const [region] = world.layout.regions;
   if (!store || !place || !region) throw new Error("this lab has no archive to restore the table from");
   reportProgress("waiting for the first base backup in the archive");
-  await untilBackedUp(topology, signal);
+  await untilRestorable(openDestination(place, store.name), signal);
   await using client = await openSession(world.databaseUrl(region.ports.edgeTcp, region.host));
   const at = monotonicNow();
 

@@ -25,7 +25,7 @@ import { compileTopology } from "../../../src/core/config/spec.ts";
 import { readyIn } from "../../../src/features/restore/decisions.ts";
 import { digest } from "../../../src/host/digest.ts";
 import { startDemo } from "../../../src/lab/demo.ts";
-import { dropAndRestore } from "../../../src/lab/dropped-table.ts";
+import { dropAndRestore, untilRestorable } from "../../../src/lab/dropped-table.ts";
 import { inject } from "../../../src/lab/faults.ts";
 import { type S3Server, startS3, whyNoS3 } from "../../adapters/objects/s3-server.ts";
 import { installations } from "../../adapters/postgres/lab.ts";
@@ -266,19 +266,6 @@ async function requireMoment(
     await server[Symbol.asyncDispose]();
     rmSync(folder, { recursive: true, force: true });
   }
-}
-
-/** At first, the WAL of the first backup is not archived yet. */
-async function untilRestorable(
-  place: ReturnType<typeof openDestination>,
-  signal: AbortSignal,
-): Promise<void> {
-  const mayRestore = () =>
-    planRestore(place, null, signal).then(
-      ({ stop }) => stop.lsn !== 0,
-      () => false,
-    );
-  while (!(await mayRestore())) await sleep(200, undefined, { signal });
 }
 
 thoroughTest("the restore of a dropped table prints what the guide shows", { timeout: 120_000 }, async () => {
