@@ -61,6 +61,7 @@ export class LoadGenerator {
   readonly #stats: StatsWindow;
   readonly #startedAt: InstantMs;
   readonly #known: string[] = [];
+  readonly #notFound: Record<number, string> = {};
   readonly #streams: { order: Stream; read: Stream };
   readonly #idle = deferred<void>();
   #timer: NodeJS.Timeout | null = null;
@@ -113,6 +114,7 @@ export class LoadGenerator {
       endedAt: monotonicNow(),
       problems,
       failedTries: this.#clients.flatMap(([, client]) => client.failedTries),
+      notFound: this.#notFound,
     });
     return { requests: this.recorder.size, problems };
   }
@@ -165,9 +167,13 @@ export class LoadGenerator {
       return;
     }
     this.#inFlight += 1;
+    const request = this.#compose(kind, number, dueAt);
     void client
-      .ask(this.#compose(kind, number, dueAt))
-      .then((told) => this.#add({ ...judge(kind, told), number, kind, place, dueAt }))
+      .ask(request)
+      .then((told) => {
+        if (told.status === 404) this.#notFound[number] = request.path;
+        this.#add({ ...judge(kind, told), number, kind, place, dueAt });
+      })
       .finally(() => {
         this.#inFlight -= 1;
         if (this.#stopping && this.#inFlight === 0) this.#idle.resolve();

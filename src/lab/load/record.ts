@@ -68,6 +68,8 @@ export interface LoadHistory {
   readonly problems: readonly string[];
   readonly requests: readonly RequestRecord[];
   readonly failedTries?: readonly FailedTry[];
+  /** The number of each request that got a 404 -> its path. */
+  readonly notFound?: Readonly<Record<number, string>>;
 }
 
 export type HistoryFrame = Omit<LoadHistory, "requests">;

@@ -10,7 +10,8 @@ import { unusableAfterMs } from "../../core/model/database/reachability.ts";
 import { leaseProfiles } from "../../core/model/profile.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import { hostsWith, type LabHost, regionNameOf } from "../hosts.ts";
-import type { RequestRecord } from "../load/record.ts";
+import type { LoadHistory, RequestRecord } from "../load/record.ts";
+import type { StoredOrders } from "../oracle/evidence.ts";
 import type { Objective } from "../report/report.ts";
 import type { Scenario, ScenarioFault } from "./scenario.ts";
 import { objective, type Verdict } from "./verdict.ts";
@@ -79,6 +80,21 @@ export function withAvailability(judged: Verdict, round: Round): Verdict {
     objective("majority-failed", label, "count", failedMax, failed.length),
   ];
   return { ...withChecks(verdict, checks), ...(mayHoldWrites && { exemption: "may-hold-writes" }) };
+}
+
+/**
+ * A 404 is the correct response for an order that a failover has lost, and the limits on lost orders judge that loss. A 404 for an
+ * order that the database has is a failed request.
+ */
+export function withoutReadsOfLostOrders(
+  { requests, notFound = {} }: Pick<LoadHistory, "requests" | "notFound">,
+  { orders }: Pick<StoredOrders, "orders">,
+): readonly RequestRecord[] {
+  const stored = new Set(orders.map(({ id }) => id));
+  const lostPaths = new Set(
+    requests.flatMap(({ receipt }) => (receipt && !stored.has(receipt.id) ? `/orders/${receipt.id}` : [])),
+  );
+  return requests.filter(({ number }) => !lostPaths.has(notFound[number] ?? ""));
 }
 
 /** What a layout promises for a round that only loses hosts, all at the same time. */

@@ -18,7 +18,7 @@ import { type Load, startLoad } from "../load/load.ts";
 import type { LoadHistory } from "../load/record.ts";
 import type { StoredOrders } from "../oracle/evidence.ts";
 import { readOrders } from "../oracle/rows.ts";
-import { withAvailability } from "./availability.ts";
+import { withAvailability, withoutReadsOfLostOrders } from "./availability.ts";
 import { withHostStartTime } from "./chaos.ts";
 import { cutNames } from "./cut.ts";
 import { etcdLeader, moveEtcdLeader } from "./etcd-leader.ts";
@@ -153,7 +153,7 @@ export async function executeScenario(options: ScenarioOptions): Promise<Verdict
     const verdict = withStatusChecks(judged, await status.evidence(groups, failover));
     if (!options.isRandom) return verdict;
     const struck = faults.flatMap(({ host }) => host ?? []);
-    const requests = histories[0]?.requests ?? [];
+    const requests = withoutReadsOfLostOrders(histories[0] ?? { requests: [] }, stored);
     const hosts = world.layout.regions;
     return withAvailability(verdict, { scenario, hosts, primary: primaryBefore, struck, requests });
   } finally {

@@ -1,7 +1,11 @@
 /** Which rounds of random faults must meet the availability limits, and which are exempt. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { exemptionChecks, withAvailability } from "../../../src/lab/scenarios/availability.ts";
+import {
+  exemptionChecks,
+  withAvailability,
+  withoutReadsOfLostOrders,
+} from "../../../src/lab/scenarios/availability.ts";
 import { drawRound } from "../../../src/lab/scenarios/chaos.ts";
 import type { ScenarioFault } from "../../../src/lab/scenarios/scenario.ts";
 import type { Verdict } from "../../../src/lab/scenarios/verdict.ts";
@@ -89,4 +93,20 @@ test("a run fails if too many of its rounds were exempt", () => {
       .map(({ id }) => id);
   assert.deepEqual([missed("no-majority", 16), missed("no-majority", 17)], [[], ["no-majority"]]);
   assert.deepEqual([missed("may-hold-writes", 8), missed("may-hold-writes", 9)], [[], ["may-hold-writes"]]);
+});
+
+test("a 404 counts as a failed request, unless its order was acknowledged and then lost", () => {
+  const requests = [{ id: "kept" }, { id: "lost" }, null, null, null].map((receipt, number) => ({
+    number,
+    receipt,
+  }));
+  const notFound = { 2: "/orders/kept", 3: "/orders/lost", 4: "/orders?limit=10" };
+  const counted = withoutReadsOfLostOrders(
+    { requests, notFound } as never,
+    { orders: [{ id: "kept" }] } as never,
+  );
+  assert.deepEqual(
+    counted.map(({ number }) => number),
+    [0, 1, 2, 4],
+  );
 });
