@@ -25,8 +25,8 @@ export interface ClientLocation {
 export interface ClientTimes {
   /**
    * Longest wait for the head of a response, and then again for its end, before the client tries the next edge. It doubles after
-   * each try, because clients that all start again every second would keep a slow service down. The wait for a connection
-   * doubles only after all edges were tried: an edge that has vanished must not use up the time of the others.
+   * a timeout, because clients that all start again every second would keep a slow service down. It doubles only once all edges
+   * were tried: edges that have vanished or are frozen must not use up the time of the others.
    */
   readonly attemptTimeoutMs: SpanMs;
   /** Longest wait in total, from the instant at which the request was due. */
@@ -83,12 +83,13 @@ export class Client {
     const deadline = ask.dueAt + this.#times.deadlineMs;
     let last: ClientResult | null = null;
     let withinMs = this.#times.attemptTimeoutMs;
-    for (let tries = 0, connectMs = withinMs; ; connectMs = Math.min(withinMs, 2 * connectMs)) {
+    for (let tries = 0; ; ) {
+      let hasTimedOut = false;
       for (const edge of this.#edges()) {
         const now = monotonicNow();
         if (last !== null && now >= deadline) return { ...last, doneAt: now };
         tries += 1;
-        const attempt = await this.#attempt(edge, ask, deadline, { connectMs, withinMs });
+        const attempt = await this.#attempt(edge, ask, deadline, withinMs);
         last = { ...attempt, edge, tries, lastTryAt: now, doneAt: monotonicNow() };
         if (attempt.failure === "") return last;
         if (this.failedTries.length < failedTriesMax)
@@ -98,10 +99,11 @@ export class Client {
             sentAt: attempt.sentAt,
             doneAt: last.doneAt,
           });
-        if (attempt.failure === "timeout") withinMs *= 2;
+        hasTimedOut ||= attempt.failure === "timeout";
         this.#avoidUntil.set(edge, monotonicNow() + this.#times.avoidMs);
         if (attempt.sentAt !== null && !ask.repeatable) return last;
       }
+      if (hasTimedOut) withinMs *= 2;
       await sleep(Math.max(0, Math.min(roundPauseMs, deadline - monotonicNow())));
     }
   }
@@ -117,12 +119,7 @@ export class Client {
     return [...edges.filter((edge) => !avoided(edge)), ...edges.filter(avoided)];
   }
 
-  #attempt(
-    edge: string,
-    ask: ClientRequest,
-    deadline: InstantMs,
-    { connectMs, withinMs }: Waits,
-  ): Promise<Attempt> {
+  #attempt(edge: string, ask: ClientRequest, deadline: InstantMs, withinMs: SpanMs): Promise<Attempt> {
     const { promise, resolve } = deferred<Attempt>();
     const state: { sentAt: InstantMs | null; timer?: NodeJS.Timeout } = { sentAt: null };
     const failed = (failure: string) =>
@@ -138,7 +135,7 @@ export class Client {
       // A request that must not be repeated waits until the deadline once it is sent.
       const leftMs = Math.max(1, deadline - monotonicNow());
       const answerMs = ask.repeatable ? Math.max(1, sinceAt + withinMs - monotonicNow()) : leftMs;
-      const ms = Math.min(leftMs, state.sentAt === null ? connectMs : answerMs);
+      const ms = Math.min(leftMs, state.sentAt === null ? withinMs : answerMs);
       state.timer = setTimeout(() => {
         failed("timeout");
         request.destroy();
@@ -190,11 +187,6 @@ function lookupBy(server: string): LookupFunction {
       (error: NodeJS.ErrnoException) => found(error, []),
     );
   };
-}
-
-interface Waits {
-  readonly connectMs: SpanMs;
-  readonly withinMs: SpanMs;
 }
 
 interface Attempt {
