@@ -25,8 +25,9 @@ export interface ClientLocation {
 export interface ClientTimes {
   /**
    * Longest wait for the head of a response, and then again for its end, before the client tries the next edge. It doubles after
-   * a timeout, because clients that all start again every second would keep a slow service down. It doubles only once all edges
-   * were tried: edges that have vanished or are frozen must not use up the time of the others.
+   * each try, because clients that all start again every second would keep a slow service down. The wait for a connection
+   * doubles only after all edges were tried: an edge that has vanished must not use up the time of the others. For the same
+   * reason, no wait grows beyond an edge's share of the remaining time, because a frozen edge still accepts connections.
    */
   readonly attemptTimeoutMs: SpanMs;
   /** Longest wait in total, from the instant at which the request was due. */
@@ -83,13 +84,14 @@ export class Client {
     const deadline = ask.dueAt + this.#times.deadlineMs;
     let last: ClientResult | null = null;
     let withinMs = this.#times.attemptTimeoutMs;
-    for (let tries = 0; ; ) {
-      let hasTimedOut = false;
+    for (let tries = 0, connectMs = withinMs; ; connectMs = Math.min(withinMs, 2 * connectMs)) {
       for (const edge of this.#edges()) {
         const now = monotonicNow();
         if (last !== null && now >= deadline) return { ...last, doneAt: now };
         tries += 1;
-        const attempt = await this.#attempt(edge, ask, deadline, withinMs);
+        const shareMs = Math.max(this.#times.attemptTimeoutMs, (deadline - now) / this.#place.edges.length);
+        const waits = { connectMs: Math.min(connectMs, shareMs), withinMs: Math.min(withinMs, shareMs) };
+        const attempt = await this.#attempt(edge, ask, deadline, waits);
         last = { ...attempt, edge, tries, lastTryAt: now, doneAt: monotonicNow() };
         if (attempt.failure === "") return last;
         if (this.failedTries.length < failedTriesMax)
@@ -99,11 +101,10 @@ export class Client {
             sentAt: attempt.sentAt,
             doneAt: last.doneAt,
           });
-        hasTimedOut ||= attempt.failure === "timeout";
+        if (attempt.failure === "timeout") withinMs *= 2;
         this.#avoidUntil.set(edge, monotonicNow() + this.#times.avoidMs);
         if (attempt.sentAt !== null && !ask.repeatable) return last;
       }
-      if (hasTimedOut) withinMs *= 2;
       await sleep(Math.max(0, Math.min(roundPauseMs, deadline - monotonicNow())));
     }
   }
@@ -119,7 +120,12 @@ export class Client {
     return [...edges.filter((edge) => !avoided(edge)), ...edges.filter(avoided)];
   }
 
-  #attempt(edge: string, ask: ClientRequest, deadline: InstantMs, withinMs: SpanMs): Promise<Attempt> {
+  #attempt(
+    edge: string,
+    ask: ClientRequest,
+    deadline: InstantMs,
+    { connectMs, withinMs }: Waits,
+  ): Promise<Attempt> {
     const { promise, resolve } = deferred<Attempt>();
     const state: { sentAt: InstantMs | null; timer?: NodeJS.Timeout } = { sentAt: null };
     const failed = (failure: string) =>
@@ -135,7 +141,7 @@ export class Client {
       // A request that must not be repeated waits until the deadline once it is sent.
       const leftMs = Math.max(1, deadline - monotonicNow());
       const answerMs = ask.repeatable ? Math.max(1, sinceAt + withinMs - monotonicNow()) : leftMs;
-      const ms = Math.min(leftMs, state.sentAt === null ? withinMs : answerMs);
+      const ms = Math.min(leftMs, state.sentAt === null ? connectMs : answerMs);
       state.timer = setTimeout(() => {
         failed("timeout");
         request.destroy();
@@ -187,6 +193,11 @@ function lookupBy(server: string): LookupFunction {
       (error: NodeJS.ErrnoException) => found(error, []),
     );
   };
+}
+
+interface Waits {
+  readonly connectMs: SpanMs;
+  readonly withinMs: SpanMs;
 }
 
 interface Attempt {
