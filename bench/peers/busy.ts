@@ -19,28 +19,33 @@ const baselineMs = 5000;
 const calmSeconds = 3;
 
 /**
- * From the fault to the end of the last second in which over a tenth of the requests were slow or failed. Null: that lasted.
+ * From the fault to the end of the last second in which over a tenth of the reads, or of the writes, were slow or failed. Null:
+ * that lasted. Writes are only a tenth of all requests, so one percentile would hide them.
  * Clients at `lostPlaces` do not count: the lab has no DNS failover, so they retry their dead entry point every few seconds.
  */
 export function normalAfterMs(
-  requests: readonly Pick<RequestRecord, "place" | "dueAt" | "doneAt" | "failure">[],
+  requests: readonly Pick<RequestRecord, "kind" | "place" | "dueAt" | "doneAt" | "failure">[],
   faultAt: number,
   endedAt: number,
   lostPlaces: readonly string[],
 ): number | null {
-  const percentile90 = (from: number, until: number) => {
+  const percentile90 = (ofWrites: boolean, from: number, until: number) => {
     const times = requests
+      .filter(({ kind }) => (kind === "order" || kind === "unsafe-order") === ofWrites)
       .filter(({ place, dueAt }) => from <= dueAt && dueAt < until && !lostPlaces.includes(place))
       .map(({ dueAt, doneAt, failure }) => (failure === "" ? doneAt - dueAt : Number.MAX_VALUE))
       .sort((a, b) => a - b);
     return times[Math.floor(times.length * 0.9)] ?? 0;
   };
   // Requests of the last second may be caught by the fault.
-  const limitMs = 2 * percentile90(faultAt - baselineMs, faultAt - 1000) + slackMs;
+  const limitMs = (ofWrites: boolean) =>
+    2 * percentile90(ofWrites, faultAt - baselineMs, faultAt - 1000) + slackMs;
+  const isBad = (from: number) =>
+    [false, true].some((ofWrites) => limitMs(ofWrites) < percentile90(ofWrites, from, from + 1000));
   const seconds = Array.from(
     { length: Math.floor((endedAt - faultAt) / 1000) },
     (_, second) => faultAt + second * 1000,
   );
-  const badSeconds = seconds.findLastIndex((from) => limitMs < percentile90(from, from + 1000)) + 1;
+  const badSeconds = seconds.findLastIndex(isBad) + 1;
   return badSeconds + calmSeconds <= seconds.length ? badSeconds * 1000 : null;
 }

@@ -151,7 +151,7 @@ function busySection(rows: readonly Row[]): string {
   );
   if (cells.length === 0) return "";
   const head = ["fault", "system", "latency normal after", "errors of pooled sessions"];
-  return `## A busy site\n\nThe load is ${busyText}. The figures are medians; "-" means that latency stayed high. Latency is that of the users near the surviving hosts. It is normal once nine requests in ten take at most twice their earlier 90th percentile, plus 250 ms.\n\n${table(head, cells)}\n\n`;
+  return `## A busy site\n\nThe load is ${busyText}. The figures are medians; "-" means that latency stayed high. Latency is that of the users near the surviving hosts. It is normal once nine in ten reads, and nine in ten writes, take at most twice their earlier 90th percentile, plus 250 ms.\n\n${table(head, cells)}\n\n`;
 }
 
 function byFault(rows: readonly Row[]): readonly Row[] {

@@ -127,10 +127,17 @@ test("latency is normal after the last second with slow or failed requests, if i
     doneAt: at * 100 + (100 <= at && at < 150 ? 3000 : 20),
     failure: 170 <= at && at < 180 ? "status-503" : "",
     place: "near east",
+    kind: "read" as const,
   }));
   assert.deepEqual(
     [30_000, 19_000].map((endedAt) => normalAfterMs(requests, 10_000, endedAt, [])),
     [8000, null],
+  );
+  const write = { ...requests[0]!, kind: "order", dueAt: 20_000, doneAt: 22_000 } as const;
+  assert.equal(
+    normalAfterMs([...requests, write], 10_000, 30_000, []),
+    11_000,
+    "fast reads hide no slow write",
   );
   const stranded = requests.map((one) => ({
     ...one,
