@@ -70,6 +70,8 @@ export interface Figures
 const stalledMaxMs = 1000;
 /** Writes count as resumed if one was acknowledged within this time before the fault was removed. */
 const backMs = 1000;
+/** A request of this time before the fault may still be in flight when the fault strikes. */
+const inFlightMs = 2000;
 
 export function figuresOf(evidence: Evidence): Figures {
   const { system, fault, round, at, mayLose, loadAverage, labsBeside } = evidence;
@@ -100,6 +102,9 @@ export function figuresOf(evidence: Evidence): Figures {
     http: { requests: http.requests.length, safeFailed: failed.length - unsafeFailed, unsafeFailed },
     problems: [
       ...http.problems,
+      ...(failed.some(({ dueAt }) => dueAt < faultAt - inFlightMs)
+        ? ["requests failed before the fault: the machine was too busy"]
+        : []),
       ...[outside, inside]
         .filter((one) => one.stalledMs > stalledMaxMs)
         .map(

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { monotonicNow } from "../../src/host/monotonic.ts";
 import { regionNameOf } from "../../src/lab/hosts.ts";
-import { startLoad } from "../../src/lab/load/load.ts";
+import { type Load, startLoad } from "../../src/lab/load/load.ts";
 import { findLabs } from "../../src/lab/scenarios/labs.ts";
 import { MachineWatch } from "../../src/lab/scenarios/machine-watch.ts";
 import { median } from "../shared/median.ts";
@@ -24,6 +24,9 @@ import { startWriters, type Writers } from "./writers.ts";
 
 /** Before the fault: long enough for a rate to be seen, and for the clients' start to be over. */
 const baselineMs = 6000;
+/** The pool's sessions log in during the first half of these steps. */
+const rampSteps = 9;
+const rampStepMs = 2500;
 /** After a new primary's first acknowledgement: long enough to detect a second writer. */
 const watchedMs = 8000;
 /** A busy site is watched for this much longer. */
@@ -75,14 +78,14 @@ async function measureRunning(request: RunRequest, running: RunningSystem): Prom
   const before = await leader(running, signal);
   const region = regionOf(running, before);
   const commitMs = await commitLatency(running, region, signal);
-  await using pool = isBusy ? startPool(running, region) : null;
-  if (isBusy) await sleep(busySite.sessionEveryMs, undefined, { signal });
   await using outside = startOutside(running, run);
   await using inside = startInside(running, run, region);
-  await using load = startHttp(running, run, isBusy);
+  await using load = startHttp(running, run);
   await using machine = await MachineWatch.start(running.folder);
   await untilWritten([outside, inside], signal);
-  await sleep(isBusy ? 2 * baselineMs : baselineMs, undefined, { signal });
+  await using pool = isBusy ? startPool(running, region) : null;
+  if (isBusy) await rampUp(load, signal);
+  await sleep(baselineMs, undefined, { signal });
 
   const [loadAverage = 0] = loadavg();
   const labsBeside = findLabs().length - 1;
@@ -209,7 +212,7 @@ function startPool({ network, folder, regions }: RunningSystem, lost: SystemRegi
   );
 }
 
-function startHttp({ network, folder, regions }: RunningSystem, run: string, isBusy: boolean) {
+function startHttp({ network, folder, regions }: RunningSystem, run: string) {
   const edges = regions.map(({ httpUrl }) => httpUrl);
   return startLoad(
     {
@@ -218,12 +221,21 @@ function startHttp({ network, folder, regions }: RunningSystem, run: string, isB
         name: `near ${name}`,
         edges: [...edges.slice(index), ...edges.slice(0, index)],
       })),
-      ordersPerSecond: isBusy ? busySite.ordersPerSecond : 20,
-      readsPerSecond: isBusy ? busySite.readsPerSecond : 20,
+      ordersPerSecond: 20,
+      readsPerSecond: 20,
       recordFile: join(folder, "http.json"),
     },
     { prefix: network.clients.prefix },
   );
+}
+
+/** Raises the rate in steps. At its full rate from the start, a cold service times out, and the retries keep it down. */
+async function rampUp(load: Load, signal: AbortSignal): Promise<void> {
+  const { ordersPerSecond, readsPerSecond } = busySite;
+  for (let step = 1; step <= rampSteps; step++) {
+    await sleep(rampStepMs, undefined, { signal });
+    load.setRates({ ordersPerSecond, readsPerSecond: (readsPerSecond * step) / rampSteps });
+  }
 }
 
 async function untilWritten(writers: readonly Writers[], signal: AbortSignal): Promise<void> {

@@ -57,6 +57,13 @@ test("a run whose primary changed before the fault is inconclusive", () => {
   assert.deepEqual(figures({ outside: steady(old, 900, 990) }).problems, []);
 });
 
+test("a run whose requests failed before the fault is inconclusive, unless they were still in flight", () => {
+  const problemsWith = (dueAt: number) =>
+    figures({ outside: steady(old, 900, 990), requests: [{ dueAt, failure: "timeout" }] }).problems;
+  assert.match(problemsWith(-2000).join(), /failed before the fault/);
+  assert.deepEqual(problemsWith(900), []);
+});
+
 test("in the median, a run that never recovered counts as longer than any that did", () => {
   assert.equal(medianGap([3, 1, 2]), 2);
   assert.equal(medianGap([1, 2]), 1.5);
@@ -93,6 +100,7 @@ function figures(reported: {
   readonly outside: readonly Acknowledgement[];
   readonly inside?: readonly Acknowledgement[];
   readonly stored?: Evidence["stored"];
+  readonly requests?: readonly object[];
 }): Figures {
   const { outside, inside = [ack(old, 990)] } = reported;
   return figuresOf({
@@ -109,7 +117,7 @@ function figures(reported: {
     endedAt: 9000,
     outside: { acknowledgements: outside, failures: {}, stalledMs: 0 },
     inside: { acknowledgements: inside, failures: {}, stalledMs: 0 },
-    http: { schema: 1, run: "run", startedAt: 0, stoppedAt: 9000, endedAt: 9000, problems: [], requests: [] },
+    http: { schema: 1, run: "run", startedAt: 0, stoppedAt: 9000, endedAt: 9000, problems: [], requests: reported.requests ?? [] },
     stored:
       reported.stored === undefined
         ? new Set([...outside, ...inside].map(({ client, number }) => `${client} ${number}`))
