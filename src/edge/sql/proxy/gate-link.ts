@@ -3,6 +3,8 @@
  *
  * - The client's bytes are buffered until PostgreSQL responds, so the client does not notice a gate that closes at once.
  * - A cancel request is sent to a gate at most once: a second one could cancel a later statement.
+ * - GATELINK-1. Once the primary's host has accepted a connection, only the session's deadline limits the TLS handshake. A gate
+ *   with a backlog would otherwise spend its time on handshakes that their sessions have already given up and begun again.
  * - OLDGATE-1. A request that was in transit when its session moved from a gate is sent elsewhere only after that gate has closed the
  *   connection without a response, or another member is primary. A response means that the switchover was cancelled and the statement ran
  *   there: the client's connection is reset, and the outcome is unknown.
@@ -322,8 +324,15 @@ export class GateLink {
       kind: "dialing",
       retryLoop,
       target,
-      timer: setTimeout(() => this.#connectionLost(socket), withinMs),
+      timer: setTimeout(() => this.#dialTimedOut(target), withinMs),
     });
+  }
+
+  /** GATELINK-1. A session at a replica does not wait, because it has other members to try. */
+  #dialTimedOut({ socket, replica }: GateTarget): void {
+    const isAccepted = socket instanceof TLSSocket && socket.remotePort !== undefined;
+    if (isAccepted && replica === null) this.#listener.primaryRefusedSession();
+    else this.#connectionLost(socket);
   }
 
   #chooseReplica({ excludedReplica }: RetryLoop): Replica | null {

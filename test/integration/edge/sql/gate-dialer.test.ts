@@ -1,7 +1,7 @@
-/** Connections from an edge to another region's gate close when the gate's certificate is no longer valid. */
+/** TLS connections from an edge to another region's gate: their handshake, and their end once a certificate is no longer valid. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
-import { type AddressInfo, createServer, type Socket } from "node:net";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { after, before, test } from "node:test";
 import {
   type CertificateAuthority,
@@ -10,9 +10,12 @@ import {
   revocationList,
 } from "../../../../src/adapters/system/certificate-authority.ts";
 import { EdgeTls } from "../../../../src/edge/sql/gate/edge-tls.ts";
-import { GateDialer } from "../../../../src/edge/sql/gate-dialer.ts";
+import { GateDialer, handshakeIn } from "../../../../src/edge/sql/gate-dialer.ts";
+import { TcpProxy } from "../../../../src/edge/sql/proxy/tcp-proxy.ts";
+import { Metrics } from "../../../../src/edge/telemetry/metrics.ts";
 import { Credentials } from "../../../../src/host/trust/credentials.ts";
 import { LiveTrust } from "../../../../src/host/trust/live-trust.ts";
+import { table } from "../../../edge/parts/tables.ts";
 
 let authority: CertificateAuthority;
 const open: { destroy(): unknown }[] = [];
@@ -75,6 +78,39 @@ test("connections to a gate whose certificate was revoked end, also resumed ones
     both.map(({ destroyed }) => destroyed),
     [true, true],
   );
+});
+
+test("GATELINK-1: a session waits for the handshake of a busy gate, and does not start another", async () => {
+  const backlogMs = 1300;
+  const outcome = Promise.withResolvers<string>();
+  const edges = new EdgeTls(await trustIn("west"), (client) => {
+    open.push(client.on("error", () => undefined).once("data", () => outcome.resolve("logged in")));
+  });
+  let handshakes = 0;
+  const server = createServer((socket) => {
+    open.push(socket.on("error", () => undefined));
+    socket.once("data", (first) => {
+      // The edge's heartbeats use plain connections.
+      if (handshakeIn(first) === null) return;
+      if (++handshakes > 1) return outcome.resolve("dialed again");
+      socket.pause();
+      setTimeout(() => edges.tryAccept(socket, first), backlogMs);
+    });
+  }).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  const listen = { host: "127.0.0.1", port: 0 };
+  const gates = new GateDialer(await trustIn("north"), "north");
+  const limits = { holdMaxMs: 10_000, sessionsMax: 10, tls: null, cancel: async () => null };
+  const config = { store: "db", region: "north", listen, gates, ...limits };
+  const proxy = new TcpProxy(config, new Metrics(), () => undefined);
+  open.push({ destroy: () => server.close() }, { destroy: () => proxy.close() });
+  const gate = { ...listen, port: (server.address() as AddressInfo).port };
+  const writer = { member: "one", region: "west", gate };
+  proxy.follow(table(1, { epoch: 1, services: {}, stores: { db: { epoch: 1, writer, changing: false } } }));
+  const client = connect(await proxy.listen()).on("error", () => undefined);
+  open.push(client);
+  client.write(Buffer.from("\0\0\0\x12\0\x03\0\0user\0app\0\0"));
+  assert.equal(await outcome.promise, "logged in");
 });
 
 test("within a region, only the edge's own gate and loopback are reached without TLS", async () => {
