@@ -33,13 +33,15 @@ export function normalAfterMs(
     const times = requests
       .filter(({ kind }) => (kind === "order" || kind === "unsafe-order") === ofWrites)
       .filter(({ place, dueAt }) => from <= dueAt && dueAt < until && !lostPlaces.includes(place))
-      .map(({ dueAt, doneAt, failure }) => (failure === "" ? doneAt - dueAt : Number.MAX_VALUE))
+      .map(({ dueAt, doneAt, failure }) => (failure === "" ? doneAt - dueAt : Number.POSITIVE_INFINITY))
       .sort((a, b) => a - b);
     return times[Math.floor(times.length * 0.9)] ?? 0;
   };
   // Requests of the last second may be caught by the fault.
   const limitMs = (ofWrites: boolean) =>
     2 * percentile90(ofWrites, faultAt - baselineMs, faultAt - 1000) + slackMs;
+  // If requests already failed before the fault, there is no normal latency to return to.
+  if (![false, true].map(limitMs).every(Number.isFinite)) return null;
   const isBad = (from: number) =>
     [false, true].some((ofWrites) => limitMs(ofWrites) < percentile90(ofWrites, from, from + 1000));
   const seconds = Array.from(

@@ -117,7 +117,15 @@ function figures(reported: {
     endedAt: 9000,
     outside: { acknowledgements: outside, failures: {}, stalledMs: 0 },
     inside: { acknowledgements: inside, failures: {}, stalledMs: 0 },
-    http: { schema: 1, run: "run", startedAt: 0, stoppedAt: 9000, endedAt: 9000, problems: [], requests: reported.requests ?? [] },
+    http: {
+      schema: 1,
+      run: "run",
+      startedAt: 0,
+      stoppedAt: 9000,
+      endedAt: 9000,
+      problems: [],
+      requests: reported.requests ?? [],
+    },
     stored:
       reported.stored === undefined
         ? new Set([...outside, ...inside].map(({ client, number }) => `${client} ${number}`))
@@ -147,6 +155,8 @@ test("latency is normal after the last second with slow or failed requests, if i
     11_000,
     "fast reads hide no slow write",
   );
+  const failing = requests.map((one) => ({ ...one, failure: "timeout" }));
+  assert.equal(normalAfterMs(failing, 10_000, 30_000, []), null);
   const stranded = requests.map((one) => ({
     ...one,
     place: "near west",
