@@ -5,6 +5,7 @@ import { normalAfterMs } from "../../bench/peers/busy.ts";
 import { type Evidence, type Figures, figuresOf } from "../../bench/peers/figures.ts";
 import { judgeTargets, medianGap, summarize } from "../../bench/peers/summary.ts";
 import type { Acknowledgement } from "../../bench/peers/writer-record.ts";
+import type { RequestRecord } from "../../src/lab/load/record.ts";
 
 const old = { member: "pg-west", epoch: 1 };
 const next = { member: "pg-central", epoch: 2 };
@@ -100,7 +101,7 @@ function figures(reported: {
   readonly outside: readonly Acknowledgement[];
   readonly inside?: readonly Acknowledgement[];
   readonly stored?: Evidence["stored"];
-  readonly requests?: readonly object[];
+  readonly requests?: readonly Partial<RequestRecord>[];
 }): Figures {
   const { outside, inside = [ack(old, 990)] } = reported;
   return figuresOf({
@@ -124,7 +125,7 @@ function figures(reported: {
       stoppedAt: 9000,
       endedAt: 9000,
       problems: [],
-      requests: reported.requests ?? [],
+      requests: (reported.requests ?? []) as RequestRecord[],
     },
     stored:
       reported.stored === undefined
