@@ -31,7 +31,7 @@ import {
   listBackups,
 } from "../../../../src/adapters/postgres/backup/backup-directory.ts";
 import { testBackup } from "../../../../src/adapters/postgres/backup/restore-test.ts";
-import { takeBackup } from "../../../../src/adapters/postgres/backup/take-backup.ts";
+import { pruneBackups, takeBackup } from "../../../../src/adapters/postgres/backup/take-backup.ts";
 import { findTree, killTree } from "../../../../src/adapters/postgres/server/process/process-tree.ts";
 import type { BackupTest, StoredBackup } from "../../../../src/core/model/database/backup.ts";
 import { installations, Lab, secrets } from "../../../adapters/postgres/lab.ts";
@@ -124,11 +124,14 @@ test("without a streaming standby the primary is backed up, and without a primar
   assertTidy(folder);
 });
 
-test("no backup is taken after the clock was set back, because retention would remove it first", async () => {
-  const folder = join(whole.folder, "..");
-  const back = { now: clock.now, wall: () => Date.now() - 3_600_000 };
-  await assert.rejects(take(lab, folder, { clock: back }), { code: "HOLDFAST_BACKUP_NOT_TAKEN" });
-  assert.deepEqual(readdirSync(folder), [whole.name]);
+test("WALL-4: a backup from the future does not block the next one, which is the latest and is not removed", async () => {
+  const folder = join(root, "clock");
+  const ahead = { now: clock.now, wall: () => Date.now() + 86_400_000 };
+  const future = await take(lab, folder, { clock: ahead });
+  const next = await take(lab, folder);
+  assert.equal((await findBackup(folder, "latest")).name, next.name);
+  assert.deepEqual(await pruneBackups(folder, 1), []);
+  assert.deepEqual(readdirSync(folder).sort(), [next.name, future.name]);
 });
 
 /** The largest table file, which holds the rows. */
