@@ -113,9 +113,12 @@ export function redactLiterals(query: string): string {
   return shown.length <= 80 ? shown : `${shown.slice(0, 79)}…`;
 }
 
-/** A seal requests a pause too, which slow replay takes a while to reach. */
-function isPaused({ pause }: BlockerRow): boolean {
-  return pause === "paused";
+/**
+ * A seal requests a pause too, which slow replay takes a while to reach. A request behind an apply delay is an operator's,
+ * because a seal removes that delay.
+ */
+function isPaused({ pause, waits }: BlockerRow): boolean {
+  return pause === "paused" || (pause === "pause requested" && waits === "RecoveryApplyDelay");
 }
 
 /**
