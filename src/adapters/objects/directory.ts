@@ -8,6 +8,7 @@ import { syncPath } from "../../host/files/durable.ts";
 import { ifMissing } from "../../host/files/missing.ts";
 import { makeId } from "../../host/random.ts";
 import type { ObjectInfo, Objects } from "../../ports/objects.ts";
+import { RequestLimit } from "./request-limit.ts";
 
 const codeOf = (error: unknown) => String((error as NodeJS.ErrnoException).code);
 
@@ -19,31 +20,35 @@ export class DirectoryObjects implements Objects {
   readonly title: string;
   readonly #base: string;
   readonly #root: string;
+  readonly #calls: RequestLimit;
   /** The device and inode of `base` at the last check. */
   #baseIdentity = "";
-  #queue: Promise<unknown> = Promise.resolve();
   #sweptAt = 0;
 
   /**
    * `base` must exist, so that an unmounted disk is not mistaken for an empty archive. The subdirectory
    * `below` is created on demand.
+   *
+   * `callsMax` calls run at a time. A call to an unresponsive network mount blocks one of libuv's four
+   * threads indefinitely, and an agent that holds a lease needs the others.
    */
-  constructor(base: string, below: string) {
+  constructor(base: string, below: string, callsMax = 1) {
+    this.#calls = new RequestLimit(callsMax);
     this.#base = base;
     this.#root = join(base, below);
     this.title = `folder ${this.#root}`;
   }
 
   put(name: string, content: Buffer, signal?: AbortSignal): Promise<"stored" | "there" | "differs"> {
-    return this.#serialize(() => this.#put(name, content), signal);
+    return this.#inTurn(() => this.#put(name, content), signal);
   }
 
   get(name: string, signal?: AbortSignal): Promise<Buffer | null> {
-    return this.#serialize(() => this.#get(name), signal);
+    return this.#inTurn(() => this.#get(name), signal);
   }
 
   list(prefix: string, signal?: AbortSignal, after = ""): Promise<readonly ObjectInfo[]> {
-    return this.#serialize(() => this.#list(prefix, after, signal), signal);
+    return this.#inTurn(() => this.#list(prefix, after, signal), signal);
   }
 
   remove(name: string, signal?: AbortSignal): Promise<boolean> {
@@ -58,21 +63,13 @@ export class DirectoryObjects implements Objects {
       if (name.split("/").length > 2) await rmdir(dirname(path)).catch(() => undefined);
       return isGone;
     };
-    return this.#serialize(removed, signal);
+    return this.#inTurn(removed, signal);
   }
 
-  /**
-   * Runs one call at a time. A call to an unresponsive network mount blocks one of libuv's four threads
-   * indefinitely, and an agent that holds a lease needs the others.
-   */
-  async #serialize<T>(work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
-    signal?.throwIfAborted();
-    const done = this.#queue.then(() => {
-      signal?.throwIfAborted();
-      return work();
-    });
-    this.#queue = done.catch(() => undefined);
-    if (signal === undefined) return done;
+  /** Rejects as soon as the signal aborts, although a call that has started keeps its turn until it ends. */
+  async #inTurn<T>(work: () => Promise<T>, signal = new AbortController().signal): Promise<T> {
+    signal.throwIfAborted();
+    const done = this.#calls.run(work, signal);
     return new Promise<T>((resolve, reject) => {
       const stop = () =>
         reject(

@@ -17,6 +17,8 @@ interface OpenOptions {
   readonly outage?: OutagePolicy;
   /** Read-only, and with the objects of a versioned bucket that were deleted or overwritten. */
   readonly includeDeleted?: boolean | undefined;
+  /** The calls to a directory that run at a time. More than one is only for a reader outside the agent. */
+  readonly directoryCallsMax?: number;
 }
 
 /** For base backups and restores, which lose hours of work if one request fails. */
@@ -27,11 +29,13 @@ export function openDestination(
   { to }: ArchiveDestination,
   store: StoreName,
   keyFile?: string,
-  { outage, includeDeleted }: OpenOptions = {},
+  { outage, includeDeleted, directoryCallsMax }: OpenOptions = {},
 ): Objects {
   const Bucket = includeDeleted ? OldestVersions : BucketObjects;
   const destination =
-    to.kind === "folder" ? new DirectoryObjects(to.path, store) : new Bucket(to, store, outage);
+    to.kind === "folder"
+      ? new DirectoryObjects(to.path, store, directoryCallsMax)
+      : new Bucket(to, store, outage);
   return new PackedObjects(destination, keyFile === undefined ? undefined : keyReader(keyFile));
 }
 

@@ -88,6 +88,8 @@ export function openLocally(one: ArchiveDestination, store: DataStore, options: 
   return openDestination(one, store.name, store.archive?.keyFile, {
     outage,
     includeDeleted: options.includeDeleted,
+    // One of libuv's threads stays free for the clean-up, if a mount hangs.
+    directoryCallsMax: 3,
   });
 }
 

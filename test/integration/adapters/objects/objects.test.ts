@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readdirSync, utimesSync, writeFileSync } from "node:fs";
-import { stat } from "node:fs/promises";
+import { stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 import { BucketObjects } from "../../../../src/adapters/objects/bucket.ts";
@@ -54,6 +54,21 @@ test("a hung mount blocks only one thread, and callers time out", async () => {
     writeFileSync(pipe, "");
   }
   assert.equal(await place.put("b", Buffer.from("b"), within()), "stored");
+});
+
+test("a reader that may make several calls at a time does not wait for a slow one", async () => {
+  const base = temporaryDirectory();
+  const place = new DirectoryObjects(base, "orders-db", 2);
+  await place.put("quick", Buffer.from("quick"));
+  const pipe = join(base, "orders-db", "slow");
+  execFileSync("mkfifo", [pipe]);
+  const slow = place.get("slow");
+  try {
+    assert.equal(String(await place.get("quick", AbortSignal.timeout(10_000))), "quick");
+  } finally {
+    await writeFile(pipe, "slow");
+  }
+  assert.equal(String(await slow), "slow");
 });
 
 test("a bucket keeps the same contract, and a late, truncated or failed response never means an absent object", {
