@@ -4,9 +4,12 @@
  */
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { globSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
-import { after, before, test } from "node:test";
+import { after, before, type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -20,6 +23,8 @@ const root = fileURLToPath(new URL("../../..", import.meta.url));
 
 const python = "/usr/bin/python3";
 const replicasPage = "docs/guide/read-replicas.md";
+const callsPage = "docs/guide/service-calls.md";
+const outboxPage = "docs/guide/transactional-outbox.md";
 
 const examples = globSync("{README.md,docs/**/*.md}", { cwd: root })
   .sort()
@@ -28,6 +33,11 @@ const examples = globSync("{README.md,docs/**/*.md}", { cwd: root })
     return [...blocks].map(([, language = "", text = ""]) => ({ page, language, text }));
   })
   .filter(({ page }) => !["docs/guide/sdk.md", "docs/guide/application-requirements.md"].includes(page));
+
+const exampleIn = (page: string, language: string) =>
+  (examples.find((one) => one.page === page && one.language === language) ?? assert.fail(page)).text;
+
+const lacks = (program: string, ...args: readonly string[]) => spawnSync(program, args).status !== 0;
 
 let postgres: TestPostgres;
 
@@ -51,7 +61,9 @@ test("every program in the docs is run by a test", () => {
       [replicasPage, "python"],
       [replicasPage, "python"],
       [replicasPage, "ruby"],
-      ["docs/guide/transactional-outbox.md", "js"],
+      [callsPage, "js"],
+      [callsPage, "python"],
+      [outboxPage, "js"],
     ],
   );
 });
@@ -109,8 +121,7 @@ test("the history checker's example compiles, and finds no anomaly on a single P
 test("the outbox recipe queues one job for a repeated order, and retries a failed delivery", async () => {
   await using database = await startPostgres();
   const id = "11111111-1111-4111-8111-111111111111";
-  const { text = "" } = examples.find(({ language }) => language === "js") ?? {};
-  const source = `${text}
+  const source = `${exampleIn(outboxPage, "js")}
     let attempts = 0;
     const receiver = (await import("node:http")).createServer((request, response) => {
       console.log(request.headers["idempotency-key"]);
@@ -133,6 +144,62 @@ test("the outbox recipe queues one job for a repeated order, and retries a faile
   ]);
 });
 
+const context = {
+  "x-holdfast-chain": "/web",
+  "x-holdfast-deadline-ms": "60000",
+  "x-holdfast-positions": "a=1.1.x",
+};
+
+/** Stands in for the edge: it records the context of each call, and reports a write. */
+async function startCallee(t: TestContext) {
+  const calls: unknown[] = [];
+  const server = createServer(({ headers }, response) => {
+    const leftMs = Number(headers["x-holdfast-deadline-ms"]);
+    calls.push([
+      headers["x-holdfast-chain"],
+      0 < leftMs && leftMs <= 60_000,
+      headers["x-holdfast-positions"],
+    ]);
+    response.writeHead(200, { "x-holdfast-positions": "b=1.2.x" }).end("42");
+  });
+  t.after(() => void server.close().closeAllConnections());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return { calls, address: `127.0.0.1:${(server.address() as AddressInfo).port}` };
+}
+
+test("the Node example of a call passes the context on, and returns the callee's positions", async (t) => {
+  const { calls, address } = await startCallee(t);
+  const source = `
+    import express from "express";
+    import { nodeContext, tracedFetch } from "./src/sdk/sdk.ts";
+    const app = express();
+    ${exampleIn(callsPage, "js")}
+    const server = app.listen(0, "127.0.0.1", async () => {
+      const response = await fetch("http://127.0.0.1:" + server.address().port, { headers: ${JSON.stringify(context)} });
+      console.log(await response.text(), response.headers.get("x-holdfast-positions"));
+      process.exit();
+    });`;
+  const options = { cwd: root, env: { ...process.env, EDGE_URL: `http://${address}` }, timeout: 60_000 };
+  const { stdout } = await run(process.execPath, ["--input-type=module", "--eval", source], options);
+  assert.deepEqual([stdout, calls], ["42 b=1.2.x\n", [["/web", true, "a=1.1.x"]]]);
+});
+
+test("the Python example of a call passes the context on, with the positions of earlier calls", {
+  skip: lacks(python, "--version") && "needs python3",
+}, async (t) => {
+  const { calls, address } = await startCallee(t);
+  const program = `${exampleIn(callsPage, "python")}
+calls = Calls(${JSON.stringify(context)})
+calls.send("${address}", "POST", "/").read()
+print(",".join(calls.written), calls.send("${address}", "GET", "/").read().decode())`;
+  const { stdout } = await run(python, ["-B", "-c", program]);
+  assert.equal(stdout, "b=1.2.x 42\n");
+  assert.deepEqual(calls, [
+    ["/web", true, "a=1.1.x"],
+    ["/web", true, "a=1.1.x,b=1.2.x"],
+  ]);
+});
+
 /** The blocks of the guide to read replicas, each found by its first comment. */
 function replicaExample(comment: string, replicaPort: number): string {
   const block = examples.find(({ page, text }) => page === replicasPage && text.startsWith(`# ${comment}`));
@@ -148,8 +215,6 @@ async function startReplica(): Promise<TestPostgres> {
   await Promise.all([postgres.sql(create("primary")), replica.sql(create("replica"))]);
   return replica;
 }
-
-const lacks = (program: string, ...args: readonly string[]) => spawnSync(program, args).status !== 0;
 
 test("the Django example reads from the replica only in safe requests", {
   skip: lacks(python, "-c", "import django, psycopg2") && "needs python3-django",
