@@ -22,6 +22,7 @@ import { defaultsForMemory } from "./server/settings/sized-settings.ts";
 import { findRefused, mergeUserSettings, validateSettings } from "./server/settings/user-settings.ts";
 import { removeStaging } from "./server/storage/data-directory.ts";
 import { isIoError } from "./server/storage/disk-health.ts";
+import { removeTemporaryFiles } from "./server/storage/managed-files.ts";
 import { MemberFile } from "./server/storage/member-file.ts";
 
 /** Whether `openMember` rejected because of the member's disk, which may answer later. */
@@ -74,6 +75,8 @@ export async function openMember(request: OpenRequest, programs?: Programs): Pro
     );
   });
   await finishSwitch(member.dataDir, file);
+  // The member's inspection reports a disk that fails.
+  await removeTemporaryFiles(member.dataDir).catch(() => undefined);
   const { overrides, refused: rejectedSettings } = await validateSettings(
     { ...request, settings, found },
     { binaries, account },

@@ -9,6 +9,7 @@
  * - The user's databases, roles, passwords and grants stay. Holdfast adds the roles `holdfast` and `replicator`, and
  *     a schema `holdfast` in the database `postgres`.
  */
+
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Epoch, Incarnation } from "../../../core/model/id.ts";
@@ -20,6 +21,7 @@ import { adoptedFile } from "../server/storage/adopted-settings.ts";
 import { type Adoption, writeAdoption } from "../server/storage/adoption.ts";
 import { isMountPoint } from "../server/storage/data-directory.ts";
 import { writeDurable } from "../server/storage/durable-file.ts";
+import { removeTemporaryFiles } from "../server/storage/managed-files.ts";
 import { type MemberFile, markerFile, newIncarnation } from "../server/storage/member-file.ts";
 import {
   awaitUnit,
@@ -122,4 +124,5 @@ async function rollBack(
 /** Removes Holdfast's files from a data directory that it did not make. */
 export async function removeHoldfastFiles(dataDir: string): Promise<void> {
   for (const name of [markerFile, adoptedFile, roleFile]) await rm(join(dataDir, name), { force: true });
+  await removeTemporaryFiles(dataDir);
 }

@@ -74,6 +74,12 @@ export function isManagedAtTop(name: string): boolean {
   return directories.has(name) || files.has(temporaryPattern.exec(name)?.[1] ?? name);
 }
 
+/** Removes Holdfast's temporary files from the top of a data directory. One that still belongs to root fails every base backup. */
+export async function removeTemporaryFiles(dataDir: string): Promise<void> {
+  for (const { name } of await listDirectory(dataDir))
+    if (temporaryPattern.test(name) && isManagedAtTop(name)) await rm(join(dataDir, name), { force: true });
+}
+
 export function isManagedDirectory(name: string): boolean {
   return directories.has(name);
 }

@@ -45,6 +45,17 @@ function contentOf(folder: string): readonly string[] {
     );
 }
 
+test("a temporary file of a killed agent is removed, so that it fails no clone, and a user's similar file stays", async () => {
+  await using lab = await Lab.make(binDir, ["pg-a"]);
+  const [killed] = await lab.cluster(0);
+  await killed?.close();
+  const { dataDir } = lab.member("pg-a");
+  const paths = [".holdfast.role.conf.5821.5", ".notes.5821.5"].map((name) => join(dataDir, name));
+  for (const path of paths) writeFileSync(path, "", { mode: 0o600 });
+  await lab.open("pg-a");
+  assert.deepEqual(paths.map(existsSync), [false, true]);
+});
+
 test("a data directory with foreign files is refused, and no file in or beside it changes", async () => {
   const put = (folder: string, path: string) => {
     mkdirSync(dirname(join(folder, path)), { recursive: true });
