@@ -30,11 +30,10 @@ export type ExitCode = (typeof exit)[keyof typeof exit];
 
 /** The exit codes, for `--help`. */
 export const exitHelp = `Exit codes:
-  0  done                     5  refused
-  1  failed                   6  outcome unknown
-  2  wrong usage              7  objectives not met
-  3  invalid input            8  backup or audit damaged
-  4  unreachable            130  interrupted`;
+  0  done           4  unreachable           8  backup or audit damaged
+  1  failed         5  refused               9  install is still waiting
+  2  wrong usage    6  outcome unknown      10  install changed the host
+  3  invalid input  7  objectives not met  130  interrupted`;
 
 /** Sets the exit code; the process ends on its own once its output is written. */
 export function exitWith(code: ExitCode): void {
