@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Forecast, ReadinessView } from "../../../src/core/model/review/readiness.ts";
 import { startLoad } from "../../../src/lab/load/load.ts";
 import { holdfast } from "../../cli/run.ts";
-import { eventually } from "../../eventually.ts";
+import { eventually, eventuallyFind } from "../../eventually.ts";
 import { DemoProcess } from "../../lab/demo-process.ts";
 
 let demo: DemoProcess;
@@ -63,11 +63,19 @@ test("a drill replaces readiness's computed recovery time with a measured one, a
 
   const drill = await command("drill", "run", "region-kill", "--region", "eu-west");
   assert.equal(drill.code, 0, drill.stderr);
-  const second = await readiness();
+  let second = await readiness();
   assert.ok(!findingsOf(second).includes("rehearse/region"), JSON.stringify(second.findings));
-  const leader = second.forecasts.find(({ pauseMs, key }) => key.startsWith("region/") && pauseMs);
-  assert.deepEqual([leader?.measured, leader?.provenAt], [1, null]);
-  assert.match(leader?.text ?? "", /lost now: writes back after [\d.]+ s, nothing lost/);
+  // The drill waits only for the standbys. A forecast also needs the restarted region's service to be healthy.
+  const leader = await eventuallyFind(
+    () => `a forecast of a failover: ${second.forecasts.map(({ text }) => text).join("; ")}`,
+    15_000,
+    async () => {
+      second = await readiness();
+      return second.forecasts.find(({ pauseMs, key }) => key.startsWith("region/") && pauseMs);
+    },
+  );
+  assert.deepEqual([leader.measured, leader.provenAt], [1, null]);
+  assert.match(leader.text, /lost now: writes back after [\d.]+ s, nothing lost/);
 
   const lost = command("drill", "run", "region-kill", "--region", "eu-north", "--for", "30s");
   await eventually("the missing region lowers it", 60_000, async () => {
