@@ -3,7 +3,7 @@
  * `holdfast/sdk`. Run directly (`npm run pack:sdk`), this script packs `@holdfast/sdk` into the current directory.
  */
 import { execFileSync } from "node:child_process";
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -16,11 +16,14 @@ export async function buildSdk(folder) {
   const project = join(root, "src/sdk/tsconfig.json");
   const tsc = join(root, "node_modules/.bin/tsc");
   execFileSync(tsc, ["-p", project, "--noCheck", "--outDir", folder], { stdio: "inherit" });
+  removePrivateTypes(folder);
   // Imported late, because `npm ci` may only just have installed it.
   const { build } = await import("esbuild");
   const file = join(folder, "sdk.js");
   await build({
     entryPoints: [join(root, "src/sdk/sdk.ts")],
+    // The bundle's comments name each source relative to this directory.
+    absWorkingDir: root,
     outfile: file,
     bundle: true,
     platform: "node",
@@ -33,6 +36,16 @@ export async function buildSdk(folder) {
   const names = Object.keys(createRequire(import.meta.url)(file));
   writeFileSync(join(folder, "sdk.mjs"), `export {\n  ${names.join(",\n  ")}\n} from "./sdk.js";\n`);
   writeFileSync(join(folder, "sdk.d.mts"), `export * from "./sdk.js";\n`);
+}
+
+/** The compiler declares every module, although users can import only what `sdk.d.ts` refers to. */
+function removePrivateTypes(folder) {
+  const reached = new Set(["sdk.d.ts"]);
+  for (const file of reached)
+    for (const [, name] of readFileSync(join(folder, file), "utf8").matchAll(/"\.\/([\w-]+)\.ts"/g))
+      reached.add(`${name}.d.ts`);
+  for (const file of readdirSync(folder))
+    if (file.endsWith(".d.ts") && !reached.has(file)) rmSync(join(folder, file));
 }
 
 async function pack() {
