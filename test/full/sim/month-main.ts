@@ -26,10 +26,15 @@ async function liveHeapBytes(): Promise<number> {
   return Math.min(...samples);
 }
 
+/** The heap is the smaller of the last two days', because a leak raises both, and what Node releases late raises only one. */
 async function sizesAfter(days: number): Promise<Record<string, number>> {
-  await run.live(days, 12);
-  await run.settle();
-  const sizes: Record<string, number> = { heap: await liveHeapBytes() };
+  const heaps: number[] = [];
+  for (const span of [days - 1, 1]) {
+    await run.live(span, 12);
+    await run.settle();
+    heaps.push(await liveHeapBytes());
+  }
+  const sizes: Record<string, number> = { heap: Math.min(...heaps) };
   const add = (name: string, bytes: number) => {
     sizes[name] = (sizes[name] ?? 0) + bytes;
   };
