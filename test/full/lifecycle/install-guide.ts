@@ -36,8 +36,9 @@ export async function followGuide(): Promise<void> {
   for (const words of ["psql", "holdfast switchover"]) await follow(west, words);
   await within(60, async () => assert.match(await west.read("holdfast status"), /pg-west .* streaming /));
   await follow(west, "holdfast failback");
+  // A reader is slower than this test, so the session of `psql` no longer counts as a recent request.
   await within(60, async () =>
-    assert.match(await west.read("holdfast status"), /^OK(.* streaming ){2}.*east takes over/s),
+    assert.match(await west.read("holdfast status"), /^OK: Health(.* streaming ){2}.*east takes over/s),
   );
   await follow(west, "holdfast status");
 }
