@@ -26,7 +26,7 @@ after(() => kept ?? rmSync(directory, { recursive: true }));
 test("the image builds from the Debian package and a base image of the operator's choice", {
   skip,
 }, async () => {
-  await buildImage(root, context, "1");
+  await buildImage(root, context, "1", "--no-download");
 });
 
 test("a Helm release of 0.4.0 is upgraded, survives a failed upgrade, applies changes to mounted files, and recovers from a total loss", {
@@ -53,13 +53,11 @@ test("edges on plain hosts find the pods of a headless Service", { skip }, () =>
   runScenario("plain-hosts.ts"),
 );
 
-/** The Debian package goes to `cwd`. */
-async function buildImage(checkout: string, cwd: string, tag: string): Promise<void> {
+/** The Debian package goes to `cwd`. `flags` are for the checkout's own `package.ts`. */
+async function buildImage(checkout: string, cwd: string, tag: string, ...flags: string[]): Promise<void> {
   mkdirSync(cwd, { recursive: true });
   const architecture = process.arch === "x64" ? "amd64" : "arm64";
-  execFileSync(process.execPath, [join(checkout, "scripts/package.ts"), architecture, "--no-download"], {
-    cwd,
-  });
+  execFileSync(process.execPath, [join(checkout, "scripts/package.ts"), architecture, ...flags], { cwd });
   const script = join(import.meta.dirname, "images.sh");
   assert.equal(await runIsolated(build, ["sh", script, join(checkout, "Containerfile"), cwd, tag]), 0);
 }
