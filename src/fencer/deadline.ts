@@ -9,9 +9,12 @@
  * - FENCER-4. After it fired in epoch E, the fencer accepts no keepalive for E or lower. Otherwise an agent that was frozen while its
  *   member was killed would wake up and renew the lease of a dead member for ever.
  * - FENCER-5. After it fired, the fencer cannot be armed until all processes of the member are gone.
+ * - FENCER-6. The fencer confirms no singleton while the previous primary may still run (EARLY-3). So they also wait if the agent is
+ *   downgraded to a version that does not know that rule. If such an agent begins an epoch, they wait for its first deadline.
  */
 import type { Epoch } from "../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
+import type { KeepAliveRequest } from "../ports/fencer.ts";
 
 export interface DeadlineState {
   readonly kind: "disarmed" | "armed" | "fired";
@@ -24,6 +27,8 @@ export interface DeadlineState {
   readonly isKillConfirmed: boolean;
   /** The deadline is a guess because the state file was unreadable; the first accepted keepalive may set an earlier one. */
   readonly isGraceDeadline: boolean;
+  /** FENCER-6. */
+  readonly singletonsAfter?: InstantMs | undefined;
 }
 
 export const neverArmed: DeadlineState = {
@@ -47,11 +52,11 @@ export function isExpired(state: DeadlineState, now: InstantMs): boolean {
 /** Extends the deadline. If it has expired, the caller must call `fire` first. `aheadMaxMs`: length of the longest lease. */
 export function keepAlive(
   state: DeadlineState,
-  request: { readonly epoch: Epoch; readonly deadline: InstantMs },
+  request: KeepAliveRequest,
   now: InstantMs,
   aheadMaxMs: SpanMs,
 ): DeadlineOutcome {
-  const { epoch, deadline } = request;
+  const { epoch, deadline, singletonsAfter = state.epoch < epoch ? deadline : 0 } = request;
   if (isExpired(state, now)) return refuse(`the deadline of epoch ${state.epoch} has passed`);
   if (epoch < 1) return refuse("epochs start at 1");
   if (epoch <= state.firedEpoch) return refuse(`the fencer has fired in epoch ${state.firedEpoch}`);
@@ -69,8 +74,24 @@ export function keepAlive(
   if (isRenewal && deadline < state.deadline) return refuse("the deadline is earlier than the current one");
   return {
     kind: "accepted",
-    state: { ...state, kind: "armed", epoch, deadline, isKillConfirmed: false, isGraceDeadline: false },
+    state: {
+      ...state,
+      kind: "armed",
+      epoch,
+      deadline,
+      isKillConfirmed: false,
+      isGraceDeadline: false,
+      singletonsAfter: Math.max(singletonsAfter, state.singletonsAfter ?? 0),
+    },
   };
+}
+
+/** Returns why a singleton of `epoch` must not start now, or an empty string (SINGLETON-1, FENCER-6). */
+export function whyNoSingleton(state: DeadlineState, epoch: Epoch, now: InstantMs): string {
+  if (state.kind !== "armed" || state.epoch !== epoch || isExpired(state, now))
+    return `the fencer is not armed for epoch ${epoch}`;
+  const isEarly = state.singletonsAfter !== undefined && now <= state.singletonsAfter;
+  return isEarly ? "the singletons of the previous primary may still run" : "";
 }
 
 export function disarm(state: DeadlineState, request: { readonly epoch: Epoch }): DeadlineOutcome {

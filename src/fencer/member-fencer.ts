@@ -1,6 +1,7 @@
 /** Guards one member: kills it when its deadline passes, and again whenever it is started without permission. */
 import type { Epoch } from "../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
+import type { KeepAliveRequest } from "../ports/fencer.ts";
 import {
   confirmKill,
   type DeadlineState,
@@ -9,6 +10,7 @@ import {
   isExpired,
   keepAlive,
   neverArmed,
+  whyNoSingleton,
 } from "./deadline.ts";
 import type { FencerLog } from "./log.ts";
 import type { FencerStateFile, SavedState } from "./state-file.ts";
@@ -72,7 +74,7 @@ export class MemberFencer {
     this.#scheduleCheckBy(this.#state.deadline);
   }
 
-  async keepAlive(request: { readonly epoch: Epoch; readonly deadline: InstantMs }): Promise<RequestOutcome> {
+  async keepAlive(request: KeepAliveRequest): Promise<RequestOutcome> {
     if (isExpired(this.#state, this.#deps.now())) this.#expire(this.#deps.now());
     // A keepalive for a new epoch waits until the killed member is gone; one for an old epoch is refused at once.
     if (this.#state.firedEpoch < request.epoch) await this.#killInProgress;
@@ -123,6 +125,10 @@ export class MemberFencer {
       fired: this.#firingCount,
       lastFiring: this.#lastFiring,
     };
+  }
+
+  whyNoSingleton(epoch: Epoch): string {
+    return whyNoSingleton(this.#state, epoch, this.#deps.now());
   }
 
   /** Whether the watchdog device may be fed: false while a member that must die is still alive. */
@@ -245,5 +251,6 @@ function initialState(saved: SavedState | null, boot: string): DeadlineState {
     deadline: neverArmed.deadline,
     isKillConfirmed: false,
     isGraceDeadline: false,
+    singletonsAfter: undefined,
   };
 }

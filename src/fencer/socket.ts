@@ -162,12 +162,10 @@ async function handleRequest(
     // Checks that the fencer is armed and can see the named singleton process, so that it could kill it.
     case "guards": {
       const isSeen = canSeeSingleton(request.name);
-      const { armed, epoch } = fencer.state();
-      if (!armed || epoch !== request.epoch)
-        return { done: false, because: `the fencer is not armed for epoch ${request.epoch}` };
-      const because =
+      const unseen =
         "the fencer cannot see the singleton's process: run the fencer as the same user as the agent, in the same PID namespace";
-      return { done: isSeen, because: isSeen ? "" : because };
+      const because = fencer.whyNoSingleton(request.epoch) || (isSeen ? "" : unseen);
+      return { done: because === "", because };
     }
     case "state":
       return { done: true, because: "" };

@@ -17,9 +17,16 @@ export interface FencerState {
   readonly lastFiring: string;
 }
 
+export interface KeepAliveRequest {
+  readonly epoch: Epoch;
+  readonly deadline: InstantMs;
+  /** The previous primary may run until then (FENCER-6). Fencers before 0.9.0 ignore it. */
+  readonly singletonsAfter?: InstantMs | undefined;
+}
+
 export interface Fencer {
   /** Arms the fencer or postpones its deadline. Resolves with false, and changes nothing, for a lower epoch or an earlier deadline. */
-  keepAlive(request: { readonly epoch: Epoch; readonly deadline: InstantMs }): Promise<boolean>;
+  keepAlive(request: KeepAliveRequest): Promise<boolean>;
   /** Disarms the fencer, for a member without a lease. Refused for a lower epoch than the armed one. */
   disarm(request: { readonly epoch: Epoch }): Promise<boolean>;
   /**

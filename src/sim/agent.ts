@@ -426,10 +426,12 @@ export class Agent {
         });
         return;
       }
-      case "keepalive":
+      case "keepalive": {
+        const { epoch, deadline, singletonsAfter = this.runsThisRelease ? 0 : undefined } = command;
         return this.#sendFencerCommand(command, this.#random.between(100, 900), (fencer) =>
-          fencer.keepAlive(command.epoch, command.deadline) ? command.epoch : null,
+          fencer.keepAlive(epoch, deadline, singletonsAfter) ? epoch : null,
         );
+      }
       case "disarm":
         this.#fencerLinkOf(command).state = null;
         return this.#sendFencerCommand(command, this.#random.between(900, 1200), (fencer) =>

@@ -13,6 +13,7 @@ export class Fencer {
   epoch = 0;
   deadlineMs = Number.NEGATIVE_INFINITY;
   firedEpoch = 0;
+  #singletonsAfterMs = Number.NEGATIVE_INFINITY;
   /** Ablation: the fencer accepts all orders and does nothing. */
   readonly disabled: boolean;
   readonly #kernel: Kernel;
@@ -40,13 +41,18 @@ export class Fencer {
     this.process.start();
     this.#timerAt = Number.POSITIVE_INFINITY;
     if (hostBooted && this.kind === "armed") this.kind = "disarmed";
+    if (hostBooted) this.#singletonsAfterMs = Number.NEGATIVE_INFINITY;
     this.#checkDeadline();
     if (this.kind === "armed") this.#scheduleCheck();
     if (this.kind === "fired") this.#fire();
   }
 
   /** Returns true if the keepalive was accepted. */
-  keepAlive(epoch: number, deadlineMs: number): boolean {
+  keepAlive(
+    epoch: number,
+    deadlineMs: number,
+    singletonsAfterMs = this.epoch < epoch ? deadlineMs : 0,
+  ): boolean {
     this.#checkDeadline();
     if (epoch < this.epoch || epoch <= this.firedEpoch) return false;
     if (this.kind === "fired" && !this.#isKillConfirmed) return false;
@@ -56,8 +62,16 @@ export class Fencer {
     this.kind = "armed";
     this.epoch = epoch;
     this.deadlineMs = deadlineMs;
+    this.#singletonsAfterMs = Math.max(this.#singletonsAfterMs, singletonsAfterMs);
     this.#scheduleCheck();
     return true;
+  }
+
+  /** FENCER-6. */
+  confirmsSingleton(epoch: number): boolean {
+    return (
+      this.kind === "armed" && epoch === this.epoch && this.#singletonsAfterMs < this.#host.monotonicMs()
+    );
   }
 
   /** Returns true if the order was accepted. */

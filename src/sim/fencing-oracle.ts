@@ -86,14 +86,15 @@ export class FencingOracle {
     }
   }
 
-  /** An agent of an earlier release decides about its singletons by other code. */
+  /** An agent of this release must wait by itself. One of an earlier release is stopped by its fencer. */
   onTransition(agent: Agent, state: AgentState): void {
     const current = state.dataStores[this.#world.storeName];
-    if (!current?.holderState || !agent.runsThisRelease) return;
-    const [old] = this.#survivors(current.holderState.epoch);
-    if (!old) return;
-    const now = this.#world.siteList.find(({ region }) => region === agent.region)?.host.monotonicMs() ?? 0;
-    if (singletonAction(current, now).kind === "run")
+    if (!current?.holderState) return;
+    const { epoch } = current.holderState;
+    const [old] = this.#survivors(epoch);
+    const site = old && this.#world.siteList.find(({ region }) => region === agent.region);
+    if (!site || (!agent.runsThisRelease && !site.fencer?.confirmsSingleton(epoch))) return;
+    if (singletonAction(current, site.host.monotonicMs()).kind === "run")
       this.#violate(`${agent.region} starts its singletons while those of ${old.name} still run`);
   }
 

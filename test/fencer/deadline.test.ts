@@ -10,6 +10,7 @@ import {
   isExpired,
   keepAlive,
   neverArmed,
+  whyNoSingleton,
 } from "../../src/fencer/deadline.ts";
 
 const armed: DeadlineState = { ...neverArmed, kind: "armed", epoch: 7, deadline: 1000 };
@@ -47,6 +48,32 @@ test("a keepalive is accepted only if it is newer, in time, and for an allowed e
   check(fired, 7, 2000, 1001, /fired in epoch 7/);
   check(fired, 6, 2000, 1001, /fired in epoch 7/);
   check(fired, 8, 2000, 1001, "accepted");
+});
+
+test("FENCER-6: singletons wait for the previous primary, also when an older agent sends the keepalives", () => {
+  const mayStartAt = (now: number, ...waits: (number | undefined)[]) => {
+    let state = neverArmed;
+    for (const [index, singletonsAfter] of waits.entries()) {
+      const outcome = keepAlive(
+        state,
+        { epoch: 1, deadline: 3000 + 1000 * index, singletonsAfter },
+        10,
+        15_000,
+      );
+      assert.ok(outcome.kind === "accepted");
+      state = outcome.state;
+    }
+    return whyNoSingleton(state, 1, now) === "";
+  };
+  assert.deepEqual(
+    [mayStartAt(20, 0), mayStartAt(20, 0, undefined), mayStartAt(3001, 0)],
+    [true, true, false],
+  );
+  assert.deepEqual([mayStartAt(2000, 2000, undefined), mayStartAt(2001, 2000, undefined)], [false, true]);
+  assert.deepEqual(
+    [mayStartAt(3000, undefined, undefined), mayStartAt(3001, undefined, undefined)],
+    [false, true],
+  );
 });
 
 test("disarming a fencer that has fired is accepted, but keepalives for the fired epoch are still refused", () => {

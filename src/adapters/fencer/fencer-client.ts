@@ -2,9 +2,9 @@
 import { connect, type Socket } from "node:net";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Epoch } from "../../core/model/id.ts";
-import { type InstantMs, NEVER, type SpanMs } from "../../core/model/time.ts";
+import { NEVER, type SpanMs } from "../../core/model/time.ts";
 import { firstVersion } from "../../core/model/version.ts";
-import type { Fencer, FencerState } from "../../ports/fencer.ts";
+import type { Fencer, FencerState, KeepAliveRequest } from "../../ports/fencer.ts";
 import type { FencerReply, FencerRequest } from "./wire.ts";
 
 export interface FencerClientOptions {
@@ -41,8 +41,10 @@ export class FencerClient implements Fencer {
     this.#timeoutMs = options.timeoutMs ?? 500;
   }
 
-  async keepAlive(request: { readonly epoch: Epoch; readonly deadline: InstantMs }): Promise<boolean> {
-    const reply = await this.#request({ ask: "pet", ...request }, this.#timeoutMs);
+  async keepAlive(request: KeepAliveRequest): Promise<boolean> {
+    // Without this field, the fencer assumes an agent before 0.9.0 (FENCER-6).
+    const { singletonsAfter = 0 } = request;
+    const reply = await this.#request({ ask: "pet", ...request, singletonsAfter }, this.#timeoutMs);
     this.lastRefusal = reply.because;
     return reply.done;
   }

@@ -4,8 +4,10 @@
  * which the fencer fired.
  */
 
+import type { KeepAliveRequest } from "../../ports/fencer.ts";
+
 export type FencerRequest =
-  | { readonly id: number; readonly ask: "pet"; readonly epoch: number; readonly deadline: number }
+  | ({ readonly id: number; readonly ask: "pet" } & KeepAliveRequest)
   | { readonly id: number; readonly ask: "disarm"; readonly epoch: number }
   /** Whether the fencer is armed for the epoch and sees the singleton. Only for a fencer that lists `singletons` in `reads`. */
   | { readonly id: number; readonly ask: "guards"; readonly epoch: number; readonly name: string }
@@ -51,15 +53,19 @@ export function parseRequest(line: string): FencerRequest | UnknownRequest | nul
     return null;
   }
   if (typeof value !== "object" || value === null) return null;
-  const { id, ask, epoch, deadline, name } = value as Record<string, unknown>;
+  const { id, ask, epoch, deadline, name, singletonsAfter } = value as Record<string, unknown>;
   if (!isCount(id)) return null;
   if (ask === "state") return { id, ask };
   if (ask === "guards") return isCount(epoch) && typeof name === "string" ? { id, ask, epoch, name } : null;
   if (typeof ask === "string" && ask !== "pet" && ask !== "disarm") return { id, ask: "unknown" };
   if (!isCount(epoch)) return null;
   if (ask === "disarm") return { id, ask, epoch };
-  if (ask !== "pet" || typeof deadline !== "number" || !Number.isFinite(deadline)) return null;
-  return { id, ask, epoch, deadline };
+  if (ask !== "pet" || !isInstant(deadline)) return null;
+  return { id, ask, epoch, deadline, ...(isInstant(singletonsAfter) && { singletonsAfter }) };
+}
+
+function isInstant(value: unknown): value is number {
+  return Number.isFinite(value);
 }
 
 function isCount(value: unknown): value is number {

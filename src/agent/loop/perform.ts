@@ -187,8 +187,9 @@ export function createPerformer(options: PerformerOptions): Performer {
     disarmed.delete(name);
   };
 
-  const keepAlive = async (unit: MemberParts, name: MemberName, epoch: number, deadline: number) => {
-    if (await unit.fencer.keepAlive({ epoch, deadline })) return void take(name, epoch);
+  const keepAlive = async (unit: MemberParts, command: Extract<Command, { kind: "keepalive" }>) => {
+    const { member: name, epoch, deadline, singletonsAfter } = command;
+    if (await unit.fencer.keepAlive({ epoch, deadline, singletonsAfter })) return void take(name, epoch);
     const { firedEpoch } = await unit.fencer.state(500);
     if (firedEpoch >= epoch) dispatch({ kind: "fencer-fired", member: name, epoch: firedEpoch });
   };
@@ -253,9 +254,7 @@ export function createPerformer(options: PerformerOptions): Performer {
       case "apply-table":
         return go(apply(command));
       case "keepalive":
-        return guard("fencer", command.member, (unit) =>
-          keepAlive(unit, command.member, command.epoch, command.deadline),
-        );
+        return guard("fencer", command.member, (unit) => keepAlive(unit, command));
       case "disarm":
         return guard("fencer", command.member, async (unit) => {
           armed.delete(command.member);

@@ -48,6 +48,8 @@ export type Command =
       readonly member: MemberName;
       readonly epoch: Epoch;
       readonly deadline: InstantMs;
+      /** The previous primary may run until then (FENCER-6). */
+      readonly singletonsAfter?: InstantMs;
     }
   | { readonly kind: "disarm"; readonly member: MemberName; readonly epoch: Epoch }
   /** Set the gate's mode. Without a later command it pauses traffic at `holdAt`, and closes sessions at `cutAt`. */

@@ -65,14 +65,15 @@ export function extendGateDeadlines(context: TransitionContext, draft: DataStore
 }
 
 export function sendKeepalive(context: TransitionContext, draft: DataStoreDraft): void {
-  const { member, local, holderState } = draft;
+  const { member, local, holderState, previousLease } = draft;
   const { inspection } = local;
   // ADOPT-2, HANDOVER-2: an armed fencer could kill a cluster that Holdfast does not manage yet.
   if (!holderState || !member || isGivingUpLease(holderState) || inspection?.adoptable || inspection?.follows)
     return;
   const deadline = holderDeadlines(confirmedAt(holderState), profileOf(context, draft)).stopAt;
-  if (Number.isFinite(deadline))
-    context.commands.push({ kind: "keepalive", member, epoch: holderState.epoch, deadline });
+  if (!Number.isFinite(deadline)) return;
+  const wait = previousLease && context.at <= previousLease.until && { singletonsAfter: previousLease.until };
+  context.commands.push({ kind: "keepalive", member, epoch: holderState.epoch, deadline, ...wait });
 }
 
 /**

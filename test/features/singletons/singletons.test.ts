@@ -117,6 +117,9 @@ test("the fencer admits a singleton only while it is armed, and kills all of its
   await eventually("the fencer fires", 20_000, async () => 0 < (await fencer.state(10_000)).fired);
   assert.deepEqual(host.lines("pids").filter(isAlive), []);
   assert.notEqual(await start(2), "");
+  const later = monotonicNow() + 300_000;
+  assert.ok(await fencer.keepAlive({ epoch: 3, deadline: later, singletonsAfter: later }));
+  assert.match(await start(3), /previous primary/);
   assert.equal(host.lines("pids").length, 4);
 });
 

@@ -91,7 +91,8 @@ export function hostParts(world: World, site: Site, disk: HostDisk, life: Life, 
         }),
     } as unknown as MemberParts["database"],
     fencer: {
-      keepAlive: ({ epoch, deadline }) => ask(() => fencer.keepAlive(epoch, deadline)),
+      keepAlive: ({ epoch, deadline, singletonsAfter = 0 }) =>
+        ask(() => fencer.keepAlive(epoch, deadline, singletonsAfter)),
       disarm: ({ epoch }) => ask(() => fencer.disarm(epoch)),
       whyUnguarded: async () => "the simulator has no singletons",
       state: () =>
