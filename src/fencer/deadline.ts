@@ -13,8 +13,8 @@
  *   downgraded to a version that does not know that rule. If such an agent begins an epoch, they wait for its first deadline.
  */
 import type { Epoch } from "../core/model/id.ts";
+import type { KeepAliveRequest } from "../core/model/keepalive.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
-import type { KeepAliveRequest } from "../ports/fencer.ts";
 
 export interface DeadlineState {
   readonly kind: "disarmed" | "armed" | "fired";

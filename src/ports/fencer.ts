@@ -1,5 +1,6 @@
 /** Port to the fencer of a member, which kills the member if keepalives stop. */
 import type { Epoch } from "../core/model/id.ts";
+import type { KeepAliveRequest } from "../core/model/keepalive.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 
 export interface FencerState {
@@ -15,13 +16,6 @@ export interface FencerState {
   /** How often it killed the member, and the time and reason of the last one. */
   readonly fired: number;
   readonly lastFiring: string;
-}
-
-export interface KeepAliveRequest {
-  readonly epoch: Epoch;
-  readonly deadline: InstantMs;
-  /** The previous primary may run until then (FENCER-6). Fencers before 0.9.0 ignore it. */
-  readonly singletonsAfter?: InstantMs | undefined;
 }
 
 export interface Fencer {

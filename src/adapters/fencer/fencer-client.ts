@@ -2,9 +2,10 @@
 import { connect, type Socket } from "node:net";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Epoch } from "../../core/model/id.ts";
+import type { KeepAliveRequest } from "../../core/model/keepalive.ts";
 import { NEVER, type SpanMs } from "../../core/model/time.ts";
 import { firstVersion } from "../../core/model/version.ts";
-import type { Fencer, FencerState, KeepAliveRequest } from "../../ports/fencer.ts";
+import type { Fencer, FencerState } from "../../ports/fencer.ts";
 import type { FencerReply, FencerRequest } from "./wire.ts";
 
 export interface FencerClientOptions {

@@ -4,7 +4,7 @@
  * which the fencer fired.
  */
 
-import type { KeepAliveRequest } from "../../ports/fencer.ts";
+import type { KeepAliveRequest } from "../../core/model/keepalive.ts";
 
 export type FencerRequest =
   | ({ readonly id: number; readonly ask: "pet" } & KeepAliveRequest)
