@@ -162,8 +162,10 @@ export class Measurement {
         this.#origin,
         now,
       );
+    // If the whole region is late, an ejection would only lengthen the other queues.
+    const mayBeQueued = upstream.isOverloaded || upstream.concurrency.region?.watch.isSuspicious;
     // This comes last, because an ejection clears the suspicion of the region that this failure has just renewed.
-    if (isFailed || !isUnserved || !upstream.isOverloaded)
+    if (isFailed || !isUnserved || !mayBeQueued)
       backend.outliers?.count(upstream, isFailed || isUnserved, this.#affinityHash, now);
   }
 
@@ -183,8 +185,8 @@ export class Measurement {
   };
 }
 
-/** The upstream that would get the requests if the region of `chosen` were drained, if it can take one now. */
+/** The upstream that would get the requests if the region of `chosen` were drained, if it can take one now, and has no queue. */
 function alternativeTo(chosen: Upstream, picker: TargetPicker, priority: Priority): Upstream | null {
   const next = picker.chooseOutside(chosen.region);
-  return next !== null && !next.isEjected && next.hasCapacity(priority) ? next : null;
+  return next !== null && !next.isEjected && !next.isOverloaded && next.hasCapacity(priority) ? next : null;
 }

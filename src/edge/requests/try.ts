@@ -215,8 +215,14 @@ export class Try extends Attempt {
     const { concurrency } = this.target;
     const wasOvertaken = concurrency.abandoned.wasOvertaken(this.#requestSentAt, now);
     const isCalm = !concurrency.mayHaveQueue(now);
+    // An enforced limit is no sign of a queue if long polls fill it, and the other requests are prompt.
+    const isOutsideQueue = isCalm || concurrency.abandoned.wasOvertakenPromptly(this.#requestSentAt, now);
     // Nothing overtakes the long polls of a service that gets no other requests.
-    const polls = { "long-poll": true, unknown: wasOvertaken || isCalm, work: wasOvertaken && isCalm };
+    const polls = {
+      "long-poll": true,
+      unknown: wasOvertaken || isCalm,
+      work: wasOvertaken && isOutsideQueue,
+    };
     if (polls[this.#waits.nature]) this.#recordWait("polls");
   }
 

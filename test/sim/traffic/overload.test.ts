@@ -39,7 +39,7 @@ const collapsing: Readonly<Record<string, Partial<OverloadWorld>>> = {
   "two instances": { instances: 2, workers: 4 },
   "a shared processor": { server: "cpu", workers: 2, meanMs: 50 },
   "workers that have become slower": { event: "slowdown", factor: 2.5 },
-  "slow requests among the others": { routes: "hidden", meanMs: 100, workers: 6 },
+  "slow requests among the others": { routes: "hidden", meanMs: 100, workers: 6, afterMs: 180_000 },
   "POLL-2: slow reports that their users give up on": {
     routes: "mixed",
     meanMs: 400,
@@ -70,12 +70,18 @@ const formerlyWrong = {
   "LINGER-2: a service that cancels may drop abandoned requests": 102250,
   "LINGER-2: closed requests do not fill a bulkhead": 4621,
   "an instance with overtaken requests does not look idle": 404117,
+  "LIMIT-7: short responses of a shared processor do not raise the limit": 700492,
+  "ROUTE-1: a path for each page does not displace the route of the files": 700969,
 };
 for (const [name, seed] of Object.entries(formerlyWrong))
   test(`world ${seed} neither stays collapsed, nor is served worse than without a limit: ${name}`, async () => {
     const { isCollapsed, isWorse } = await judgeWorld(overloadWorldOf(seed));
     assert.deepEqual({ isCollapsed, isWorse }, { isCollapsed: false, isWorse: false });
   });
+
+test("POLL-1: long polls that fill an enforced limit are recognized, and leave their places to the pages", async () => {
+  assert.ok(0.9 <= (await compareWithNoLimit(overloadWorldOf(710707))).share);
+});
 
 test("with overloadProtection off, the service collapses", async () => {
   assert.ok((await compareWithNoLimit({ ...small, setting: "off" })).lastShare < 0.1);

@@ -11,7 +11,7 @@
  * - LIMIT-4. While clients give up, the target is a part of their patience, whatever was learnt. All edges thus aim at the same.
  * - LIMIT-5. The limit is enforced from the proof of a queue (`queue-watch.ts`) until requests no longer reach it.
  * - LIMIT-6. An enforced limit may be a fraction, because more edges than workers may share an instance. A part of one place is a
- *   pause after each request.
+ *   pause after each request, or above one place, a place that is open after that share of the responses.
  */
 
 import type { InstantMs, SpanMs } from "../../model/time.ts";
@@ -19,6 +19,7 @@ import type { Priority } from "../../model/traffic/degradation.ts";
 import { AbandonedTries } from "./abandoned-tries.ts";
 import { CutCheck, type IdleWorkers } from "./cut-check.ts";
 import { Enforcement, enforcedForMs } from "./enforcement.ts";
+import { LimitCeiling } from "./limit-ceiling.ts";
 import { LimitWindow } from "./limit-window.ts";
 import { gaveUpAfterMs, Patience } from "./patience.ts";
 import { type QueueVerdict, QueueWatch } from "./queue-watch.ts";
@@ -87,6 +88,7 @@ export class ConcurrencyLimit {
   readonly #rules: ConcurrencyRules;
   readonly #watch = new QueueWatch();
   readonly #window = new LimitWindow();
+  readonly #ceiling = new LimitCeiling();
   readonly #check = new CutCheck();
   readonly #patience = new Patience();
   readonly #enforcement = new Enforcement();
@@ -119,7 +121,8 @@ export class ConcurrencyLimit {
     if (load < Math.floor(places)) return true;
     if (!this.isEnforced(now)) return load === 0;
     const { open, closed, tookMs, backoffMs } = this.abandoned;
-    // LIMIT-6
+    // LIMIT-6. Multiples of the golden ratio spread evenly between 0 and 1.
+    if (1 <= places && load < Math.floor(places + ((this.#samples * 0.618) % 1))) return true;
     if (load === 0)
       return (
         this.#activeAt + Math.min(tookMs, this.#enforcedTargetMs(this.#meanUsualMs)) * (1 / places - 1) <= now
@@ -246,7 +249,9 @@ export class ConcurrencyLimit {
       isEnforced && this.#shedsUntil <= now
         ? this.#enforcedTargetMs(usualMs)
         : ordinaryTolerance * usualMs + (isInBacklog ? slackMs : ordinarySlackMs);
-    if (isEnforced && !isLate && usualMs < negligibleShare * this.#meanUsualMs) return;
+    const isNegligible = !isLate && usualMs < negligibleShare * this.#meanUsualMs;
+    if (!isNegligible) this.#recordOutcome(isWanted, load, now);
+    if (isEnforced && isNegligible) return;
     this.#adjust(load, tookMs, targetMs, now);
     if (!isEnforced && load < this.#limit / 2) return;
     const idle = this.#check.add(
@@ -265,19 +270,23 @@ export class ConcurrencyLimit {
     const { routes } = this;
     const isLate = this.promptMs(route) < tookMs;
     // A request that has mostly waited at the edge says nothing about the instance.
-    if (tookMs < afterMs / 2 || (tookMs < gaveUpAfterMs && !isLate)) return;
+    if (tookMs < afterMs / 2) return;
+    // A client that left this early did not leave because of a queue, and its request was work like any other.
+    if (tookMs < gaveUpAfterMs && !isLate) return this.#recordOutcome(true, load, now);
     if (isLate) routes.recordLate(route, tookMs, now);
     if (!this.mayHaveQueue(now) && this.#lateShare < 0.3) routes.learnAbandoned(route, tookMs, now);
+    this.#ceiling.abandoned(this.abandoned.wasOvertaken(now - tookMs, now));
     // WATCH-1
     if (routes.isExempt(route, now) || this.abandoned.wasOvertakenPromptly(now - tookMs, now)) return;
     this.#lateShare += (1 - this.#lateShare) / 8;
     if (!this.isEnforced(now)) this.#patience.forgetIfOld(now);
     this.#patience.abandoned(afterMs, now);
+    this.#recordOutcome(false, load, now);
     this.#watch.abandoned();
     this.region?.watch.abandoned();
     this.#review(inFlight, now);
     if (!this.isEnforced(now)) return;
-    if (load <= 1.2 * loadFor(this.#limit) + 1) this.#patience.timedOutWithinLimit();
+    if (this.#isWithinLimit(load)) this.#patience.timedOutWithinLimit();
     const targetMs = this.#enforcedTargetMs(routes.usualMs(route));
     // Its true latency is unknown, so it never raises the limit.
     const waitedMs = Math.max(abandonedFactor * tookMs, (targetMs * load) / loadFor(this.#limit));
@@ -326,7 +335,12 @@ export class ConcurrencyLimit {
     if (isEnforced || this.#limit / 2 <= this.#window.loadPeak) {
       const wanted = this.#window.isLate ? this.#lowerLoad(isEnforced, now) : this.#higherLoad(isEnforced);
       const current = loadFor(this.#limit);
-      const load = current * (wanted / current) ** this.#window.weight;
+      const next = current * (wanted / current) ** this.#window.weight;
+      // LIMIT-7
+      const targetMs = this.#patience.targetMaxMs(this.#meanUsualMs);
+      const load = isEnforced
+        ? Math.min(next, this.#ceiling.load(current, targetMs, this.#patience.slack))
+        : next;
       // LIMIT-4
       if (isEnforced && this.#patience.isExceededBy(this.#meanUsualMs, 0.28))
         this.#rescale(this.#patience.targetMinMs / this.#meanUsualMs);
@@ -337,6 +351,16 @@ export class ConcurrencyLimit {
       this.#limit = Math.min(this.#limit, this.#rules.most);
     }
     this.#window.begin(now);
+  }
+
+  /** LIMIT-7. A backlog from before the limit says nothing about it. */
+  #recordOutcome(isTimely: boolean, load: number, now: InstantMs): void {
+    if (!isTimely && this.isEnforced(now) && !this.#isWithinLimit(load)) this.#ceiling.skip(now);
+    else this.#ceiling.add(isTimely, this.#enforcedTargetMs(this.#meanUsualMs), now);
+  }
+
+  #isWithinLimit(load: number): boolean {
+    return load <= 1.2 * loadFor(this.#limit) + 1;
   }
 
   /** It rises by a minimum step, so that an edge with few requests gets its share of an instance that other edges fill. */

@@ -5,6 +5,7 @@ import type { InstantMs, SpanMs } from "../../model/time.ts";
 export const gaveUpAfterMs: SpanMs = 900;
 /** The share is a moving average over about this many requests. */
 const shareOver = 20;
+const oftenShare = 0.1;
 /** An older measurement may be of other clients. */
 const keptMs: SpanMs = 10_000;
 
@@ -30,7 +31,12 @@ export class Patience {
   }
 
   get isOftenExceeded(): boolean {
-    return this.isExhausted || 0.1 < this.#timeoutShare;
+    return this.isExhausted || oftenShare < this.#timeoutShare;
+  }
+
+  /** From 1 while no request within the limit times out, to 0 once that happens often. */
+  get slack(): number {
+    return Math.max(0, 1 - this.#timeoutShare / oftenShare);
   }
 
   get targetMinMs(): SpanMs {
@@ -38,11 +44,16 @@ export class Patience {
   }
 
   /** LIMIT-4. The target for a route with the latency `usualMs`, in an instance whose routes have `meanUsualMs`. */
-  targetMs(usualMs: SpanMs, meanUsualMs: SpanMs): SpanMs {
+  targetMs(usualMs: SpanMs, meanUsualMs: SpanMs, timeoutShare = this.#timeoutShare): SpanMs {
     const { most, least, perTimeoutShare } = targetShare;
-    const share = Math.max(least, most - perTimeoutShare * this.#timeoutShare);
+    const share = Math.max(least, most - perTimeoutShare * timeoutShare);
     const leastMs = (3 * meanUsualMs < this.ms ? 1.5 : 1.25) * usualMs + 5;
     return Math.max(leastMs, Math.min(targetMax.factor * meanUsualMs + targetMax.plusMs, share * this.ms));
+  }
+
+  /** The same for the mean route, as if no request timed out. */
+  targetMaxMs(meanUsualMs: SpanMs): SpanMs {
+    return this.targetMs(meanUsualMs, meanUsualMs, 0);
   }
 
   /** Whether more than this share of the clients give up, and a typical latency of `ms` may be the reason. */

@@ -18,6 +18,8 @@ export class RouteLatency {
   promptSentAt: InstantMs = Number.NEGATIVE_INFINITY;
   promptAt: InstantMs = Number.NEGATIVE_INFINITY;
   isExempt = false;
+  /** Whether it has had a request since the last search for a route to forget. */
+  wasReused = false;
   /** Whether any client has waited for its response. */
   hasResponded = false;
 }
@@ -26,6 +28,8 @@ export class RouteLatency {
 const routesMax = 500;
 /** With fewer responses, a route is judged together with the other rare ones. Some services have a path for each page. */
 const samplesMin = 4;
+/** The first responses are the fastest, such as static files, so the rare routes need more before their mean is kept steady. */
+const rareSamplesMin = 16;
 /** A queue that grows over minutes must not become the usual latency. */
 const learnsOverMs: SpanMs = 60_000;
 /** Five late responses in a row exceed `delayedShare`. */
@@ -46,19 +50,23 @@ export class RouteLatencies {
 
   of(kind: string): RouteLatency {
     const known = this.#routes.get(kind);
-    if (known !== undefined) return known;
+    if (known !== undefined) {
+      known.wasReused = true;
+      return known;
+    }
     if (routesMax <= this.#routes.size) this.#forgetOne();
     const route = new RouteLatency();
     this.#routes.set(kind, route);
     return route;
   }
 
-  /** Prefers a rare route, so that a crawler cannot displace the others. */
+  /** Prefers a rare route that is not in use, so that a crawler cannot displace the others. */
   #forgetOne(): void {
     for (const [kind, route] of this.#routes) {
       this.#routes.delete(kind);
-      if (route.samples < samplesMin) return;
-      route.samples >>= 1;
+      if (!route.wasReused && route.samples < samplesMin) return;
+      if (!route.wasReused) route.samples >>= 1;
+      route.wasReused = false;
       this.#routes.set(kind, route);
     }
   }
@@ -127,7 +135,8 @@ export class RouteLatencies {
   learn(route: RouteLatency, tookMs: SpanMs, now: InstantMs): void {
     const bounded = ({ samples, usualMs }: RouteLatency) =>
       samples < samplesMin ? tookMs : Math.min(tookMs, 3 * usualMs);
-    if (route.samples < samplesMin) learn(this.#rare, bounded(this.#rare), now);
+    const rareMs = this.#rare.samples < rareSamplesMin ? tookMs : bounded(this.#rare);
+    if (route.samples < samplesMin) learn(this.#rare, rareMs, now);
     learn(route, bounded(route), now);
   }
 
