@@ -12,8 +12,9 @@
  * - FENCER-6. The fencer confirms no singleton while the previous primary may still run (EARLY-3). So they also wait if the agent is
  *   downgraded to a version that does not know that rule. If such an agent begins an epoch, they wait for its first deadline.
  */
+
+import type { KeepAliveRequest } from "../core/model/database/keepalive.ts";
 import type { Epoch } from "../core/model/id.ts";
-import type { KeepAliveRequest } from "../core/model/keepalive.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 
 export interface DeadlineState {

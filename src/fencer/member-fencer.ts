@@ -1,6 +1,7 @@
 /** Guards one member: kills it when its deadline passes, and again whenever it is started without permission. */
+
+import type { KeepAliveRequest } from "../core/model/database/keepalive.ts";
 import type { Epoch } from "../core/model/id.ts";
-import type { KeepAliveRequest } from "../core/model/keepalive.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 import {
   confirmKill,

@@ -1,6 +1,7 @@
 /** Port to the fencer of a member, which kills the member if keepalives stop. */
+
+import type { KeepAliveRequest } from "../core/model/database/keepalive.ts";
 import type { Epoch } from "../core/model/id.ts";
-import type { KeepAliveRequest } from "../core/model/keepalive.ts";
 import type { InstantMs, SpanMs } from "../core/model/time.ts";
 
 export interface FencerState {

@@ -1,8 +1,8 @@
 /** Client of a member's fencer over its unix socket, with a timeout for every request. */
 import { connect, type Socket } from "node:net";
+import type { KeepAliveRequest } from "../../core/model/database/keepalive.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Epoch } from "../../core/model/id.ts";
-import type { KeepAliveRequest } from "../../core/model/keepalive.ts";
 import { NEVER, type SpanMs } from "../../core/model/time.ts";
 import { firstVersion } from "../../core/model/version.ts";
 import type { Fencer, FencerState } from "../../ports/fencer.ts";

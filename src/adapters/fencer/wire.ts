@@ -4,7 +4,7 @@
  * which the fencer fired.
  */
 
-import type { KeepAliveRequest } from "../../core/model/keepalive.ts";
+import type { KeepAliveRequest } from "../../core/model/database/keepalive.ts";
 
 export type FencerRequest =
   | ({ readonly id: number; readonly ask: "pet" } & KeepAliveRequest)

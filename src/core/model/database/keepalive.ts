@@ -1,6 +1,6 @@
 /** The request with which an agent arms its fencer, or postpones its deadline. */
-import type { Epoch } from "./id.ts";
-import type { InstantMs } from "./time.ts";
+import type { Epoch } from "../id.ts";
+import type { InstantMs } from "../time.ts";
 
 export interface KeepAliveRequest {
   readonly epoch: Epoch;
