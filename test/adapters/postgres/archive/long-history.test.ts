@@ -134,6 +134,11 @@ test("after many promotions, the shipper and the routine check read few records,
   assert.equal(await checkArchive(place, backup, upTo, 0, signal), "");
   assert.ok(reads.count < 10, `${reads.count} reads`);
 
+  reads.count = 0;
+  const list = t.mock.method(place, "list");
   assert.equal((await store.rowsAt(null)).length, 63);
   assert.equal(reads.inFlightMax, 16);
+  // One record for each of the 62 timelines, and listings whose number does not depend on them.
+  assert.equal(reads.count, 62);
+  assert.ok(list.mock.callCount() < 10, `${list.mock.callCount()} listings`);
 });
