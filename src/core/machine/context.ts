@@ -88,8 +88,12 @@ export function note(
 }
 
 /** Whether the agent of `host` has sent a heartbeat recently enough to count as alive. */
-export function isAlive(context: TransitionContext, host: HostName): boolean {
+export function isAlive(
+  context: TransitionContext,
+  host: HostName,
+  withinMs = context.state.timing.silentMs,
+): boolean {
   if (host === context.state.self) return true;
   const agent = context.state.agents[host];
-  return agent !== undefined && context.at - agent.seenAt <= context.state.timing.silentMs;
+  return agent !== undefined && context.at - agent.seenAt <= withinMs;
 }

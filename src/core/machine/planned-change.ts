@@ -38,6 +38,8 @@ export function evaluateSwitchover(
   const { inspection } = draft.local;
   // If the primary refuses the agent's connection, its list of streaming standbys is unknown.
   const reports = inspection?.waitsFor ? confirmedReports(context, draft) : reachableReports(context, draft);
+  // A change fails once its target's agent is silent. So it does not begin on an old heartbeat, as of an agent that is restarting.
+  const heardWithinMs = context.state.timing.silentMs / 2;
   return decideSwitchover({
     ...rankingFacts(context.state, draft.dataStore, lease, reports),
     request: { ...request, toRegion: wantedRegion(draft, request) },
@@ -45,7 +47,9 @@ export function evaluateSwitchover(
     isGateBlocked: (member) =>
       majoritySees(reachabilityOf(context.state, draft.dataStore.name), member, "gate", ["down"]),
     inMaintenance: regionsInMaintenance(context.state),
-    silent: new Set(draft.dataStore.members.map(hostOf).filter((host) => !isAlive(context, host))),
+    silent: new Set(
+      draft.dataStore.members.map(hostOf).filter((host) => !isAlive(context, host, heardWithinMs)),
+    ),
     position: inspection?.position ?? 0,
     lagMaxBytes,
   });

@@ -138,8 +138,8 @@ test("a switchover is cancelled if its target is lost before the primary stops",
   assert.equal(agent.answers()[0], "failed");
 });
 
-/** The primary's agent, with a request to switch over to the lagging pg-east. */
-function askedTooEarly(answer?: (key: string) => WriteOutcome["kind"]) {
+/** The primary's agent, with a request to switch over to pg-east, which lags unless its agent has been silent. */
+function askedTooEarly(answer?: (key: string) => WriteOutcome["kind"], silentForMs = 0) {
   const told = startAgent("west");
   const agent = leadingAgent(told, answer);
   const request = requestFor("switchover", "east");
@@ -155,10 +155,15 @@ function askedTooEarly(answer?: (key: string) => WriteOutcome["kind"]) {
     told("east", "e#1", position);
     told("central", "c#1", ahead);
   };
-  east(100);
+  east(0 < silentForMs ? ahead : 100);
+  const heardAt = told.at;
   agent.dispatch(key, committedLease);
   agent.begin();
   inspect(5);
+  while (told.at < heardAt + silentForMs) {
+    told.wait(20);
+    inspect(1);
+  }
   agent.dispatch(recordKeys.request(request.id), request);
   inspect(5);
   return { told, agent, inspect, east, ahead };
@@ -175,6 +180,15 @@ test("a switchover to a lagging standby waits, reports that once, and starts whe
   assert.deepEqual(more, []);
   assert.match(output?.detail ?? "", /pg-east is \d+ bytes behind/);
   assert.match(told.holding, /the switchover waits: pg-east is \d+ bytes behind/);
+  east(ahead);
+  inspect(2);
+  assert.deepEqual(agent.answers(), ["pending", "running"]);
+});
+
+test("a switchover waits for a restarting agent that would count as silent before the handover", () => {
+  const { silentMs } = startAgent("west").state.timing;
+  const { agent, inspect, east, ahead } = askedTooEarly(undefined, 0.7 * silentMs);
+  assert.deepEqual(agent.answers(), ["pending"]);
   east(ahead);
   inspect(2);
   assert.deepEqual(agent.answers(), ["pending", "running"]);
