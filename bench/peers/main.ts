@@ -2,12 +2,12 @@
  * `npm run bench -- peers`: Holdfast compared with Patroni and pg_auto_failover, in the same lab, with the same clients and faults.
  *
  *     sudo npm run bench -- peers --runs 5 [--systems a,b] [--faults a,b] [--distance MS] [--for 60m] [--json FILE] [--with FILE,...]
- *         [--evidence FOLDER] [--write-docs PAGE] [--busy]
+ *         [--evidence FOLDER] [--write-docs PAGE] [--busy [--rate 200]]
  *
  * `holdfast-synchronous`, `holdfast-zones` and `holdfast-two-regions` are the layouts of `holdfast init`. `--faults host-blackhole`
  * takes only the primary's host, for the last two; `holdfast-two-regions` survives the loss of its region only with an operator.
  *
- * `--busy` sends 200 requests a second, keeps 300 pooled SQL sessions, and also reports the time until latency is normal.
+ * `--busy` sends 200 requests a second, or `--rate`, keeps 300 pooled SQL sessions, and also reports the time until latency is normal.
  *
  * Every run starts a new system, breaks the region of its primary once, and removes all of it; a round of all is more than an hour.
  * Rounds alternate between systems, so that a busy minute of the machine does not fall on one of them. It needs what
@@ -23,6 +23,7 @@ import { parseDuration } from "../../src/core/config/decoding/units.ts";
 import { version } from "../../src/core/model/version.ts";
 import { describeMachine } from "../../src/lab/report/report.ts";
 import { benchFlags, numberFlag, refuse } from "../shared/flags.ts";
+import { busySite } from "./busy.ts";
 import { type FaultName, faultTexts, isFault } from "./faults.ts";
 import type { Figures } from "./figures.ts";
 import { measure } from "./measure.ts";
@@ -44,6 +45,7 @@ const values = benchFlags(import.meta.url, {
   for: { type: "string", default: "7d" },
   evidence: { type: "string" },
   busy: { type: "boolean", default: false },
+  rate: { type: "string" },
   list: { type: "boolean", default: false },
   "write-docs": { type: "string" },
 });
@@ -65,6 +67,13 @@ const faults = values.faults
   .map((name): FaultName => (isFault(name) ? name : refuse(`no fault ${name}; see --list`)));
 const forMs = parseDuration(values.for);
 if (typeof forMs !== "number") refuse(`--for takes a span such as 60m, not ${values.for}`);
+const { ordersPerSecond, readsPerSecond } = busySite;
+const rate =
+  values.rate === undefined
+    ? ordersPerSecond + readsPerSecond
+    : numberFlag("rate", values.rate, 2 * ordersPerSecond);
+if (values.rate !== undefined && (!values.busy || values.with || values["write-docs"]))
+  refuse("--rate needs --busy, and excludes --with and --write-docs, whose runs have the default rate");
 const earlier = (values.with?.split(",") ?? []).flatMap(runsOf);
 const missing = runs === 0 ? [] : whatPeersMiss(chosen);
 if (missing.length > 0) {
@@ -99,6 +108,7 @@ for (let round = 1; round <= runs; round++)
           fault,
           round,
           isBusy: values.busy,
+          busyReadsPerSecond: rate - ordersPerSecond,
           roundTripMs,
           evidenceFolder,
           reportProgress,

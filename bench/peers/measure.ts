@@ -46,6 +46,7 @@ export interface RunRequest extends Surroundings {
   readonly fault: FaultName;
   readonly round: number;
   readonly isBusy: boolean;
+  readonly busyReadsPerSecond: number;
   /** The directory that keeps all responses and logs of a run as evidence; null: none. */
   readonly evidenceFolder: string | null;
 }
@@ -84,7 +85,7 @@ async function measureRunning(request: RunRequest, running: RunningSystem): Prom
   await using machine = await MachineWatch.start(running.folder);
   await untilWritten([outside, inside], signal);
   await using pool = isBusy ? startPool(running, region) : null;
-  if (isBusy) await rampUp(load, signal);
+  if (isBusy) await rampUp(load, request.busyReadsPerSecond, signal);
   await sleep(baselineMs, undefined, { signal });
 
   const [loadAverage = 0] = loadavg();
@@ -230,8 +231,8 @@ function startHttp({ network, folder, regions }: RunningSystem, run: string) {
 }
 
 /** Raises the rate in steps. At its full rate from the start, a cold service times out, and the retries keep it down. */
-async function rampUp(load: Load, signal: AbortSignal): Promise<void> {
-  const { ordersPerSecond, readsPerSecond } = busySite;
+async function rampUp(load: Load, readsPerSecond: number, signal: AbortSignal): Promise<void> {
+  const { ordersPerSecond } = busySite;
   for (let step = 1; step <= rampSteps; step++) {
     await sleep(rampStepMs, undefined, { signal });
     load.setRates({ ordersPerSecond, readsPerSecond: (readsPerSecond * step) / rampSteps });
