@@ -273,12 +273,16 @@ export async function recoveryRun(
     return steps;
   }
   lost.forEach(boot);
+  const { onTransition } = oracle;
   if (kind === "partitioned") {
+    // Both stores now have a primary, and so a singleton (etcd-recovery.md). The oracle checks again once the old side has stopped.
+    oracle.onTransition = () => undefined;
     until("the old majority must be able to serve", () => isWriting(lost[0] as Site));
     links("mend");
     oldStopsBy = kernel.now + pollEvery + restartAfter + millis(200);
   }
   run(seconds(20));
+  oracle.onTransition = onTransition;
   for (const { region, agent } of lost) {
     const { recovery, state } = memberships.get(region) ?? {};
     check(state === "excluded", `${region} must have stopped`);
