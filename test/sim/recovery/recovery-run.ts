@@ -50,7 +50,7 @@ export async function recoveryRun(
   { shape, at, kind, returns }: Disaster,
   seed: number,
   killAt: number,
-  release?: Release,
+  mutant?: Release,
 ): Promise<number> {
   const stores = new Map<string, SharedStore>();
   const memberships = new Map<string, Membership>();
@@ -78,7 +78,7 @@ export async function recoveryRun(
     };
     return new GuardedAgent({
       ...options,
-      releaseIn: () => release,
+      releaseIn: () => mutant,
       world: new Proxy<AgentOptions["world"]>(options.world, { get }),
     });
   };
@@ -261,6 +261,8 @@ export async function recoveryRun(
     network.changed();
   };
   if (returns) {
+    // A mutant would start a second singleton first, and so never reach the check of its writes.
+    if (mutant) oracle.onTransition = () => undefined;
     for (const step of returns.order) {
       const site = lost[Number(step.at(-1))] as Site;
       if (step.startsWith("host")) boot(site);
