@@ -212,15 +212,16 @@ export class Try extends Attempt {
   /** POLL-1. While requests queue, slow work may last as long. */
   #checkPolling(now: InstantMs): void {
     if (this.waitedMs < pollAfterMs || this.#hasResponse || this.#isUploading || this.#wasInOutage) return;
-    const { concurrency } = this.target;
+    const { concurrency, tracker, pendingSlowTries } = this.target;
     const wasOvertaken = concurrency.abandoned.wasOvertaken(this.#requestSentAt, now);
     const isCalm = !concurrency.mayHaveQueue(now);
     // An enforced limit is no sign of a queue if long polls fill it, and the other requests are prompt.
     const isOutsideQueue = isCalm || concurrency.abandoned.wasOvertakenPromptly(this.#requestSentAt, now);
-    // Nothing overtakes the long polls of a service that gets no other requests.
+    // Nothing overtakes the long polls of a service that gets no other requests. If quick ones wait too, slow work has taken the workers.
+    const isAlone = isCalm && tracker.inFlight <= pendingSlowTries;
     const polls = {
       "long-poll": true,
-      unknown: wasOvertaken || isCalm,
+      unknown: wasOvertaken || isAlone,
       work: wasOvertaken && isOutsideQueue,
     };
     if (polls[this.#waits.nature]) this.#recordWait("polls");
