@@ -145,7 +145,9 @@ async function recreateUnderWrites(
   beforeBoot?: (host: Host) => Promise<unknown>,
 ): Promise<void> {
   const survivor = name === "east" ? "west" : "east";
-  const running = await site.host(survivor).read("holdfast config apply --print | sed '/^# holdfast base:/d'");
+  const running = await site
+    .host(survivor)
+    .read("holdfast config apply --print | sed '/^# holdfast base:/d'");
   await site.underWrites(`${name} is recreated`, survivor, 0, async () => {
     const host = await site.create(name);
     await beforeBoot?.(host);
