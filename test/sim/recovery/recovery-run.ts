@@ -17,6 +17,7 @@ import { nothingAblated } from "../../../src/sim/ablation.ts";
 import { Agent, type AgentOptions, type Release, restartAfter } from "../../../src/sim/agent.ts";
 import { fault, forever } from "../../../src/sim/fault.ts";
 import { FaultInjector } from "../../../src/sim/fault-injector.ts";
+import { FencingOracle } from "../../../src/sim/fencing-oracle.ts";
 import { millis, seconds } from "../../../src/sim/kernel.ts";
 import { type Shape, storeName } from "../../../src/sim/shapes.ts";
 import { SharedStore } from "../../../src/sim/shared-store.ts";
@@ -44,6 +45,14 @@ export interface Disaster {
 }
 
 const pollEvery = seconds(2);
+
+/** The oracle's other checks of each transition continue. */
+function pauseSingletonCheck(): Disposable {
+  const { prototype } = FencingOracle;
+  const { onTransition } = prototype;
+  prototype.onTransition = () => undefined;
+  return { [Symbol.dispose]: () => void Object.assign(prototype, { onTransition }) };
+}
 
 /** Kills the command at its step number `killAt`, or never for 0, and runs it again. Returns the number of steps. */
 export async function recoveryRun(
@@ -262,7 +271,7 @@ export async function recoveryRun(
   };
   if (returns) {
     // A mutant would start a second singleton first, and so never reach the check of its writes.
-    if (mutant) oracle.onTransition = () => undefined;
+    using _paused = mutant && pauseSingletonCheck();
     for (const step of returns.order) {
       const site = lost[Number(step.at(-1))] as Site;
       if (step.startsWith("host")) boot(site);
@@ -275,16 +284,14 @@ export async function recoveryRun(
     return steps;
   }
   lost.forEach(boot);
-  const { onTransition } = oracle;
   if (kind === "partitioned") {
-    // Both stores now have a primary, and so a singleton (etcd-recovery.md). The oracle checks again once the old side has stopped.
-    oracle.onTransition = () => undefined;
+    // Both stores have a primary, and so a singleton, until the old side has stopped (etcd-recovery.md).
+    using _paused = pauseSingletonCheck();
     until("the old majority must be able to serve", () => isWriting(lost[0] as Site));
     links("mend");
     oldStopsBy = kernel.now + pollEvery + restartAfter + millis(200);
-  }
-  run(seconds(20));
-  oracle.onTransition = onTransition;
+    run(seconds(20));
+  } else run(seconds(20));
   for (const { region, agent } of lost) {
     const { recovery, state } = memberships.get(region) ?? {};
     check(state === "excluded", `${region} must have stopped`);
