@@ -37,6 +37,16 @@ for (const [name, userOf] of Object.entries({
     assert.equal(results.filter(({ status }) => status === 503).length, 0);
   });
 
+test("LIMIT-3: if chance makes a slower service look like a queue, the refusals end within seconds", async () => {
+  using stage = new Stage({ server: "unbounded" });
+  const results = stage.users(40, 0, 90_000, () => ({
+    patienceMs: stage.random.chance(0.3) ? 1000 : 30_000,
+    workMs: stage.time.now < 30_000 ? 10 : 1000 + 1000 * stage.random.fraction(),
+  }));
+  await stage.runUntil(95_000);
+  assert.ok(results.every(({ status, sentAt }) => status !== 503 || sentAt < 42_000));
+});
+
 test("a service whose latency creeps up to 5 s without a queue is soon no longer delayed", async () => {
   using stage = new Stage({ server: "unbounded" });
   const results = stage.users(60, 0, 100_000, () => ({
@@ -47,6 +57,17 @@ test("a service whose latency creeps up to 5 s without a queue is soon no longer
   await stage.runUntil(110_000);
   assert.equal(failuresSince(results, 0), 0);
   assert.ok(results.every(({ sentAt, tookMs }) => sentAt < 80_000 || tookMs < 6100));
+});
+
+test("an edge that starts under load refuses no slow page because keystrokes are abandoned before the first response", async () => {
+  using stage = new Stage({ server: "unbounded" });
+  const pages = stage.users(90, 0, 30_000, () => ({
+    patienceMs: 10_000,
+    workMs: 1200 + 1600 * stage.random.fraction(),
+  }));
+  stage.users(25, 0, 30_000, () => ({ path: "/search", patienceMs: 250, workMs: 2000 }));
+  await stage.runUntil(35_000);
+  assert.equal(failuresSince(pages, 0), 0);
 });
 
 test("turning the protection off during an overload ends the refusals", async () => {

@@ -72,6 +72,9 @@ const formerlyWrong = {
   "an instance with overtaken requests does not look idle": 404117,
   "LIMIT-7: short responses of a shared processor do not raise the limit": 700492,
   "ROUTE-1: a path for each page does not displace the route of the files": 700969,
+  "WATCH-5: a shared processor whose queue grows slowly": 301876,
+  "WATCH-5: a shared processor after a lost region, with few requests at each edge": 300173,
+  "OVERLOAD-3: keystrokes do not shorten the wait of users": 513392,
 };
 for (const [name, seed] of Object.entries(formerlyWrong))
   test(`world ${seed} neither stays collapsed, nor is served worse than without a limit: ${name}`, async () => {

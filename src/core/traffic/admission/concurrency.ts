@@ -85,6 +85,8 @@ export class ConcurrencyLimit {
   protects = true;
   /** Null if it is the only instance in its region. */
   region: RegionWatch | null = null;
+  /** A moving average of the requests that a new one finds in the instance while none queues. */
+  calmLoad = 0;
   readonly #rules: ConcurrencyRules;
   readonly #watch = new QueueWatch();
   readonly #window = new LimitWindow();
@@ -97,11 +99,10 @@ export class ConcurrencyLimit {
   #reachedAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** The last request or response. */
   #activeAt: InstantMs = 0;
-  /** Moving averages: the share of late requests, the latency, the usual latency of the same routes, and the load without a queue. */
+  /** Moving averages: the share of late requests, the latency, and the usual latency of the same routes. */
   #lateShare = 0;
   #meanMs: SpanMs = 0;
   #meanUsualMs: SpanMs = 0;
-  #calmLoad = 1;
   #samples = 0;
   #calmSamples = 0;
   #didQueueMove = false;
@@ -183,7 +184,7 @@ export class ConcurrencyLimit {
     if (!this.#enforcement.isActive(now)) {
       const tested = Math.max(
         this.#rules.least,
-        tolerance * limitFor(this.#calmLoad + 0.5),
+        tolerance * limitFor(this.calmLoad + 1.5),
         limitFor(load) + 1,
       );
       this.#limit = Math.min(now < this.#shedsUntil ? this.#limit : this.#mostAt(true), tested);
@@ -240,7 +241,7 @@ export class ConcurrencyLimit {
       load < this.#limit * shareByPriority.sheddable;
     if (isWanted && (isCalm || !routes.isKnown)) routes.learn(route, tookMs, now);
     if (isCalm && !isLate)
-      this.#calmLoad += (load - this.#calmLoad) / Math.min(4096, 16 + this.#calmSamples++);
+      this.calmLoad += (load - 1 - this.calmLoad) / Math.min(4096, 16 + this.#calmSamples++);
     const outcome = isWanted ? (isLate ? "late" : "prompt") : "unwanted";
     this.#watch.responded(tookMs, usualMs, outcome);
     this.region?.watch.responded(tookMs, usualMs, outcome);
@@ -268,7 +269,8 @@ export class ConcurrencyLimit {
   /** A client, or the edge, has given up `afterMs` after its request reached the edge. */
   gaveUp({ route, now, tookMs, load, inFlight }: Sample, afterMs: SpanMs): void {
     const { routes } = this;
-    const isLate = this.promptMs(route) < tookMs;
+    // Before the first response, nothing shows how long a request may take.
+    const isLate = this.promptMs(route) < tookMs && (0 < routes.usualMs(route) || gaveUpAfterMs <= tookMs);
     // A request that has mostly waited at the edge says nothing about the instance.
     if (tookMs < afterMs / 2) return;
     // A client that left this early did not leave because of a queue, and its request was work like any other.
@@ -302,8 +304,15 @@ export class ConcurrencyLimit {
   }
 
   #review(inFlight: number, now: InstantMs): void {
-    if (this.#watch.isDue(now)) this.follow(this.#watch.review(inFlight, now), inFlight, now);
-    this.region?.review(now);
+    const { region } = this;
+    if (this.#watch.isDue(now)) {
+      const calmLoad = Math.max(
+        this.calmLoad,
+        region === null ? 0 : region.calmLoad / region.instances.length,
+      );
+      this.follow(this.#watch.review(inFlight, calmLoad, now), inFlight, now);
+    }
+    region?.review(now);
   }
 
   /** Acts on what the watch of this instance, or of its region, has found. */
@@ -324,7 +333,7 @@ export class ConcurrencyLimit {
   /** The instance has carried its calm load, so it has at least that many workers. But all edges together may exceed them. */
   get #enforcedMin(): number {
     const { least, most } = this.#rules;
-    const calm = limitFor(Math.max(loadMin, this.#patience.isOftenExceeded ? 0 : this.#calmLoad - 1));
+    const calm = limitFor(Math.max(loadMin, this.#patience.isOftenExceeded ? 0 : this.calmLoad));
     return Math.max(concurrencyRules.least < least ? least : 0, Math.min(most, calm));
   }
 

@@ -14,7 +14,7 @@ const deepCutSamplesMin = 4;
 const throughputShareMin = 0.75;
 
 /** By then the other edges have cut their load too. */
-const confirmAfterMs: SpanMs = 6000;
+const confirmAfterMs: SpanMs = 2500;
 
 /** What a cut has shown that cost throughput. */
 export interface IdleWorkers {

@@ -12,7 +12,7 @@
 import type { RegionName } from "../../model/id.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import type { OverloadRates } from "../../model/traffic/overload.ts";
-import { gaveUpAfterMs } from "./patience.ts";
+import { gaveUpAfterMs, isOfUsers } from "./patience.ts";
 
 /** The counts decay over this time. */
 const countedOverMs: SpanMs = 2000;
@@ -76,11 +76,14 @@ export class Overload {
   /** A client has left, or the edge has timed out, after its request had waited in a queue. */
   gaveUp(waitedMs: SpanMs, now: InstantMs): void {
     this.#decay(now);
-    const weight = waitedMs < gaveUpAfterMs ? earlyWeight : 1;
+    const isEarly = waitedMs < gaveUpAfterMs;
+    const weight = isEarly ? earlyWeight : 1;
     this.#gaveUp += weight;
     this.#left++;
     if (this.#patienceMs / 2 <= waitedMs) this.#leftAt = now;
-    this.#patienceMs += ((waitedMs - this.#patienceMs) * weight) / this.#gaveUp;
+    if (!isEarly && !isOfUsers(this.#patienceMs)) this.#patienceMs = waitedMs;
+    else if (!(isEarly && this.isActive(now) && isOfUsers(this.#patienceMs)))
+      this.#patienceMs += ((waitedMs - this.#patienceMs) * weight) / this.#gaveUp;
     if (Math.max(gaveUpMin, gaveUpShareMin * (this.#stayed + this.#gaveUp)) <= this.#gaveUp)
       this.#until = now + lastsMs;
   }

@@ -3,6 +3,12 @@ import type { InstantMs, SpanMs } from "../../model/time.ts";
 
 /** Just under the common client timeout of 1 s. A client that leaves earlier has usually navigated away, or typed another letter. */
 export const gaveUpAfterMs: SpanMs = 900;
+
+/** Whether a measured patience is that of users. The keystrokes of a type-ahead search must not shorten it then. */
+export function isOfUsers(patienceMs: SpanMs): boolean {
+  return gaveUpAfterMs <= patienceMs && Number.isFinite(patienceMs);
+}
+
 /** The share is a moving average over about this many requests. */
 const shareOver = 20;
 const oftenShare = 0.1;
@@ -73,7 +79,7 @@ export class Patience {
   abandoned(afterMs: SpanMs, now: InstantMs): void {
     this.abandonedShare += (1 - this.abandonedShare) / shareOver;
     this.#abandonedAt = now;
-    if (afterMs < gaveUpAfterMs && !this.isExhausted) return;
+    if (afterMs < gaveUpAfterMs && (!this.isExhausted || isOfUsers(this.ms))) return;
     // A geometric average, because the timeouts of clients differ a hundredfold.
     this.ms = Number.isFinite(this.ms) ? this.ms * (afterMs / this.ms) ** (1 / 8) : afterMs;
   }

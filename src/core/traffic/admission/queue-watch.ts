@@ -6,6 +6,8 @@
  * - WATCH-2. The queue is proven once the load and the latency have grown together, and responses have not become more frequent.
  * - WATCH-3. Less is enough while clients give up: the load grows and the latency changes, or few are served.
  * - WATCH-4. If none of this follows, the responses keep up with the requests, and their latency is the new usual one.
+ * - WATCH-5. A shared processor shows no clear growth, because only its short requests finish. So it is also enough that clients give up,
+ *   the load is many times the calm one, and half of the service is lost. A slower instance still serves the clients that wait.
  */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 
@@ -16,12 +18,19 @@ const shortPeriod = { ms: 400, outcomes: 12 };
 const longPeriod = { ms: 1200, outcomes: 3 };
 /** A period of three outcomes is mostly abandoned by chance, so a moving average over this many must agree. */
 const abandonedOver = 12;
+/** Clients that retry a request that is too slow for them exceed that average by chance too, but rarely this longer one. */
+const lastingOver = 24;
+/** WATCH-3. The mean latency of fewer responses changes by chance. */
+const responsesMin = 6;
 const lateShareMin = 0.7;
 const promptRateOverMs: SpanMs = 20_000;
 /** WATCH-2. A shorter queue harms no client that has not shown it by leaving. */
 const provenDelayMs: SpanMs = 500;
 /** WATCH-4 */
 const steadyAfterMs: SpanMs = 8000;
+/** WATCH-5. An edge that has seen few requests may have measured a calm load of nearly 0. */
+const deep = { factor: 4, deviations: 3.5, calmLoadMin: 0.2, abandonedShare: 0.22 };
+const servedOver = { recentMs: 4000, calmMs: 60_000 };
 
 interface Period {
   readonly endedAt: InstantMs;
@@ -41,6 +50,11 @@ export class QueueWatch {
   #late = 0;
   #abandoned = 0;
   #abandonedShare = 0;
+  #lastingShare = 0;
+  /** WATCH-5. The rate of responses that clients waited for: lately, and while nothing was suspicious. */
+  #servedPerMs = 0;
+  #calmServedPerMs = 0;
+  #calmMs: SpanMs = 0;
   #usualPromptPerMs = 0;
   /** The first period of the current suspicion, or the last one in which responses became more frequent. */
   #anchor: Period | null = null;
@@ -52,14 +66,19 @@ export class QueueWatch {
     this.#responses++;
     this.#sumMs += tookMs;
     this.#usualSumMs += usualMs;
-    if (outcome !== "unwanted") this.#abandonedShare -= this.#abandonedShare / abandonedOver;
+    if (outcome !== "unwanted") this.#addToShares(0);
     if (outcome === "prompt") this.#prompt++;
     else if (outcome === "late") this.#late++;
   }
 
   abandoned(): void {
     this.#abandoned++;
-    this.#abandonedShare += (1 - this.#abandonedShare) / abandonedOver;
+    this.#addToShares(1);
+  }
+
+  #addToShares(abandoned: 0 | 1): void {
+    this.#abandonedShare += (abandoned - this.#abandonedShare) / abandonedOver;
+    this.#lastingShare += (abandoned - this.#lastingShare) / lastingOver;
   }
 
   /** Whether the current period is complete. */
@@ -69,8 +88,8 @@ export class QueueWatch {
     return shortPeriod.ms <= spanMs && outcomes <= this.#prompt + this.#late + this.#abandoned;
   }
 
-  /** Ends a complete period. `load`: the requests in the instance. */
-  review(load: number, now: InstantMs): QueueVerdict {
+  /** Ends a complete period. `load`: the requests in the instance. `calmLoad`: their mean while none queues. */
+  review(load: number, calmLoad: number, now: InstantMs): QueueVerdict {
     const spanMs = now - this.#beganAt;
     const outcomes = this.#prompt + this.#late + this.#abandoned;
     const promptPerMs = this.#prompt / spanMs;
@@ -81,15 +100,25 @@ export class QueueWatch {
       this.#anchor = null;
       this.#usualPromptPerMs = Math.max(this.#usualPromptPerMs, promptPerMs / 2);
     }
+    this.#addToRates(spanMs);
     const meanMs = this.#sumMs / Math.max(1, this.#responses);
     const period = { beganAt: this.#beganAt, endedAt: now, load, responses: this.#responses, meanMs };
-    const verdict = this.isSuspicious ? this.#judge(period, this.#abandoned / outcomes) : "none";
+    const verdict = this.isSuspicious ? this.#judge(period, calmLoad, this.#abandoned / outcomes) : "none";
     this.#beganAt = now;
     this.#responses = this.#sumMs = this.#usualSumMs = this.#prompt = this.#late = this.#abandoned = 0;
     return verdict;
   }
 
-  #judge(period: Period, abandonedShare: number): QueueVerdict {
+  #addToRates(spanMs: SpanMs): void {
+    const perMs = (this.#prompt + this.#late) / spanMs;
+    this.#servedPerMs += (perMs - this.#servedPerMs) * Math.min(0.5, spanMs / servedOver.recentMs);
+    // The first period begins long before the first request.
+    if (this.isSuspicious || this.#beganAt === 0) return;
+    this.#calmMs = Math.min(this.#calmMs, servedOver.calmMs) + spanMs;
+    this.#calmServedPerMs += ((perMs - this.#calmServedPerMs) * spanMs) / this.#calmMs;
+  }
+
+  #judge(period: Period, calmLoad: number, abandonedShare: number): QueueVerdict {
     if (this.#anchor === null || this.#respondsMoreOften(this.#anchor, period)) {
       this.#anchor = period;
       this.#responsesSinceAnchor = 0;
@@ -107,17 +136,28 @@ export class QueueWatch {
     const margin = 1 + Math.max(0.2, 0.6 * error);
     const isDraining = 0 < period.meanMs && margin * period.meanMs < anchor.meanMs;
     // The load of a slower instance varies by chance too, but its latency does not follow.
-    const isGrowing =
-      hasGrown(2) &&
-      ((period.responses === 0 && 0.6 < this.#abandonedShare) ||
-        isDraining ||
-        margin * anchor.meanMs <= period.meanMs);
+    const hasChanged =
+      responsesMin <= Math.min(anchor.responses, period.responses) &&
+      (isDraining || margin * anchor.meanMs <= period.meanMs);
+    const isGrowing = hasGrown(2) && (hasChanged || (period.responses === 0 && 0.6 < this.#abandonedShare));
     if (2 <= this.#abandoned && 0.1 <= abandonedShare && isGrowing) return "queue";
-    if (0.75 <= abandonedShare && 0.8 <= this.#abandonedShare) return "mostly-abandoned";
+    if (this.#isSwamped(period.load, calmLoad)) return "queue";
+    if (0.75 <= abandonedShare && 0.8 <= Math.min(this.#abandonedShare, this.#lastingShare))
+      return "mostly-abandoned";
     // WATCH-4
     if (period.endedAt < anchor.endedAt + Math.max(steadyAfterMs, 3 * period.meanMs)) return "none";
     this.#anchor = null;
     return isDraining ? "none" : "slower";
+  }
+
+  /** WATCH-5 */
+  #isSwamped(load: number, calmLoad: number): boolean {
+    const slowLoad = deep.factor * Math.max(deep.calmLoadMin, calmLoad);
+    return (
+      deep.abandonedShare <= this.#abandonedShare &&
+      slowLoad + deep.deviations * Math.sqrt(slowLoad) + 2 < load &&
+      (this.#servedPerMs <= this.#calmServedPerMs / 2 || 0.5 <= this.#lastingShare)
+    );
   }
 
   #respondsMoreOften(anchor: Period, { beganAt, endedAt, responses }: Period): boolean {

@@ -7,17 +7,24 @@ import { type QueueVerdict, QueueWatch } from "./queue-watch.ts";
 
 interface Instance {
   readonly workload: number;
-  readonly concurrency: { follow(verdict: QueueVerdict, load: number, now: InstantMs): void };
+  readonly concurrency: {
+    readonly calmLoad: number;
+    follow(verdict: QueueVerdict, load: number, now: InstantMs): void;
+  };
 }
 
 export class RegionWatch {
   readonly watch = new QueueWatch();
   instances: readonly Instance[] = [];
 
+  get calmLoad(): number {
+    return this.instances.reduce((sum, { concurrency }) => sum + concurrency.calmLoad, 0);
+  }
+
   review(now: InstantMs): void {
     if (!this.watch.isDue(now)) return;
     const load = this.instances.reduce((sum, { workload }) => sum + workload, 0);
-    const verdict = this.watch.review(load, now);
+    const verdict = this.watch.review(load, this.calmLoad, now);
     for (const { concurrency, workload } of this.instances) concurrency.follow(verdict, workload, now);
   }
 }
