@@ -69,6 +69,7 @@ writeFileSync(join(root, "dist", "src", "console", "manual.json"), manual);
 // The licenses of the bundled libraries.
 for (const file of ["preact/LICENSE", "htm/LICENSE", "minisearch/LICENSE.txt"])
   cpSync(join(root, "node_modules", file), join(root, "dist", "src", "console", file));
+await (await import("./bundle-zod.mjs")).bundleZod(root);
 await (await import("./bundle-edge.mjs")).bundleEdge(root);
 // A packed `prepare` never runs, but npm warns of it at each installation.
 if (env.npm_lifecycle_event === "prepack") rename("prepare", "prepared");

@@ -1,5 +1,4 @@
 /** Replaces the compiled programs of an edge with bundles: resolving and loading their 370 modules took most of a restart. */
-import { cpSync } from "node:fs";
 import { join } from "node:path";
 import { build, stop } from "esbuild";
 
@@ -19,9 +18,7 @@ export async function bundleEdge(root) {
     platform: "node",
     format: "esm",
     packages: "external",
-    // The only library that every edge loads, in 95 modules.
-    alias: { zod: "./node_modules/zod/index.js" },
+    external: ["#zod"],
   });
   await stop();
-  cpSync(join(root, "node_modules", "zod", "LICENSE"), join(directory, "zod", "LICENSE"));
 }

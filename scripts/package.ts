@@ -212,7 +212,7 @@ async function addManual(folder: string): Promise<void> {
     `Holdfast is under the Apache License 2.0: /usr/share/common-licenses/Apache-2.0
 
 It brings Node (/usr/lib/holdfast/licenses), and packages of npm, each with its licence in its folder below
-/usr/lib/holdfast/node_modules.
+/usr/lib/holdfast/node_modules or /usr/lib/holdfast/dist.
 `,
   );
   for (const [file, source] of Object.entries(packageSettings))

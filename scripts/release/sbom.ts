@@ -16,12 +16,18 @@ export interface Lockfile {
   readonly packages: Readonly<Record<string, { name?: string; version?: string; dev?: boolean }>>;
 }
 
+/** Development dependencies whose code is in `dist`. */
+const bundled = /^node_modules\/(zod|preact|htm|minisearch)$/;
+
 /** `npm sbom --omit=dev` would also drop the shipped packages that a development tool depends on. */
 export function withoutDevPackages(sbom: Sbom, lock: Lockfile): Sbom {
   const shipped = new Set(
     Object.entries(lock.packages)
       // Only a checkout uses the Node from npm.
-      .filter(([path, { dev }]) => !dev && !/^(scripts\/node$|node_modules\/node-linux-)/.test(path))
+      .filter(
+        ([path, { dev }]) =>
+          (!dev || bundled.test(path)) && !/^(scripts\/node$|node_modules\/node-linux-)/.test(path),
+      )
       .map(([path, { name, version }]) => `${name ?? path.split("node_modules/").at(-1)}@${version}`),
   );
   return {

@@ -117,7 +117,7 @@ test("the SBOM has every dependency, and no development tool", () => {
   });
   const names = withoutDevPackages(JSON.parse(whole), lock).components.map(({ name }) => name);
   assert.deepEqual(
-    Object.keys(lock.packages[""].dependencies).filter((name) => !names.includes(name)),
+    [...Object.keys(lock.packages[""].dependencies), "zod", "preact"].filter((name) => !names.includes(name)),
     [],
   );
   assert.ok(!names.includes("@biomejs/biome"));

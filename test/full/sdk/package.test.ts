@@ -129,7 +129,7 @@ test("the package installed into an empty directory runs, is small, and does not
   assert.doesNotMatch(small.stderr, /warn/i);
   const { stdout: size } = await run("du", ["-sm", "node_modules"], inProject);
   // 22 MB of these are the AWS credential chain and age (ADR 0009), and 20 MB Holdfast's own code and manual.
-  assert.ok(Number.parseInt(size, 10) <= 66, `${size} MB without optional parts`);
+  assert.ok(Number.parseInt(size, 10) <= 60, `${size} MB without optional parts`);
 
   await run("npm", [...install, tarball], inProject);
   assert.equal(await versionOf(["npm", "exec", "-c", "node --version"]), before);
