@@ -5,12 +5,13 @@
  * Needs haproxy, nginx, wrk and taskset (scripts/install-test-parts.sh), and a package registry for `bench/packages`
  * (`--without-packages` leaves those out). Rounds alternate between the proxies, and the median counts. It also prints the CPU time
  * per request, which is more reliable when the load generator's core is the limit, or when the machine is busy with other things.
- * `--before DIRECTORY` adds the edge of another checkout. Exits 1 when a target is missed.
+ * Exits 1 when a target is missed.
  *
  * With `--telemetry` it compares our edge with itself instead: without spans, metrics and logs by OTLP, and the access log, and with
  * each of them (`--kinds spans,metrics,log,records-all,records,all`).
  * With `--tls`: plain text compared with mutual TLS between processes, and HTTPS for clients,
  * ours and HAProxy's.
+ * With `--before DIRECTORY`: our edge compared with that of another checkout, in `--pairs` pairs of new processes.
  */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -20,6 +21,7 @@ import { benchFlags, numberFlag, refuse } from "../shared/flags.ts";
 import { median } from "../shared/median.ts";
 import { installPackages } from "../shared/packages.ts";
 import { writeResults } from "../shared/results.ts";
+import { measureAgainst } from "./before.ts";
 import { type ConstantRate, measureConstantRate } from "./constant-rate.ts";
 import { startBenchEdge, startHaproxy, startNginxProxy, startNodeProxy, startOrigin } from "./proxies.ts";
 import { measureTelemetry, telemetryKinds } from "./telemetry.ts";
@@ -36,6 +38,7 @@ const values = benchFlags(import.meta.url, {
   kinds: { type: "string", default: telemetryKinds.join(",") },
   "without-packages": { type: "boolean", default: false },
   before: { type: "string" },
+  pairs: { type: "string", default: "10" },
   json: { type: "string" },
 });
 const seconds = numberFlag("seconds", values.seconds);
@@ -49,6 +52,7 @@ const perSecond = numberFlag("rate", values.rate);
 const nodePackages = values["without-packages"] ? [] : ["@fastify/http-proxy", "http-proxy-3", "http-proxy"];
 
 const telemetryRatioMin = 0.95;
+const beforeRatioMin = 0.97;
 
 const busyRatio = await measureBusyRatio();
 const folder = mkdtempSync(join(tmpdir(), "holdfast-bench-"));
@@ -86,6 +90,23 @@ if (values.tls) {
   }
   process.exit();
 }
+if (values.before) {
+  try {
+    const pairs = numberFlag("pairs", values.pairs);
+    const table = await measureAgainst(folder, { checkout: values.before, pairs, seconds, rounds });
+    console.table(table);
+    const ratio = median(table.map(({ rateRatio }) => rateRatio));
+    const isMet = beforeRatioMin <= ratio && table.every(({ errors }) => errors === 0);
+    console.log(
+      `the edge has ${ratio.toFixed(3)} of the earlier rate (target ${beforeRatioMin}) ${isMet ? "met" : "MISSED"}; other processes took ${(busyRatio * 100).toFixed(0)} % of the machine before it began`,
+    );
+    writeResults(values.json, { busyRatio, table, ratio });
+    process.exitCode = isMet ? 0 : 1;
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+  process.exit();
+}
 const running: { stop(): Promise<void> }[] = [];
 try {
   for (const program of ["haproxy", "nginx", "wrk", "taskset"]) execFileSync("which", [program]);
@@ -104,12 +125,6 @@ try {
     "nginx http": { url: nginx.http, pid: nginx.pid },
     "edge http": { url: edge.http, pid: edge.pid },
   };
-  if (values.before) {
-    const main = join(values.before, "src/edge/main.ts");
-    const before = await startBenchEdge(join(folder, "before"), origin.port, main);
-    running.push(before);
-    subjects["edge before"] = { url: before.http, pid: before.pid };
-  }
   const packages = nodePackages.length === 0 ? "" : await installPackages(folder);
   for (const name of nodePackages) {
     const proxy = await startNodeProxy(name, packages, origin.port);
