@@ -267,6 +267,7 @@ export class Try extends Attempt {
     if (dropped) return;
     const isInBacklog = this.#backend.release.isRunning(now);
     concurrency.responded(this.#sampleAt(now), this.#lingering === null, isInBacklog);
+    if (this.#lingering === null && !this.#isExempt) this.#backend.checkOverload(tookMs, now);
     // Health checks wait in the same queue.
     if (healthTimeoutMs / 2 < tookMs && (isInBacklog || concurrency.mayHaveQueue(now))) target.reportBusy();
   }

@@ -229,6 +229,12 @@ export class ServiceBackend {
       concurrency.enforce(workload, now, this.overload.patienceMs);
   }
 
+  /** OVERLOAD-5. A client has got a response that took `tookMs` in its instance. */
+  checkOverload(tookMs: SpanMs, now: InstantMs): void {
+    const latencyMs = this.overload.checkBenefit(tookMs, now);
+    if (latencyMs !== null) for (const { concurrency } of this.upstreams) concurrency.suspend(latencyMs, now);
+  }
+
   /** The regions in which a health check may have waited behind a slow request. */
   busyRegionsAt(now: InstantMs): readonly string[] {
     const busy = this.upstreams.filter(({ lastBusyAt }) => now < lastBusyAt + busyTimeoutMs);

@@ -86,6 +86,11 @@ test("POLL-1: long polls that fill an enforced limit are recognized, and leave t
   assert.ok(0.9 <= (await compareWithNoLimit(overloadWorldOf(710707))).share);
 });
 
+test("OVERLOAD-5: a service without a queue that takes as long as its users wait is not limited for good", async () => {
+  const { share, lastShare } = await judgeWorld(overloadWorldOf(605059));
+  assert.ok(0.7 <= Math.min(share, lastShare), `${share}, in the end ${lastShare}`);
+});
+
 test("with overloadProtection off, the service collapses", async () => {
   assert.ok((await compareWithNoLimit({ ...small, setting: "off" })).lastShare < 0.1);
 });

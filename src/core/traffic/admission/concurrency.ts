@@ -212,6 +212,13 @@ export class ConcurrencyLimit {
     if (this.isEnforced(now) && this.#patience.abandonedShare < 0.02) this.#endEnforcement(now);
   }
 
+  /** OVERLOAD-5. The service takes `latencyMs` without any queue. */
+  suspend(latencyMs: SpanMs, now: InstantMs): void {
+    if (0 < this.#meanUsualMs && this.#meanUsualMs < latencyMs) this.#rescale(latencyMs / this.#meanUsualMs);
+    this.#endEnforcement(now);
+    this.#enforcement.suspend(latencyMs, now);
+  }
+
   sent(now: InstantMs): void {
     this.#activeAt = now;
   }

@@ -11,6 +11,7 @@ export class Enforcement {
   #until: InstantMs = Number.NEGATIVE_INFINITY;
   #provenAt: InstantMs = Number.NEGATIVE_INFINITY;
   #pausedUntil: InstantMs = Number.NEGATIVE_INFINITY;
+  #refilledAt: InstantMs = Number.NEGATIVE_INFINITY;
   #pauseMs = pause.minMs;
 
   isActive(now: InstantMs): boolean {
@@ -25,9 +26,9 @@ export class Enforcement {
     return now < this.#provenAt + provenForMs;
   }
 
-  /** The proof of a queue ends a pause. */
+  /** The proof of a queue ends a pause, except while the instance refills, which looks like a growing queue. */
   prove(now: InstantMs): void {
-    this.#pausedUntil = this.#provenAt = now;
+    if (this.#refilledAt <= now) this.#pausedUntil = this.#provenAt = now;
   }
 
   extend(now: InstantMs): void {
@@ -36,6 +37,12 @@ export class Enforcement {
 
   end(now: InstantMs): void {
     this.#until = now;
+  }
+
+  /** OVERLOAD-5. The evidence is stronger than one instance's, so the pause is longer. */
+  suspend(latencyMs: SpanMs, now: InstantMs): void {
+    this.#refilledAt = now + pause.minMs + 3 * latencyMs;
+    this.pause(pause.minMs + 3 * latencyMs, now);
   }
 
   /** The pause lasts several times `latencyMs`, so that the instance can reach its own load again. */

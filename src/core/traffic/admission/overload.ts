@@ -8,10 +8,13 @@
  *   sooner the more are refused.
  * - OVERLOAD-4. Refusals keep clients from giving up, and a batch job that would wait is refused for as long as it runs. So once no
  *   client has left for a while, one request a second waits longer. If those clients stay too, the overload ends.
+ * - OVERLOAD-5. The overload also ends if far fewer clients are served than before the refusals, and no faster. The service then has no
+ *   queue, but takes about as long as its clients wait.
  */
 import type { RegionName } from "../../model/id.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import type { OverloadRates } from "../../model/traffic/overload.ts";
+import { BenefitCheck } from "./benefit-check.ts";
 import { gaveUpAfterMs, isOfUsers } from "./patience.ts";
 
 /** The counts decay over this time. */
@@ -49,6 +52,7 @@ export class Overload {
   #trialAt: InstantMs = Number.NEGATIVE_INFINITY;
   #enforcedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #until: InstantMs = Number.NEGATIVE_INFINITY;
+  #benefit: BenefitCheck | null = null;
 
   isActive(now: InstantMs): boolean {
     return now < this.#until;
@@ -84,8 +88,21 @@ export class Overload {
     if (!isEarly && !isOfUsers(this.#patienceMs)) this.#patienceMs = waitedMs;
     else if (!(isEarly && this.isActive(now) && isOfUsers(this.#patienceMs)))
       this.#patienceMs += ((waitedMs - this.#patienceMs) * weight) / this.#gaveUp;
-    if (Math.max(gaveUpMin, gaveUpShareMin * (this.#stayed + this.#gaveUp)) <= this.#gaveUp)
-      this.#until = now + lastsMs;
+    if (!isEarly) this.#benefit?.gaveUp();
+    if (this.#gaveUp < Math.max(gaveUpMin, gaveUpShareMin * (this.#stayed + this.#gaveUp))) return;
+    if (!this.isActive(now)) this.#benefit = new BenefitCheck(now);
+    this.#until = now + lastsMs;
+  }
+
+  /** OVERLOAD-5. Records a response that took `tookMs` in its instance. If the overload ends, returns the service's own latency. */
+  checkBenefit(tookMs: SpanMs, now: InstantMs): SpanMs | null {
+    if (!this.isActive(now)) return null;
+    const latencyMs = this.#benefit?.responded(tookMs, this.#patienceMs, now) ?? null;
+    // Without refusals, the demand has fallen.
+    if (latencyMs === null || this.#refusedAt + lastsMs / 2 < now) return null;
+    this.#until = now;
+    this.#gaveUp = 0;
+    return latencyMs;
   }
 
   /** The edge could hold a request no longer. During an overload the newer ones have starved it, and its client still waited. */

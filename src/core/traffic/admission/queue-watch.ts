@@ -11,7 +11,7 @@
  */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 
-export type QueueVerdict = "none" | "queue" | "mostly-abandoned" | "slower";
+export type QueueVerdict = "none" | "queue" | "likely-queue" | "slower";
 
 /** A period ends when it has enough outcomes for its length. */
 const shortPeriod = { ms: 400, outcomes: 12 };
@@ -141,9 +141,8 @@ export class QueueWatch {
       (isDraining || margin * anchor.meanMs <= period.meanMs);
     const isGrowing = hasGrown(2) && (hasChanged || (period.responses === 0 && 0.6 < this.#abandonedShare));
     if (2 <= this.#abandoned && 0.1 <= abandonedShare && isGrowing) return "queue";
-    if (this.#isSwamped(period.load, calmLoad)) return "queue";
-    if (0.75 <= abandonedShare && 0.8 <= Math.min(this.#abandonedShare, this.#lastingShare))
-      return "mostly-abandoned";
+    const servesFew = 0.75 <= abandonedShare && 0.8 <= Math.min(this.#abandonedShare, this.#lastingShare);
+    if (servesFew || this.#isSwamped(period.load, calmLoad)) return "likely-queue";
     // WATCH-4
     if (period.endedAt < anchor.endedAt + Math.max(steadyAfterMs, 3 * period.meanMs)) return "none";
     this.#anchor = null;
