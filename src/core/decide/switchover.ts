@@ -83,8 +83,11 @@ export function decideSwitchover(facts: SwitchoverFacts): SwitchoverDecision {
       refusals.push(
         `${maintenanceScope} is in maintenance; end that first with "holdfast maintenance ${maintenanceScope} --end"`,
       );
-    else if (report === undefined)
+    else if (report === undefined && facts.silent.has(host))
       refusals.push(`${member.name} is out of reach, because the agent of ${host} is silent`);
+    // The first heartbeat of a restarted agent precedes its first inspection.
+    else if (report === undefined)
+      waitReasons.push(`the agent of ${host} has not reported on ${member.name} yet`);
     else if (facts.silent.has(host)) waitReasons.push(`the agent of ${host} is silent`);
     else if (facts.isGateBlocked?.(member.name))
       waitReasons.push(`most regions cannot reach the gate of ${member.name}`);

@@ -104,7 +104,10 @@ test("a switchover waits for a target that is about to be ready", () => {
 });
 
 test("an unreachable, corrupt or ineligible target, or one in maintenance, is refused with the reason", () => {
-  refuses(decide({ reports: new Map() }), /pg-east is out of reach, because the agent of east is silent/);
+  refuses(
+    decide({ reports: new Map(), silent: new Set(["east"]) }),
+    /pg-east is out of reach, because the agent of east is silent/,
+  );
   const damaged = following("e#1", { damaged: { failures: 1, since: 0 } });
   refuses(decide({ reports: new Map([["pg-east", damaged]]) }), /the data of pg-east is damaged/);
   refuses(decide({ inMaintenance: new Set(["east"]) }), /holdfast maintenance east --end/);

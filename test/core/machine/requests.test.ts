@@ -194,6 +194,15 @@ test("a switchover waits for a restarting agent that would count as silent befor
   assert.deepEqual(agent.answers(), ["pending", "running"]);
 });
 
+test("a switchover waits for a restarted agent whose first heartbeat has no report on its member", () => {
+  const { agent, inspect, east, ahead } = askedTooEarly();
+  agent.dispatch(recordKeys.agent("east"), agentRecord("east", { members: {} }));
+  inspect(2);
+  east(ahead);
+  inspect(2);
+  assert.deepEqual(agent.answers(), ["pending", "running"]);
+});
+
 test("a switchover that is cancelled before the store has confirmed its start reports why it was cancelled", () => {
   let isConfirmed = true;
   const { agent, inspect, east, ahead } = askedTooEarly((to) =>
