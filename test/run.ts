@@ -108,8 +108,9 @@ lines.unshift(
 );
 const sum = sumOf(all);
 const retried = lines.filter((line) => line.startsWith("RETRIED ")).length;
-const failedTests = failed.flatMap(([name, { failing, problems }]) =>
-  [...failing, ...problems].map((one) => `${name}: ${one}`),
+// The release commits these counts, and the text of a problem can have this machine's paths.
+const failedTests = failed.flatMap(([name, { failing }]) =>
+  failing.length === 0 ? [name] : failing.map((one) => `${name}: ${one}`),
 );
 if (countsFile)
   writeFileSync(

@@ -1,5 +1,5 @@
 /** Real database servers, set up as docs/guide/external-databases.md says. */
-import { globSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import mysql from "mysql2/promise";
 import pg from "pg";
 
@@ -40,24 +40,26 @@ const startMariadb = (id: number, readOnly: string) => `
   until ${client} -e 'do 1' 2> /dev/null; do sleep 0.2; done`;
 const installMariadb = `mariadb-install-db --no-defaults --datadir=$PWD/data --tmpdir=$PWD --skip-test-db \\
   --auth-root-authentication-method=normal --innodb-log-file-size=8M`;
-const source = "MASTER_USER = 'replicator', MASTER_PASSWORD = 'copy'";
+const guide = readFileSync(new URL("../../../docs/guide/external-databases.md", import.meta.url), "utf8");
+/** The guide's statements for the first start. */
+const [, onPrimary, onReplica] = (/```sql\n([^`]*)```/.exec(guide)?.[1] ?? "")
+  .replaceAll("…", "secret")
+  .replace("10.1.0.20", "$WEST")
+  .split(/^-- On .*$/m);
 
 const mariadb: Engine = {
   name: "mariadb",
   scheme: "mysql",
   argument: "",
   files: {
-    "client.cnf": "[client]\nuser=holdfast\npassword=watch\n",
-    "source.sql": source,
+    "client.cnf": "[client]\nuser=holdfast\npassword=secret\n",
+    "source.sql": "MASTER_USER = 'replicator', MASTER_PASSWORD = 'secret'",
     "power-off": `#!/bin/sh\ncd $HOME/$HOLDFAST_MEMBER_HOST && [ ! -e unreachable ] && [ ! -e pid ]\n`,
   },
-  createPrimary: `${installMariadb}; ${startMariadb(1, "ON")}; ${client} -e "set global read_only = off;
+  createPrimary: `${installMariadb}; ${startMariadb(1, "ON")}; ${client} -e "${onPrimary}
     create database shop; create table shop.orders (id int primary key);
-    grant select, insert on shop.* to app identified by 'app';
-    grant replication slave on *.* to replicator identified by 'copy';
-    grant reload, super, read_only admin, replica monitor, replication slave admin, event, process on *.* to holdfast identified by 'watch'"`,
-  createReplica: `${installMariadb}; ${startMariadb(2, "ON")};
-    ${client} -e "change master to master_host = '$WEST', master_use_gtid = slave_pos, ${source}; start slave"`,
+    grant select, insert on shop.* to app identified by 'app'"`,
+  createReplica: `${installMariadb}; ${startMariadb(2, "ON")}; ${client} -e "${onReplica}"`,
   startWritable: startMariadb(1, "OFF"),
   kill: "kill -9 $(cat pid); rm pid",
 };

@@ -1,6 +1,6 @@
 /**
  * Runs the code examples in the docs. Those in `application-requirements.md` and `sdk.md` have their own
- * tests: `service-page` and `package-users`.
+ * tests, `service-page` and `package-users`, and `external/recipes` runs the SQL for MariaDB.
  */
 import assert from "node:assert/strict";
 import { execFile, spawnSync } from "node:child_process";
@@ -24,6 +24,7 @@ const root = fileURLToPath(new URL("../../..", import.meta.url));
 const python = "/usr/bin/python3";
 const replicasPage = "docs/guide/read-replicas.md";
 const callsPage = "docs/guide/service-calls.md";
+const mariadbPage = "docs/guide/external-databases.md";
 const outboxPage = "docs/guide/transactional-outbox.md";
 
 const examples = globSync("{README.md,docs/**/*.md}", { cwd: root })
@@ -81,7 +82,7 @@ test("PostgreSQL accepts each SQL example, and the subscriptions deliver rows", 
     CREATE TABLE wishes (id int PRIMARY KEY, list text[])`);
   await subscriber.sql("CREATE TABLE wishes (id int PRIMARY KEY, list text[])");
   for (const { page, language, text } of examples) {
-    if (language !== "sql") continue;
+    if (language !== "sql" || page === mariadbPage) continue;
     const role = /user=(\w+)/.exec(text)?.[1] ?? "holdfast";
     const here = `connection 'host=127.0.0.1 port=${postgres.port} dbname=postgres user=${role}'`;
     const isSubscription = /create subscription/i.test(text);
