@@ -66,6 +66,7 @@ export class Measurement {
     const placement = {
       region: chosen.region,
       alternative: alternative?.region ?? null,
+      isAlternativeFull: alternative?.isSaturated(this.#startedAt) === true,
       isRandomized: isSpreadOverRegions,
     };
     this.#sample = backend.sampler.place(this.#origin(), placement, this.#startedAt);
@@ -162,11 +163,19 @@ export class Measurement {
         this.#origin,
         now,
       );
-    // If the whole region is late, an ejection would only lengthen the other queues.
-    const mayBeQueued = upstream.isOverloaded || upstream.concurrency.region?.watch.isSuspicious;
     // This comes last, because an ejection clears the suspicion of the region that this failure has just renewed.
-    if (isFailed || !isUnserved || !mayBeQueued)
-      backend.outliers?.count(upstream, isFailed || isUnserved, this.#affinityHash, now);
+    if (isUnserved && this.#mayHaveQueued(upstream, outcome, now))
+      backend.outliers?.countQueued(upstream, now);
+    else
+      backend.outliers?.count(upstream, isFailed || isUnserved, this.#affinityHash, now, outcome === "open");
+  }
+
+  /** An ejection would only lengthen the other queues. */
+  #mayHaveQueued(upstream: Upstream, outcome: OpenSample["outcome"], now: number): boolean {
+    const { concurrency, tracker } = upstream;
+    if (upstream.isOverloaded || concurrency.region?.watch.isSuspicious) return true;
+    const hasResponded = this.#startedAt < tracker.respondedAt;
+    return outcome === "open" && hasResponded && !concurrency.abandoned.wasOvertaken(this.#startedAt, now);
   }
 
   #tookMs(now: number): number {

@@ -75,6 +75,9 @@ const formerlyWrong = {
   "WATCH-5: a shared processor whose queue grows slowly": 301876,
   "WATCH-5: a shared processor after a lost region, with few requests at each edge": 300173,
   "OVERLOAD-3: keystrokes do not shorten the wait of users": 513392,
+  "OUTLIER-1: a queue in which a few users give up ejects no instance": 701457,
+  "OUTLIER-2: an ejection that leaves one instance with all the queue is undone": 513086,
+  "SAMPLE-4: two regions near their capacity do not overload each other": 701434,
 };
 for (const [name, seed] of Object.entries(formerlyWrong))
   test(`world ${seed} neither stays collapsed, nor is served worse than without a limit: ${name}`, async () => {

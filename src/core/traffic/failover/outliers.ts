@@ -42,8 +42,8 @@ interface Instance {
 interface Endpoint<T> {
   readonly instances: ReadonlyMap<T, Instance>;
   readonly counted: number[];
-  /** The latest ejection, with the share of failures above which it is undone. */
-  trial: { readonly upstream: T; readonly failedMax: number } | null;
+  /** The latest ejection, with the share of failures above which it is undone, and whether a request that hung caused it. */
+  trial: { readonly upstream: T; readonly failedMax: number; readonly hasHung: boolean } | null;
 }
 
 /** The outliers of one service. */
@@ -90,7 +90,7 @@ export class Outliers<T> {
    * Records a request's result. Repeated failures with the same affinity `key` count once, because affinity
    * sends all failures of one client to the same instance.
    */
-  count(upstream: T, isBad: boolean, key: number | null, now: InstantMs): void {
+  count(upstream: T, isBad: boolean, key: number | null, now: InstantMs, hasHung = false): void {
     if (this.#endpoints.size === 0) return;
     this.#requests++;
     if (0 < this.#ejected.size)
@@ -103,11 +103,28 @@ export class Outliers<T> {
     if (!isBad) return;
     instance.failedKey = key;
     this.#reviewTrial(endpoint, now);
-    if (this.#isExpired(instance.until, now)) this.#ejectIfOutlier(upstream, instance, endpoint, now);
+    if (this.#isExpired(instance.until, now)) this.#ejectIfOutlier(upstream, endpoint, hasHung, now);
+  }
+
+  /**
+   * Records a request that hung in a queue. That is no fault of its instance, and only counts against an ejection for hanging
+   * (OUTLIER-2). An instance that fails its requests would not help the others.
+   */
+  countQueued(upstream: T, now: InstantMs): void {
+    const endpoint = this.#endpoints.get(upstream);
+    if (
+      !endpoint?.trial?.hasHung ||
+      !this.#ejected.has(endpoint.trial.upstream) ||
+      this.#ejected.has(upstream)
+    )
+      return;
+    record(endpoint, endpoint.instances.get(upstream) as Instance, true);
+    this.#reviewTrial(endpoint, now);
   }
 
   /** OUTLIER-1 */
-  #ejectIfOutlier(upstream: T, instance: Instance, endpoint: Endpoint<T>, now: InstantMs): void {
+  #ejectIfOutlier(upstream: T, endpoint: Endpoint<T>, hasHung: boolean, now: InstantMs): void {
+    const instance = endpoint.instances.get(upstream) as Instance;
     for (const [horizon, own] of instance.counts.entries()) {
       const all = totalOf(endpoint, horizon);
       const siblings = { total: all.total - own.total, bad: Math.max(0, all.bad - own.bad) };
@@ -115,7 +132,8 @@ export class Outliers<T> {
       if (logLikelihoodRatio(own, siblings) < evidence.toEject) continue;
       if (endpoint.instances.size < 2 * (this.#unavailableIn(endpoint) + 1)) return;
       const failureRate = Math.min(shareOf(all), evenShareOf(endpoint, horizon));
-      endpoint.trial = { upstream, failedMax: failureRate - gainMin * (failureRate - shareOf(siblings)) };
+      const failedMax = failureRate - gainMin * (failureRate - shareOf(siblings));
+      endpoint.trial = { upstream, failedMax, hasHung };
       this.#startBackoff(instance, 1, now);
       this.#ejected.set(upstream, instance);
       resetCounts(endpoint);

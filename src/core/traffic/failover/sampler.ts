@@ -7,8 +7,8 @@
  *   of the others.
  * - SAMPLE-3. If the region is already chosen at random, as during a gradual return, requests are only
  *   recorded.
- * - SAMPLE-4. If a region is slow but fails nothing, requests are diverted only while the other region may be
- *   faster: far from the primary, a page can take longer than in a short stall beside it.
+ * - SAMPLE-4. If a region is slow but fails nothing, requests are diverted only while the other region is not
+ *   full, and may be faster: far from the primary, a page can take longer than in a short stall beside it.
  */
 import type { RegionName, ServiceName } from "../../model/id.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
@@ -73,6 +73,8 @@ export interface Placement {
   readonly region: RegionName;
   /** The region to which the request may go instead, or null if there is none. */
   readonly alternative: RegionName | null;
+  /** SAMPLE-4 */
+  readonly isAlternativeFull?: boolean;
   /** SAMPLE-3 */
   readonly isRandomized: boolean;
 }
@@ -113,7 +115,7 @@ export class TrafficSampler {
 
   /** Starts a sample, whose `region` the request must be sent to. Returns null if the request is not sampled. */
   place(origin: RequestOrigin, placement: Placement, now: InstantMs): OpenSample | null {
-    const { region, alternative, isRandomized } = placement;
+    const { region, alternative, isAlternativeFull, isRandomized } = placement;
     if (!this.rules.enabled) return null;
     if (Math.floor(now / 1000) !== this.#second) this.#beginSecond(now);
     if (isRandomized)
@@ -137,7 +139,10 @@ export class TrafficSampler {
     if (!this.#tryConsumeQuota(limits, now)) return null;
     this.#reviewed.samples++;
     // SAMPLE-4
-    if (suspicion.isOnlySlow(now) && !mayBeFasterElsewhere(this.#samples, region, now))
+    if (
+      suspicion.isOnlySlow(now) &&
+      (isAlternativeFull || !mayBeFasterElsewhere(this.#samples, region, this.rules.slowdown, now))
+    )
       return this.#startSample(origin, region, false, now);
     return this.#startSample(
       origin,

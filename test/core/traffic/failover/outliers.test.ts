@@ -58,6 +58,17 @@ test("OUTLIER-2: an ejection that overloads the siblings is undone", () => {
   assert.ok(failed < 0.06, `${failed}`);
 });
 
+for (const hasHung of [true, false])
+  test(`OUTLIER-2: a queue at the sibling ${hasHung ? "readmits an instance that hung" : "does not readmit an instance that failed"}`, () => {
+    const changes: boolean[] = [];
+    const outliers = new Outliers<string>((_, isEjected) => changes.push(isEjected));
+    outliers.follow([["good", "bad"]]);
+    for (let now = 0; changes.length === 0; now++)
+      for (const who of ["good", "bad"]) outliers.count(who, who === "bad", null, now, hasHung);
+    for (let now = 100; now < 200; now++) outliers.countQueued("good", now);
+    assert.deepEqual(changes, hasHung ? [true, false] : [true]);
+  });
+
 test("EVACUATE-2: a recent evacuation blocks that of another region only for the same service", () => {
   const moves = [{ service: "blog", region: "central", at: 0 }];
   const history = {
