@@ -1,5 +1,7 @@
 /** Decides what happens to a request that has no try in flight: it is sent to a target, held, or responded to by the edge. */
+
 import type { DegradationAction } from "../../core/model/traffic/degradation.ts";
+import { refusesAfterMs } from "../../core/traffic/admission/overload.ts";
 import { degradationActionOf, isRefusedByOrder } from "../../core/traffic/degrade.ts";
 import { admitByMode } from "../../core/traffic/mode.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -253,7 +255,11 @@ export class Dispatch {
     const at =
       arrivedAt + this.#backend.overload.waitMaxMs(concurrency.expectedMs(concurrency.routes.of(route)));
     const isPatient = at <= now || degradationAction === "queue" || this.#scope.class.isLongRunning;
-    return isPatient ? Number.POSITIVE_INFINITY : at;
+    // OVERLOAD-6
+    const mayClear =
+      this.#backend.overload.isNew(now) ||
+      this.#context.outages.sawOutageSince(this.#backend.neededStores, now, refusesAfterMs);
+    return isPatient || mayClear ? Number.POSITIVE_INFINITY : at;
   }
 
   /** Applies the region restrictions and the deadline. Returns false if it refused the request. */

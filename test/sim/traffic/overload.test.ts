@@ -1,6 +1,7 @@
 /** The admission of edges on virtual time, with users who give up and retry. This file replaces the timers: @own-process */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { Upstream } from "../../../src/edge/upstreams/upstream.ts";
 import { compareWithNoLimit, judgeWorld, play } from "./overload/simulation.ts";
 import { type OverloadWorld, overloadWorldOf, type User, usersOf } from "./overload/world.ts";
 
@@ -75,7 +76,6 @@ const formerlyWrong = {
   "WATCH-5: a shared processor whose queue grows slowly": 301876,
   "WATCH-5: a shared processor after a lost region, with few requests at each edge": 300173,
   "OVERLOAD-3: keystrokes do not shorten the wait of users": 513392,
-  "OUTLIER-1: a queue in which a few users give up ejects no instance": 701457,
   "OUTLIER-2: an ejection that leaves one instance with all the queue is undone": 513086,
   "SAMPLE-4: two regions near their capacity do not overload each other": 701434,
 };
@@ -92,6 +92,12 @@ test("POLL-1: long polls that fill an enforced limit are recognized, and leave t
 test("OVERLOAD-5: a service without a queue that takes as long as its users wait is not limited for good", async () => {
   const { share, lastShare } = await judgeWorld(overloadWorldOf(605059));
   assert.ok(0.7 <= Math.min(share, lastShare), `${share}, in the end ${lastShare}`);
+});
+
+test("OUTLIER-1: steady queues, in which a few users give up, eject no instance", async (t) => {
+  const ejections = t.mock.method(Upstream.prototype, "markOutlier");
+  for (const world of [701093, 701457].map(overloadWorldOf)) await play(world, usersOf(world));
+  assert.equal(ejections.mock.callCount(), 0);
 });
 
 test("with overloadProtection off, the service collapses", async () => {
@@ -125,6 +131,23 @@ const harmless: Readonly<Record<string, Partial<OverloadWorld>>> = {
   "a type-ahead search": { factor: 1, extra: "type-ahead" },
   "long polls": { factor: 1, extra: "long-polls" },
   "a backlog that its users wait out": { event: "stall", eventMs: 8000, patienceMs: 30_000 },
+  "OVERLOAD-6: the backlog of a frozen primary, with users who retry after 1 s": {
+    event: "stall",
+    eventMs: 5000,
+    patienceMs: 1000,
+    meanMs: 20,
+    workers: 4,
+    utilization: 0.3,
+  },
+  "OVERLOAD-6: the backlog of a lost region, with users who retry after 1 s": {
+    event: "lost-region",
+    eventMs: 6000,
+    regions: 2,
+    patienceMs: 1000,
+    meanMs: 40,
+    workers: 4,
+    utilization: 0.35,
+  },
 };
 for (const [name, change] of Object.entries(harmless))
   test(`no request is refused: ${name}`, async () => {

@@ -10,6 +10,8 @@
  *   client has left for a while, one request a second waits longer. If those clients stay too, the overload ends.
  * - OVERLOAD-5. The overload also ends if far fewer clients are served than before the refusals, and no faster. The service then has no
  *   queue, but takes about as long as its clients wait.
+ * - OVERLOAD-6. Nothing is refused in the first seconds of an overload, or after a data store's outage. A backlog may clear by then, and
+ *   many clients retry a timeout but no 503. A request that waits at the edge costs the service nothing.
  */
 import type { RegionName } from "../../model/id.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
@@ -26,6 +28,8 @@ const gaveUpShareMin = 0.1;
 const earlyWeight = 0.1;
 /** A shorter time lets the queue turn back to oldest first between two bursts. */
 const lastsMs: SpanMs = 10_000;
+/** OVERLOAD-6. It covers a frozen primary until its failover, and the backlog of a failover. */
+export const refusesAfterMs: SpanMs = 10_000;
 /** OVERLOAD-3 */
 const wait = { minMs: 50, maxMs: 2000 };
 /** OVERLOAD-3. With this share refused, a backlog never clears, so a longer wait would only delay the refusal. */
@@ -51,11 +55,17 @@ export class Overload {
   #leftAt: InstantMs = Number.NEGATIVE_INFINITY;
   #trialAt: InstantMs = Number.NEGATIVE_INFINITY;
   #enforcedAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #beganAt: InstantMs = Number.NEGATIVE_INFINITY;
   #until: InstantMs = Number.NEGATIVE_INFINITY;
   #benefit: BenefitCheck | null = null;
 
   isActive(now: InstantMs): boolean {
     return now < this.#until;
+  }
+
+  /** OVERLOAD-6 */
+  isNew(now: InstantMs): boolean {
+    return now < this.#beganAt + refusesAfterMs;
   }
 
   get patienceMs(): SpanMs {
@@ -90,7 +100,10 @@ export class Overload {
       this.#patienceMs += ((waitedMs - this.#patienceMs) * weight) / this.#gaveUp;
     if (!isEarly) this.#benefit?.gaveUp();
     if (this.#gaveUp < Math.max(gaveUpMin, gaveUpShareMin * (this.#stayed + this.#gaveUp))) return;
-    if (!this.isActive(now)) this.#benefit = new BenefitCheck(now);
+    if (!this.isActive(now)) {
+      this.#beganAt = now;
+      this.#benefit = new BenefitCheck(now);
+    }
     this.#until = now + lastsMs;
   }
 
