@@ -76,6 +76,7 @@ const formerlyWrong = {
   "WATCH-5: a shared processor whose queue grows slowly": 301876,
   "WATCH-5: a shared processor after a lost region, with few requests at each edge": 300173,
   "OVERLOAD-3: keystrokes do not shorten the wait of users": 513392,
+  "ROUTE-1: files are exempt although the limit began first, after a lost region": 809759,
   "OUTLIER-2: an ejection that leaves one instance with all the queue is undone": 513086,
   "SAMPLE-4: two regions near their capacity do not overload each other": 701434,
 };

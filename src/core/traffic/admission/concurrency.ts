@@ -230,8 +230,11 @@ export class ConcurrencyLimit {
     const isLate = tolerance * usualMs + slackMs < tookMs;
     const isEnforced = this.isEnforced(now);
     if (isWanted) route.hasResponded = true;
+    // ROUTE-1. Once a limit has shortened the queue, any route may be prompt, but only one that bypasses it has no delay at all.
+    const mayBypass =
+      !isEnforced || tolerance * this.#limit < load || tookMs < tolerance * usualMs + ordinarySlackMs;
     if (isLate) routes.recordLate(route, tookMs, now);
-    else if (isWanted) routes.recordPrompt(route, tookMs, now, !isEnforced || tolerance * this.#limit < load);
+    else if (isWanted) routes.recordPrompt(route, tookMs, now, mayBypass);
     if (routes.isExempt(route, now)) return;
     this.#activeAt = now;
     this.abandoned.responded(now - tookMs, !isLate, isWanted, now);

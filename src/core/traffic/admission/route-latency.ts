@@ -105,15 +105,15 @@ export class RouteLatencies {
     this.#delayedSentAt = now - tookMs;
   }
 
-  /** `isQueueLong`: no limit has shortened the queue yet. Any route may overtake a short one. */
-  recordPrompt(route: RouteLatency, tookMs: SpanMs, now: InstantMs, isQueueLong: boolean): void {
+  /** `mayBypass`: the response is too prompt to have passed the queue. */
+  recordPrompt(route: RouteLatency, tookMs: SpanMs, now: InstantMs, mayBypass: boolean): void {
     const standard = this.#standardOf(route);
     standard.lateShare -= standard.lateShare * newestWeight;
     const { promptSentAt, promptAt, lateShare, usualMs } = standard;
     standard.promptSentAt = now - tookMs;
     standard.promptAt = now;
     const hasOvertaken = this.#delayedSentAt < promptSentAt && promptAt <= this.#delayedAt;
-    if (!isQueueLong || !hasOvertaken || 0.05 <= lateShare) return;
+    if (!mayBypass || !hasOvertaken || 0.05 <= lateShare) return;
     if (Math.min(exemptBelowMs, (this.#delayedAt - this.#delayedSentAt) / 4) <= usualMs) return;
     standard.isExempt = true;
     this.extendExemptions(now);
