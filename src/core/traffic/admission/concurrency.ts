@@ -231,8 +231,7 @@ export class ConcurrencyLimit {
     const isEnforced = this.isEnforced(now);
     if (isWanted) route.hasResponded = true;
     // ROUTE-1. Once a limit has shortened the queue, any route may be prompt, but only one that bypasses it has no delay at all.
-    const mayBypass =
-      !isEnforced || tolerance * this.#limit < load || tookMs < tolerance * usualMs + ordinarySlackMs;
+    const mayBypass = !isEnforced || tookMs < tolerance * usualMs + ordinarySlackMs;
     if (isLate) routes.recordLate(route, tookMs, now);
     else if (isWanted) routes.recordPrompt(route, tookMs, now, mayBypass);
     if (routes.isExempt(route, now)) return;

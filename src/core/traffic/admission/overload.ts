@@ -10,7 +10,7 @@
  *   client has left for a while, one request a second waits longer. If those clients stay too, the overload ends.
  * - OVERLOAD-5. The overload also ends if far fewer clients are served than before the refusals, and no faster. The service then has no
  *   queue, but takes about as long as its clients wait.
- * - OVERLOAD-6. Nothing is refused in the first seconds of an overload, or after a data store's outage. A backlog may clear by then, and
+ * - OVERLOAD-6. OVERLOAD-3 does not apply in the first seconds of an overload, or after a data store's outage. A backlog may clear by then, and
  *   many clients retry a timeout but no 503. A request that waits at the edge costs the service nothing.
  */
 import type { RegionName } from "../../model/id.ts";
