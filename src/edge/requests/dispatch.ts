@@ -252,12 +252,13 @@ export class Dispatch {
   /** OVERLOAD-3. A client that has already waited for longer is a patient one, and so is a class that is declared to queue. */
   #refusalTime({ concurrency }: Upstream, degradationAction: DegradationAction, now: number): number {
     const { arrivedAt, route } = this.#accounting;
-    const at =
-      arrivedAt + this.#backend.overload.waitMaxMs(concurrency.expectedMs(concurrency.routes.of(route)));
+    const { overload, demand } = this.#backend;
+    const expectedMs = concurrency.expectedMs(concurrency.routes.of(route));
+    const at = arrivedAt + overload.waitMaxMs(expectedMs, demand.hasRisen(now));
     const isPatient = at <= now || degradationAction === "queue" || this.#scope.class.isLongRunning;
     // OVERLOAD-6
     const mayClear =
-      this.#backend.overload.isNew(now) ||
+      overload.isNew(now) ||
       this.#context.outages.sawOutageSince(this.#backend.neededStores, now, refusesAfterMs);
     return isPatient || mayClear ? Number.POSITIVE_INFINITY : at;
   }

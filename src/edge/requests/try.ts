@@ -273,8 +273,14 @@ export class Try extends Attempt {
   }
 
   #sampleAt(now: InstantMs): Sample {
-    const inFlight = this.target.workload;
-    return { route: this.#route, now, tookMs: now - this.#requestSentAt, load: this.#concurrency, inFlight };
+    return {
+      route: this.#route,
+      now,
+      tookMs: now - this.#requestSentAt,
+      load: this.#concurrency,
+      inFlight: this.target.workload,
+      demand: this.#backend.demand,
+    };
   }
 
   /** POLL-1, PACE-2 */

@@ -7,6 +7,7 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { busyTimeoutMs } from "../../core/model/traffic/health.ts";
 import { rulesOf, type ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 import { type ConcurrencyRules, concurrencyRules } from "../../core/traffic/admission/concurrency.ts";
+import { Demand } from "../../core/traffic/admission/demand.ts";
 import { LongPolls } from "../../core/traffic/admission/long-polls.ts";
 import { Overload } from "../../core/traffic/admission/overload.ts";
 import { RegionWatch } from "../../core/traffic/admission/region-watch.ts";
@@ -75,6 +76,7 @@ export class ServiceBackend {
   readonly writes = new WriteLimiter();
   readonly release = new Release();
   readonly overload = new Overload();
+  readonly demand = new Demand();
   readonly longPolls = new LongPolls();
   /** Null until a request has reached no instance. */
   downTargets: DownTargets | null = null;
@@ -222,6 +224,11 @@ export class ServiceBackend {
     return this.upstreams.some(({ concurrency }) => concurrency.protects);
   }
 
+  countDemand(now: InstantMs): void {
+    if (this.demand.arrived(now))
+      this.demand.review(this.picker.healthy.length, this.overload.isActive(now), now);
+  }
+
   /** While the service is overloaded, no instance may get more than its limit. */
   enforceLimitsIfOverloaded(now: InstantMs): void {
     if (!this.overload.isEnforcementDue(now)) return;
@@ -229,8 +236,9 @@ export class ServiceBackend {
       concurrency.enforce(workload, now, this.overload.patienceMs);
   }
 
-  /** OVERLOAD-5. A client has got a response that took `tookMs` in its instance. */
+  /** OVERLOAD-5, DEMAND-1. A client has got a response that took `tookMs` in its instance. */
   checkOverload(tookMs: SpanMs, now: InstantMs): void {
+    if (this.demand.hasRisen(now)) return;
     const latencyMs = this.overload.checkBenefit(tookMs, now);
     if (latencyMs !== null) for (const { concurrency } of this.upstreams) concurrency.suspend(latencyMs, now);
   }

@@ -40,6 +40,14 @@ const collapsing: Readonly<Record<string, Partial<OverloadWorld>>> = {
   "two instances": { instances: 2, workers: 4 },
   "a shared processor": { server: "cpu", workers: 2, meanMs: 50 },
   "workers that have become slower": { event: "slowdown", factor: 2.5 },
+  "DEMAND-3: more users, and workers that have become slower": { utilization: 0.3, factor: 3, alsoSlower: 3 },
+  "DEMAND-3: a lost region, and a more distant primary": {
+    event: "lost-region",
+    eventMs: 6000,
+    regions: 2,
+    utilization: 0.3,
+    alsoSlower: 3,
+  },
   "slow requests among the others": { routes: "hidden", meanMs: 100, workers: 6, afterMs: 180_000 },
   "POLL-2: slow reports that their users give up on": {
     routes: "mixed",
@@ -78,6 +86,10 @@ const formerlyWrong = {
   "OVERLOAD-3: keystrokes do not shorten the wait of users": 513392,
   "ROUTE-1: files are exempt although the limit began first, after a lost region": 809759,
   "OUTLIER-2: an ejection that leaves one instance with all the queue is undone": 513086,
+  "DEMAND-1: an edge whose share of a processor shrinks does not flood it": 1001973,
+  "DEMAND-1: late responses after a rise do not become the usual": 1000141,
+  "DEMAND-4: slow requests finish on a shared processor": 511201,
+  "keystrokes are no measure of the users' patience": 1001964,
   "SAMPLE-4: two regions near their capacity do not overload each other": 701434,
 };
 for (const [name, seed] of Object.entries(formerlyWrong))
@@ -130,6 +142,15 @@ const harmless: Readonly<Record<string, Partial<OverloadWorld>>> = {
     tries: 1,
   },
   "a type-ahead search": { factor: 1, extra: "type-ahead" },
+  "LIMIT-2: an edge that starts under the load of a slow service with classes": {
+    ...overloadWorldOf(1004927),
+    factor: 1,
+    afterMs: 20_000,
+  },
+  "DEMAND-1: more users, and a service that becomes slower without a queue": {
+    server: "unbounded",
+    alsoSlower: 5,
+  },
   "long polls": { factor: 1, extra: "long-polls" },
   "a backlog that its users wait out": { event: "stall", eventMs: 8000, patienceMs: 30_000 },
   "OVERLOAD-6: the backlog of a frozen primary, with users who retry after 1 s": {

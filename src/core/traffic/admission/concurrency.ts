@@ -5,7 +5,8 @@
  * - LIMIT-1. A response says that with n requests in the instance, its own took t. By Little's law, n × target / t requests would meet
  *   the target latency, which is above the usual one of its route. The limit follows these estimates. So a short queue keeps all
  *   workers busy, and the rest waits at the edge, where a client that leaves costs nothing.
- * - LIMIT-2. The usual latency is learnt only while nothing queues, so that an overload does not become the usual.
+ * - LIMIT-2. The usual latency is learnt only while nothing queues, so that an overload does not become the usual. The fastest
+ *   of the first requests respond first, so the slow ones count too, if later requests have overtaken them.
  * - LIMIT-3. A lower limit must not cost throughput. If it does, the instance has become slower, and that is its usual latency. If no
  *   limit could then satisfy its clients, the enforcement ends.
  * - LIMIT-4. While clients give up, the target is a part of their patience, whatever was learnt. All edges thus aim at the same.
@@ -18,6 +19,7 @@ import type { InstantMs, SpanMs } from "../../model/time.ts";
 import type { Priority } from "../../model/traffic/degradation.ts";
 import { AbandonedTries } from "./abandoned-tries.ts";
 import { CutCheck, type IdleWorkers } from "./cut-check.ts";
+import type { Demand } from "./demand.ts";
 import { Enforcement, enforcedForMs } from "./enforcement.ts";
 import { LimitCeiling } from "./limit-ceiling.ts";
 import { LimitWindow } from "./limit-window.ts";
@@ -43,6 +45,8 @@ export interface ConcurrencyRules {
 export const concurrencyRules: ConcurrencyRules = { least: 3, most: 512 };
 
 const initialLimit = 64;
+/** LIMIT-2 */
+const firstRequestsForMs: SpanMs = 1000;
 /** Enough to fill a typical pool of ten SQL sessions. */
 const limitMinAfterFailover = 16;
 /** A response is prompt up to this multiple of the usual latency, plus the slack. Netflix's concurrency-limits uses 1.5 too. */
@@ -75,6 +79,8 @@ export interface Sample {
   readonly load: number;
   /** The same count now. */
   readonly inFlight: number;
+  /** That of the request's service. */
+  readonly demand: Demand;
 }
 
 /** It is mutable because every response updates it. */
@@ -99,6 +105,7 @@ export class ConcurrencyLimit {
   #reachedAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** The last request or response. */
   #activeAt: InstantMs = 0;
+  #firstSentAt: InstantMs = Number.POSITIVE_INFINITY;
   /** Moving averages: the share of late requests, the latency, and the usual latency of the same routes. */
   #lateShare = 0;
   #meanMs: SpanMs = 0;
@@ -221,10 +228,12 @@ export class ConcurrencyLimit {
 
   sent(now: InstantMs): void {
     this.#activeAt = now;
+    this.#firstSentAt = Math.min(this.#firstSentAt, now);
   }
 
   /** `isWanted`: its client still waits. `isInBacklog`: the service works off the requests that waited for a failover. */
-  responded({ route, now, tookMs, load, inFlight }: Sample, isWanted: boolean, isInBacklog: boolean): void {
+  responded(sample: Sample, isWanted: boolean, isInBacklog: boolean): void {
+    const { route, now, tookMs, load, demand } = sample;
     const { routes } = this;
     const usualMs = routes.usualMs(route) || Math.max(0.01, Math.min(tookMs, this.#patience.ms / 4));
     const isLate = tolerance * usualMs + slackMs < tookMs;
@@ -248,13 +257,15 @@ export class ConcurrencyLimit {
       this.#reachedAt + 1000 < now &&
       !this.mayHaveQueue(now) &&
       load < this.#limit * shareByPriority.sheddable;
-    if (isWanted && (isCalm || !routes.isKnown)) routes.learn(route, tookMs, now);
+    const isSlowFirst =
+      now - tookMs < this.#firstSentAt + firstRequestsForMs && this.abandoned.wasOvertaken(now - tookMs, now);
+    if (isWanted && (isCalm || isSlowFirst || !routes.isKnown)) routes.learn(route, tookMs, now);
     if (isCalm && !isLate)
       this.calmLoad += (load - 1 - this.calmLoad) / Math.min(4096, 16 + this.#calmSamples++);
     const outcome = isWanted ? (isLate ? "late" : "prompt") : "unwanted";
     this.#watch.responded(tookMs, usualMs, outcome);
     this.region?.watch.responded(tookMs, usualMs, outcome);
-    this.#review(inFlight, now);
+    this.#review(sample);
     const targetMs =
       isEnforced && this.#shedsUntil <= now
         ? this.#enforcedTargetMs(usualMs)
@@ -272,14 +283,19 @@ export class ConcurrencyLimit {
       Math.floor(loadFor(this.#enforcedMin)),
     );
     // A cut that has met its target stays.
-    if (idle !== null && (!isEnforced || targetMs < idle.slowdown * usualMs)) this.#undoCut(idle, now);
+    if (idle !== null && (!isEnforced || targetMs < idle.slowdown * usualMs))
+      this.#undoCut(idle, isEnforced && demand.hasRisen(now), now);
   }
 
   /** A client, or the edge, has given up `afterMs` after its request reached the edge. */
-  gaveUp({ route, now, tookMs, load, inFlight }: Sample, afterMs: SpanMs): void {
+  gaveUp(sample: Sample, afterMs: SpanMs): void {
+    const { route, now, tookMs, load } = sample;
     const { routes } = this;
-    // Before the first response, nothing shows how long a request may take.
-    const isLate = this.promptMs(route) < tookMs && (0 < routes.usualMs(route) || gaveUpAfterMs <= tookMs);
+    // Before the first response, nothing shows how long a request may take. Nor does a route whose clients leave early, such as a
+    // type-ahead search, since only its fastest responses arrive.
+    const isTooEarly =
+      tookMs < gaveUpAfterMs && (routes.usualMs(route) === 0 || tookMs <= tolerance * this.#meanUsualMs);
+    const isLate = this.promptMs(route) < tookMs && !isTooEarly;
     // A request that has mostly waited at the edge says nothing about the instance.
     if (tookMs < afterMs / 2) return;
     // A client that left this early did not leave because of a queue, and its request was work like any other.
@@ -295,7 +311,7 @@ export class ConcurrencyLimit {
     this.#recordOutcome(false, load, now);
     this.#watch.abandoned();
     this.region?.watch.abandoned();
-    this.#review(inFlight, now);
+    this.#review(sample);
     if (!this.isEnforced(now)) return;
     if (this.#isWithinLimit(load)) this.#patience.timedOutWithinLimit();
     const targetMs = this.#enforcedTargetMs(routes.usualMs(route));
@@ -312,16 +328,18 @@ export class ConcurrencyLimit {
     if (this.#window.add(used, tookMs, targetMs, isEnforced, now)) this.#endWindow(now);
   }
 
-  #review(inFlight: number, now: InstantMs): void {
+  #review({ inFlight, demand, now }: Sample): void {
     const { region } = this;
+    const hasDemandRisen = demand.hasRisen(now);
+    this.#patience.trustsUsualLatency = demand.explainsLatency(now);
     if (this.#watch.isDue(now)) {
       const calmLoad = Math.max(
         this.calmLoad,
         region === null ? 0 : region.calmLoad / region.instances.length,
       );
-      this.follow(this.#watch.review(inFlight, calmLoad, now), inFlight, now);
+      this.follow(this.#watch.review(inFlight, calmLoad, hasDemandRisen, now), inFlight, now);
     }
-    region?.review(now);
+    region?.review(hasDemandRisen, now);
   }
 
   /** Acts on what the watch of this instance, or of its region, has found. */
@@ -403,10 +421,10 @@ export class ConcurrencyLimit {
     return isEnforced ? next : Math.min(next, current);
   }
 
-  /** LIMIT-3 */
-  #undoCut({ slowdown, load }: IdleWorkers, now: InstantMs): void {
+  /** LIMIT-3, DEMAND-1 */
+  #undoCut({ slowdown, load }: IdleWorkers, hasDemandRisen: boolean, now: InstantMs): void {
     const latencyMs = slowdown * this.#meanUsualMs;
-    const isHopeless = this.#patience.isExceededBy(latencyMs / tolerance, 0.05);
+    const isHopeless = !hasDemandRisen && this.#patience.isExceededBy(latencyMs / tolerance, 0.05);
     // Another edge may still be filling the queue, so the end of the enforcement needs the same result twice.
     if (isHopeless && !this.#check.confirmsDoubt(latencyMs, now)) return;
     this.#rescale(slowdown);

@@ -159,8 +159,9 @@ export class Overload {
   }
 
   /** OVERLOAD-3. How long a request may wait at the edge, if the instance then needs `targetMs`. */
-  waitMaxMs(targetMs: SpanMs): SpanMs {
-    const spareMs = this.#patienceMs - targetMs;
+  waitMaxMs(targetMs: SpanMs, hasDemandRisen: boolean): SpanMs {
+    // A higher demand lasts, unlike a backlog, so a long wait would rarely help.
+    const spareMs = this.#patienceMs - Math.max(targetMs, hasDemandRisen ? this.#patienceMs / 2 : 0);
     const quickMs = Math.min(wait.maxMs, spareMs / 2);
     const hope = Math.max(0, 1 - this.#refusedShare / hopelessShare);
     return Math.max(wait.minMs, quickMs + hope * (0.9 * spareMs - quickMs));

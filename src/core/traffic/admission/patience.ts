@@ -21,10 +21,14 @@ const keptMs: SpanMs = 10_000;
  */
 const targetShare = { most: 0.62, least: 0.4, perTimeoutShare: 2 };
 /** The same as a multiple of the usual latency, for clients that wait much longer. */
-const targetMax = { factor: 5, plusMs: 500 };
+const targetMax = { ofShare: 1, factor: 5, plusMs: 500 };
+/** DEMAND-4. A shorter queue wastes less work on slow requests whose clients leave. */
+const closeTarget = { ofShare: 0.7, factor: 2.5, plusMs: 100 };
 
 export class Patience {
   abandonedShare = 0;
+  /** DEMAND-4 */
+  trustsUsualLatency = false;
   /** Counts only the requests that were sent within the limit, and not the backlog from before it. */
   #timeoutShare = 0;
   /** Infinite while no client gives up. */
@@ -54,7 +58,8 @@ export class Patience {
     const { most, least, perTimeoutShare } = targetShare;
     const share = Math.max(least, most - perTimeoutShare * timeoutShare);
     const leastMs = (3 * meanUsualMs < this.ms ? 1.5 : 1.25) * usualMs + 5;
-    return Math.max(leastMs, Math.min(targetMax.factor * meanUsualMs + targetMax.plusMs, share * this.ms));
+    const { ofShare, factor, plusMs } = this.trustsUsualLatency ? closeTarget : targetMax;
+    return Math.max(leastMs, Math.min(factor * meanUsualMs + plusMs, ofShare * share * this.ms));
   }
 
   /** The same for the mean route, as if no request timed out. */

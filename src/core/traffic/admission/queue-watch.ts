@@ -23,6 +23,8 @@ const lastingOver = 24;
 /** WATCH-3. The mean latency of fewer responses changes by chance. */
 const responsesMin = 6;
 const lateShareMin = 0.7;
+/** DEMAND-1. As for OVERLOAD-1. */
+const abandonedAfterRiseMin = 0.1;
 const promptRateOverMs: SpanMs = 20_000;
 /** WATCH-2. A shorter queue harms no client that has not shown it by leaving. */
 const provenDelayMs: SpanMs = 500;
@@ -89,7 +91,7 @@ export class QueueWatch {
   }
 
   /** Ends a complete period. `load`: the requests in the instance. `calmLoad`: their mean while none queues. */
-  review(load: number, calmLoad: number, now: InstantMs): QueueVerdict {
+  review(load: number, calmLoad: number, hasDemandRisen: boolean, now: InstantMs): QueueVerdict {
     const spanMs = now - this.#beganAt;
     const outcomes = this.#prompt + this.#late + this.#abandoned;
     const promptPerMs = this.#prompt / spanMs;
@@ -103,7 +105,9 @@ export class QueueWatch {
     this.#addToRates(spanMs);
     const meanMs = this.#sumMs / Math.max(1, this.#responses);
     const period = { beganAt: this.#beganAt, endedAt: now, load, responses: this.#responses, meanMs };
-    const verdict = this.isSuspicious ? this.#judge(period, calmLoad, this.#abandoned / outcomes) : "none";
+    const verdict = this.isSuspicious
+      ? this.#judge(period, calmLoad, this.#abandoned / outcomes, hasDemandRisen)
+      : "none";
     this.#beganAt = now;
     this.#responses = this.#sumMs = this.#usualSumMs = this.#prompt = this.#late = this.#abandoned = 0;
     return verdict;
@@ -118,7 +122,7 @@ export class QueueWatch {
     this.#calmServedPerMs += ((perMs - this.#calmServedPerMs) * spanMs) / this.#calmMs;
   }
 
-  #judge(period: Period, calmLoad: number, abandonedShare: number): QueueVerdict {
+  #judge(period: Period, calmLoad: number, abandonedShare: number, hasDemandRisen: boolean): QueueVerdict {
     if (this.#anchor === null || this.#respondsMoreOften(this.#anchor, period)) {
       this.#anchor = period;
       this.#responsesSinceAnchor = 0;
@@ -143,6 +147,8 @@ export class QueueWatch {
     if (2 <= this.#abandoned && 0.1 <= abandonedShare && isGrowing) return "queue";
     const servesFew = 0.75 <= abandonedShare && 0.8 <= Math.min(this.#abandonedShare, this.#lastingShare);
     if (servesFew || this.#isSwamped(period.load, calmLoad)) return "likely-queue";
+    // DEMAND-1
+    if (hasDemandRisen) return abandonedAfterRiseMin <= this.#abandonedShare ? "queue" : "none";
     // WATCH-4
     if (period.endedAt < anchor.endedAt + Math.max(steadyAfterMs, 3 * period.meanMs)) return "none";
     this.#anchor = null;

@@ -21,10 +21,10 @@ export class RegionWatch {
     return this.instances.reduce((sum, { concurrency }) => sum + concurrency.calmLoad, 0);
   }
 
-  review(now: InstantMs): void {
+  review(hasDemandRisen: boolean, now: InstantMs): void {
     if (!this.watch.isDue(now)) return;
     const load = this.instances.reduce((sum, { workload }) => sum + workload, 0);
-    const verdict = this.watch.review(load, this.calmLoad, now);
+    const verdict = this.watch.review(load, this.calmLoad, hasDemandRisen, now);
     for (const { concurrency, workload } of this.instances) concurrency.follow(verdict, workload, now);
   }
 }

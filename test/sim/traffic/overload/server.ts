@@ -1,6 +1,6 @@
 /** One instance of a service, with a queue that the edge can neither see nor cancel. */
 import type { VirtualTime } from "../healthy/virtual-time.ts";
-import { calmMs, type OverloadWorld, type User } from "./world.ts";
+import { calmMs, type OverloadWorld, slowdownOf, type User } from "./world.ts";
 
 interface Job {
   readonly workMs: number;
@@ -35,7 +35,7 @@ export class Server {
 
   /** `user` is null for a health check. Returns the function that closes the connection. */
   send(from: number, user: User | null, onResponse: (status: number, headers: string[]) => void): () => void {
-    const { server, cancels, event, factor } = this.#world;
+    const { server, cancels } = this.#world;
     const respond = () =>
       void this.#time.after(this.roundTripMs(from), () => this.isListening && onResponse(200, []));
     if (user?.kind === "file" || user?.kind === "long-poll") {
@@ -43,7 +43,7 @@ export class Server {
       return () => undefined;
     }
     const workMs =
-      user === null ? 0.1 : user.workMs * (event === "slowdown" && calmMs <= this.#time.now ? factor : 1);
+      user === null ? 0.1 : user.workMs * (calmMs <= this.#time.now ? slowdownOf(this.#world) : 1);
     const job: Job = { workMs, respond, state: "queued", completeAt: 0 };
     if (server !== "cpu") {
       this.#queue.push(job);

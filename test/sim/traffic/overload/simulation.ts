@@ -11,7 +11,7 @@ import { defaultRules, edgeIn } from "../healthy/edges.ts";
 import { Network } from "../healthy/network.ts";
 import { VirtualTime } from "../healthy/virtual-time.ts";
 import { Server } from "./server.ts";
-import { calmMs, type OverloadWorld, type User, usersOf } from "./world.ts";
+import { calmMs, type OverloadWorld, slowdownOf, type User, usersOf } from "./world.ts";
 
 /** Returns the function with which the client closes its connection. */
 type Balancer = (region: number, user: User, respond: (status: number) => void) => () => void;
@@ -88,7 +88,7 @@ export async function compareWithNoLimit(world: OverloadWorld): Promise<Shares> 
 
 /** The users of this time whose own work fits into their patience, as far as the workers suffice for a fair sample of all users. */
 function possible(world: OverloadWorld, users: readonly User[], fromMs: number, untilMs: number): number {
-  const slowdown = world.event === "slowdown" ? world.factor : 1;
+  const slowdown = slowdownOf(world);
   const regions = world.regions - Number(world.event === "lost-region");
   const [timely, free] = [[] as User[], [] as User[]];
   let workMs = 0;

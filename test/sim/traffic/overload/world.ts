@@ -29,6 +29,8 @@ export interface OverloadWorld {
   /** A `surge` and a `slowdown` last. `factor` multiplies the load, or for a `slowdown` the work. */
   readonly event: "stall" | "spike" | "surge" | "lost-region" | "slowdown";
   readonly factor: number;
+  /** Multiplies the work in addition to another event, as a more distant primary does. */
+  readonly alsoSlower?: number;
   readonly eventMs: number;
   /** How long the world continues after the event has begun. */
   readonly afterMs: number;
@@ -93,6 +95,11 @@ export function overloadWorldOf(seed: number): OverloadWorld {
             ? 6000
             : 0,
   };
+}
+
+/** The factor by which the work has grown after the event. */
+export function slowdownOf({ event, factor, alsoSlower = 1 }: OverloadWorld): number {
+  return event === "slowdown" ? factor : alsoSlower;
 }
 
 export interface User {
