@@ -376,9 +376,11 @@ export class Tries {
     if (this.#dropped++ === 0) this.#firstDroppedAt = monotonicNow();
     target.liveness.probe(probeTimeoutMs);
     context.primaries.suspect(dataStores);
-    const isTargetHealthy =
-      target.liveness.since(this.#firstDroppedAt) === "answers" && context.primaries.areHealthy(dataStores);
-    return droppedMax <= this.#dropped && isTargetHealthy;
+    // A response to an earlier request may arrive after the instance has died.
+    const responds =
+      target.tracker.isOvertaken(this.#firstDroppedAt) ||
+      target.liveness.hasPassedProbeSince(this.#firstDroppedAt);
+    return droppedMax <= this.#dropped && responds && context.primaries.areHealthy(dataStores);
   }
 
   get #hasReachableTarget(): boolean {

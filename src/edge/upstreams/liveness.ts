@@ -34,6 +34,8 @@ export class Liveness {
   #sampleAt: InstantMs = Number.NEGATIVE_INFINITY;
   #previousSampleAt: InstantMs = Number.NEGATIVE_INFINITY;
   #probedAt: InstantMs = Number.NEGATIVE_INFINITY;
+  /** When the last probe began that has got a response. */
+  #passedProbeAt: InstantMs = Number.NEGATIVE_INFINITY;
   /** When the first probe since the last response was requested. The value is null if no probe was requested. */
   probingSince: InstantMs | null = null;
   #runningProbe: Pick<UpstreamConnection, "abandon"> | null = null;
@@ -59,6 +61,10 @@ export class Liveness {
       instant <= this.#previousSampleAt ||
       (instant <= this.#sampleAt && this.#sampleAt + graceMs <= monotonicNow())
     );
+  }
+
+  hasPassedProbeSince(instant: InstantMs): boolean {
+    return instant <= this.#passedProbeAt;
   }
 
   /** Whether its process has run since `instant`. A frozen one still accepts connections. */
@@ -108,6 +114,7 @@ export class Liveness {
         this.#sentAt = this.#connectedAt;
       },
       head: () => {
+        this.#passedProbeAt = this.#probedAt;
         this.recordResponse();
         this.close();
       },

@@ -1,6 +1,7 @@
 /** EXCHANGE-7, EXCHANGE-8: the edge does not keep retrying after malformed responses, or requests that crash their service. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { createServer as createHttpServer, type ServerResponse } from "node:http";
 import { type AddressInfo, createServer } from "node:net";
 import { test } from "node:test";
 import { edgeConfig, folder, startHere } from "../parts/edges.ts";
@@ -78,4 +79,33 @@ test("the edge stops retrying a request that always breaks its connection while 
   assert.match(await answer.text(), /HOLDFAST_OUTCOME_UNKNOWN.*while other requests got responses/);
   assert.ok(asked <= 8, `it was asked ${asked} times`);
   assert.equal(await (await fetch(edge.http)).text(), "ok");
+});
+
+test("a response that a dying instance had yet to deliver does not blame the request that it drops", async () => {
+  using state = folder();
+  const earlier = Promise.withResolvers<ServerResponse>();
+  let drops = 0;
+  const server = createHttpServer(async (request, response) => {
+    if (request.url === "/earlier") return earlier.resolve(response);
+    if (request.url === "/dropped" && ++drops === 2) {
+      (await earlier.promise).end("ok");
+      await earlierResponse;
+    }
+    if (drops <= 3) request.socket.destroy();
+    else response.end("restarted");
+  }).listen(0, "127.0.0.1");
+  server.unref();
+  await once(server, "listening");
+  await using edge = await startHere(edgeConfig(state.path));
+  const route = service([target("west", (server.address() as AddressInfo).port)], { rules: patient });
+  await edge.apply(signed(table(1, { services: { orders: route } })));
+  const earlierResponse = fetch(`${edge.http}/earlier`);
+  await earlier.promise;
+  // The instance returns, although the edge may have stopped trying it.
+  const restart = setTimeout(() => {
+    drops = 4;
+  }, 1000);
+  const response = await fetch(`${edge.http}/dropped`);
+  clearTimeout(restart);
+  assert.deepEqual([response.status, await response.text()], [200, "restarted"]);
 });
