@@ -1,3 +1,4 @@
+/** What an edge takes for a rise in the demand of a service, and for how long. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Demand } from "../../../src/core/traffic/admission/demand.ts";

@@ -85,13 +85,12 @@ test("a response that a dying instance had yet to deliver does not blame the req
   using state = folder();
   const earlier = Promise.withResolvers<ServerResponse>();
   let drops = 0;
-  const server = createHttpServer(async (request, response) => {
+  const server = createHttpServer((request, response) => {
     if (request.url === "/earlier") return earlier.resolve(response);
     if (request.url === "/dropped" && ++drops === 2) {
-      (await earlier.promise).end("ok");
-      await earlierResponse;
-    }
-    if (drops <= 3) request.socket.destroy();
+      earlierReply.end("ok");
+      void earlierResponse.then(() => request.socket.destroy());
+    } else if (drops <= 3) request.socket.destroy();
     else response.end("restarted");
   }).listen(0, "127.0.0.1");
   server.unref();
@@ -100,7 +99,7 @@ test("a response that a dying instance had yet to deliver does not blame the req
   const route = service([target("west", (server.address() as AddressInfo).port)], { rules: patient });
   await edge.apply(signed(table(1, { services: { orders: route } })));
   const earlierResponse = fetch(`${edge.http}/earlier`);
-  await earlier.promise;
+  const earlierReply = await earlier.promise;
   // The instance returns, although the edge may have stopped trying it.
   const restart = setTimeout(() => {
     drops = 4;
