@@ -2,10 +2,19 @@
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { copyFileSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 import {
   findTree,
   isAlive,
@@ -66,6 +75,20 @@ void test("a suspended process without a pid file is killed too, and a second ca
   assert.deepEqual(await killTree(one, AbortSignal.timeout(2000)), { killed: 1 });
   assert.equal(isAlive(found[0] as (typeof found)[0]), false);
   assert.deepEqual(await killTree(one, AbortSignal.timeout(2000)), { killed: 0 });
+});
+
+// Linux shows no command line in the first moments of a program. An empty name imitates that.
+void test("a launcher that has no name yet is killed, but not an operator's Node program", async () => {
+  const one = place();
+  const [launcher, script] = ["", "node"].map((argv0) =>
+    spawn(process.execPath, ["-e", "setTimeout(() => {}, 60_000)"], { argv0, cwd: one.dataDir }),
+  ) as [ChildProcess, ChildProcess];
+  started.push(launcher, script);
+  await once(script, "spawn");
+  while (readFileSync(`/proc/${script.pid}/cmdline`, "utf8") === "") await setImmediate();
+  const exited = once(launcher, "exit");
+  assert.deepEqual(await killTree(one, AbortSignal.timeout(2000)), { killed: 1 });
+  assert.deepEqual(await exited, [null, "SIGKILL"]);
 });
 
 void test("an unrelated process that the pid file names is not killed", async () => {

@@ -188,9 +188,13 @@ function readStat(pid: number): ProcessStat | null {
 }
 
 function isPostgres(pid: number): boolean {
-  const runsPostgres = () =>
-    basename(readlinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, "")).includes("postgres");
-  const isLauncher = () => /^[^\0]*\/postgres\0/.test(readFileSync(`/proc/${pid}/cmdline`, "utf8"));
+  const program = () => readlinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, "");
+  const runsPostgres = () => basename(program()).includes("postgres");
+  const isLauncher = () => {
+    const [name = ""] = readFileSync(`/proc/${pid}/cmdline`, "utf8").split("\0");
+    // `spawn` may return before Linux has set the command line.
+    return name === "" ? program() === process.execPath : name.endsWith("/postgres");
+  };
   try {
     // The sandbox's launcher counts too. It may become the postmaster between the first two checks.
     return runsPostgres() || isLauncher() || runsPostgres();
