@@ -236,10 +236,9 @@ export class ServiceBackend {
       concurrency.enforce(workload, now, this.overload.patienceMs);
   }
 
-  /** OVERLOAD-5, DEMAND-1. A client has got a response that took `tookMs` in its instance. */
+  /** OVERLOAD-5. A client has got a response that took `tookMs` in its instance. */
   checkOverload(tookMs: SpanMs, now: InstantMs): void {
-    if (this.demand.hasRisen(now)) return;
-    const latencyMs = this.overload.checkBenefit(tookMs, now);
+    const latencyMs = this.overload.checkBenefit(tookMs, this.demand.hasRisen(now), now);
     if (latencyMs !== null) for (const { concurrency } of this.upstreams) concurrency.suspend(latencyMs, now);
   }
 

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Demand } from "../../../src/core/traffic/admission/demand.ts";
+import { Overload } from "../../../src/core/traffic/admission/overload.ts";
 
 /** An edge that has served 20 requests a second for a minute, with two instances. */
 function calmEdge(calm = (_second: number) => 20) {
@@ -51,4 +52,21 @@ test("DEMAND-4: once fewer clients were served than before, the service may have
     hasRisen: true,
     explainsLatency: false,
   });
+});
+
+test("DEMAND-1: OVERLOAD-5 ends no overload during a rise, and judges by the true rate after it", () => {
+  const secondOfEnd = (servedAfter5s: number) => {
+    const overload = new Overload();
+    for (let now = 0; now < 60_000; now += 25) {
+      if (now < 200 || now % 500 === 0) overload.gaveUp(2000, now);
+      overload.refused(now);
+      const hasDemandRisen = 3000 <= now && now < 20_000;
+      const isServed = now % (1000 / (now < 5000 ? 40 : servedAfter5s)) === 0;
+      if (isServed && overload.checkBenefit(1500, hasDemandRisen, now) !== null)
+        return Math.floor(now / 1000);
+    }
+    return null;
+  };
+  assert.equal(secondOfEnd(40), null);
+  assert.equal(secondOfEnd(10), 22);
 });

@@ -108,11 +108,11 @@ export class Overload {
   }
 
   /** OVERLOAD-5. Records a response that took `tookMs` in its instance. If the overload ends, returns the service's own latency. */
-  checkBenefit(tookMs: SpanMs, now: InstantMs): SpanMs | null {
+  checkBenefit(tookMs: SpanMs, hasDemandRisen: boolean, now: InstantMs): SpanMs | null {
     if (!this.isActive(now)) return null;
     const latencyMs = this.#benefit?.responded(tookMs, this.#patienceMs, now) ?? null;
-    // Without refusals, the demand has fallen.
-    if (latencyMs === null || this.#refusedAt + lastsMs / 2 < now) return null;
+    // DEMAND-1. Without refusals, the demand has fallen.
+    if (latencyMs === null || hasDemandRisen || this.#refusedAt + lastsMs / 2 < now) return null;
     this.#until = now;
     this.#gaveUp = 0;
     return latencyMs;
