@@ -35,6 +35,7 @@ export class Measurement {
   #sample: OpenSample | null = null;
   #wasOverdue = false;
   #isConnectionLost = false;
+  #hasTimedOut = false;
   /** When the headers of a gRPC response arrived whose status is still pending; otherwise null. */
   headAt: number | null = null;
 
@@ -118,6 +119,7 @@ export class Measurement {
   /** `isCausedByPrimary`: the primary caused the failure. Targets that accept no connection are left to the circuit breaker. */
   failed(end: TryOutcome, isCausedByPrimary: boolean): void {
     this.#isConnectionLost = end.kind === "no-answer";
+    this.#hasTimedOut = end.kind === "too-slow" || (this.#isConnectionLost && this.#wasOverdue);
     // A request lost on the way to another region may be the fault of the link.
     const isCausedByRegion =
       end.kind === "answered" || this.#region === this.#scope.backend.sampler.ownRegion;
@@ -164,18 +166,18 @@ export class Measurement {
         now,
       );
     // This comes last, because an ejection clears the suspicion of the region that this failure has just renewed.
-    if (isUnserved && this.#mayHaveQueued(upstream, outcome, now))
+    const hasHung = outcome === "open" || (isFailed && this.#hasTimedOut);
+    if ((isUnserved || hasHung) && this.#mayHaveQueued(upstream, hasHung, now))
       backend.outliers?.countQueued(upstream, now);
-    else
-      backend.outliers?.count(upstream, isFailed || isUnserved, this.#affinityHash, now, outcome === "open");
+    else backend.outliers?.count(upstream, isFailed || isUnserved, this.#affinityHash, now, hasHung);
   }
 
   /** An ejection would only lengthen the other queues. */
-  #mayHaveQueued(upstream: Upstream, outcome: OpenSample["outcome"], now: number): boolean {
+  #mayHaveQueued(upstream: Upstream, hasHung: boolean, now: number): boolean {
     const { concurrency, tracker } = upstream;
     if (upstream.isOverloaded || concurrency.region?.watch.isSuspicious) return true;
     const hasResponded = this.#startedAt < tracker.respondedAt;
-    return outcome === "open" && hasResponded && !concurrency.abandoned.wasOvertaken(this.#startedAt, now);
+    return hasHung && hasResponded && !concurrency.abandoned.wasOvertaken(this.#startedAt, now);
   }
 
   #tookMs(now: number): number {

@@ -232,6 +232,7 @@ export class ServiceBackend {
   /** While the service is overloaded, no instance may get more than its limit. */
   enforceLimitsIfOverloaded(now: InstantMs): void {
     if (!this.overload.isEnforcementDue(now)) return;
+    this.outliers?.readmitSlow(({ tracker }) => tracker.respondedAt);
     for (const { concurrency, workload } of this.upstreams)
       concurrency.enforce(workload, now, this.overload.patienceMs);
   }

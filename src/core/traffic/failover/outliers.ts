@@ -6,6 +6,8 @@
  *   instances stay in service, even while others restart.
  * - OUTLIER-2. An ejection is undone if the remaining instances then fail about as much as all did before, as when they are overloaded.
  * - OUTLIER-3. An ejection lasts for a time and a number of requests, and both double when it is repeated.
+ * - OUTLIER-4. Requests that hang in a queue count against no instance, so a sibling with a queue only seems better. Requests that hang
+ *   elsewhere then eject no instance. If one that was ejected for them has responded since, an overload readmits it.
  */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import { logLikelihoodRatio, type Share, shareOf, sumShares } from "../../model/traffic/significance.ts";
@@ -20,6 +22,8 @@ const horizons = [16, 400];
 /** The duration is Envoy's default. A readmitted instance that is still broken fails about five requests. */
 const ejection = { ms: 30_000 as SpanMs, requests: 200 };
 const doublingsMax = 4;
+/** OUTLIER-4 */
+const queueLastsMs: SpanMs = 15_000;
 
 type Counts = { total: number; bad: number };
 
@@ -37,6 +41,10 @@ interface Instance {
   until: Deadline;
   /** The affinity key of its last failure. */
   failedKey: number | null;
+  /** When one of its requests last hung in a queue. */
+  queuedAt: InstantMs;
+  /** When it was last ejected, if that was for requests that hung. */
+  hungAt: InstantMs | null;
 }
 
 interface Endpoint<T> {
@@ -112,19 +120,25 @@ export class Outliers<T> {
    */
   countQueued(upstream: T, now: InstantMs): void {
     const endpoint = this.#endpoints.get(upstream);
-    if (
-      !endpoint?.trial?.hasHung ||
-      !this.#ejected.has(endpoint.trial.upstream) ||
-      this.#ejected.has(upstream)
-    )
-      return;
-    record(endpoint, endpoint.instances.get(upstream) as Instance, true);
+    const instance = endpoint?.instances.get(upstream);
+    if (!endpoint || !instance || this.#ejected.has(upstream)) return;
+    instance.queuedAt = now;
+    if (!endpoint.trial?.hasHung || !this.#ejected.has(endpoint.trial.upstream)) return;
+    record(endpoint, instance, true);
     this.#reviewTrial(endpoint, now);
+  }
+
+  /** OUTLIER-4. The service is overloaded. */
+  readmitSlow(respondedAt: (upstream: T) => InstantMs): void {
+    for (const [upstream, { hungAt }] of this.#ejected)
+      if (hungAt !== null && hungAt <= respondedAt(upstream)) this.#readmit(upstream);
   }
 
   /** OUTLIER-1 */
   #ejectIfOutlier(upstream: T, endpoint: Endpoint<T>, hasHung: boolean, now: InstantMs): void {
     const instance = endpoint.instances.get(upstream) as Instance;
+    const queues = (other: Instance) => other !== instance && now < other.queuedAt + queueLastsMs;
+    if (hasHung && [...endpoint.instances.values()].some(queues)) return;
     for (const [horizon, own] of instance.counts.entries()) {
       const all = totalOf(endpoint, horizon);
       const siblings = { total: all.total - own.total, bad: Math.max(0, all.bad - own.bad) };
@@ -134,6 +148,7 @@ export class Outliers<T> {
       const failureRate = Math.min(shareOf(all), evenShareOf(endpoint, horizon));
       const failedMax = failureRate - gainMin * (failureRate - shareOf(siblings));
       endpoint.trial = { upstream, failedMax, hasHung };
+      instance.hungAt = hasHung ? now : null;
       this.#startBackoff(instance, 1, now);
       this.#ejected.set(upstream, instance);
       resetCounts(endpoint);
@@ -183,7 +198,9 @@ export class Outliers<T> {
 
 function newInstance(): Instance {
   const counts = horizons.map(() => ({ total: 0, bad: 0 }));
-  return { counts, ejections: 0, until: { at: Number.NEGATIVE_INFINITY, requests: 0 }, failedKey: null };
+  const never = Number.NEGATIVE_INFINITY;
+  const until = { at: never, requests: 0 };
+  return { counts, ejections: 0, until, failedKey: null, queuedAt: never, hungAt: null };
 }
 
 function deadlineAfter({ at, requests }: Deadline, factor: number): Deadline {

@@ -69,6 +69,37 @@ for (const hasHung of [true, false])
     assert.deepEqual(changes, hasHung ? [true, false] : [true]);
   });
 
+test("OUTLIER-4: beside a sibling with a queue, failures eject an instance, and requests that hang do not", () => {
+  const isEjected = (hasHung: boolean) => {
+    const changes: boolean[] = [];
+    const outliers = new Outliers<string>((_, change) => changes.push(change));
+    outliers.follow([["queued", "other"]]);
+    for (let now = 0; now < 20; now++) {
+      outliers.countQueued("queued", now);
+      outliers.count("queued", false, null, now);
+      outliers.count("other", true, null, now, hasHung);
+    }
+    return changes.includes(true);
+  };
+  assert.deepEqual([isEjected(false), isEjected(true)], [true, false]);
+});
+
+test("OUTLIER-4: an overload readmits only an instance whose requests hung, and which has responded since", () => {
+  const isReadmitted = (hasHung: boolean, respondedAt: number) => {
+    const changes: boolean[] = [];
+    const outliers = new Outliers<string>((_, change) => changes.push(change));
+    outliers.follow([["good", "bad"]]);
+    for (let now = 1; changes.length === 0; now++)
+      for (const who of ["good", "bad"]) outliers.count(who, who === "bad", null, now, hasHung);
+    outliers.readmitSlow(() => respondedAt);
+    return changes.includes(false);
+  };
+  assert.deepEqual(
+    [isReadmitted(true, 100), isReadmitted(true, 0), isReadmitted(false, 100)],
+    [true, false, false],
+  );
+});
+
 test("EVACUATE-2: a recent evacuation blocks that of another region only for the same service", () => {
   const moves = [{ service: "blog", region: "central", at: 0 }];
   const history = {
