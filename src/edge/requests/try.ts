@@ -216,7 +216,9 @@ export class Try extends Attempt {
     const wasOvertaken = concurrency.abandoned.wasOvertaken(this.#requestSentAt, now);
     const isCalm = !concurrency.mayHaveQueue(now);
     // An enforced limit is no sign of a queue if long polls fill it, and the other requests are prompt.
-    const isOutsideQueue = isCalm || concurrency.abandoned.wasOvertakenPromptly(this.#requestSentAt, now);
+    const isOutsideQueue =
+      isCalm ||
+      (concurrency.abandoned.wasOvertakenPromptly(this.#requestSentAt, now) && !concurrency.isSaturated(now));
     // Nothing overtakes the long polls of a service that gets no other requests. If quick ones wait too, slow work has taken the workers.
     const isAlone = isCalm && tracker.inFlight <= pendingSlowTries;
     const polls = {
@@ -259,7 +261,9 @@ export class Try extends Attempt {
     const { concurrency } = target;
     // A long poll says nothing about the target's capacity.
     if (!dropped) this.#recordWait("responded");
-    if (!dropped && (this.#isPolling || (isPassive && this.#waits.nature === "unknown"))) {
+    // A service with a path for each page has only unknown routes, but those rarely have two requests at once.
+    const mayPoll = isPassive && this.#waits.nature === "unknown" && 0 < this.#kindTracker.inFlight;
+    if (!dropped && (this.#isPolling || mayPoll)) {
       concurrency.routes.learnLongPoll(this.#route, tookMs, now);
       return;
     }

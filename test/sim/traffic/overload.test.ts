@@ -102,14 +102,23 @@ test("POLL-1: long polls that fill an enforced limit are recognized, and leave t
   assert.ok(0.9 <= (await compareWithNoLimit(overloadWorldOf(710707))).share);
 });
 
+test("POLL-1: pages that a few prompt ones overtake on a shared processor are no long polls", async () => {
+  assert.ok(0.6 <= (await compareWithNoLimit(overloadWorldOf(1340323))).lastShare);
+});
+
+test("LIMIT-3: with a path for each slow page, and static files, the limit leaves no worker idle", async () => {
+  assert.ok(0.98 <= (await compareWithNoLimit(overloadWorldOf(1108720))).lastShare);
+});
+
 test("OVERLOAD-5: a service without a queue that takes as long as its users wait is not limited for good", async () => {
   const { share, lastShare } = await judgeWorld(overloadWorldOf(605059));
   assert.ok(0.7 <= Math.min(share, lastShare), `${share}, in the end ${lastShare}`);
 });
 
-test("OUTLIER-1: steady queues, in which a few users give up, eject no instance", async (t) => {
+test("OUTLIER-1, OUTLIER-4: queues in which users give up, or tries time out, eject no instance", async (t) => {
   const ejections = t.mock.method(Upstream.prototype, "markOutlier");
-  for (const world of [701093, 701457].map(overloadWorldOf)) await play(world, usersOf(world));
+  for (const world of [701093, 701457, 1106503, 1350331].map(overloadWorldOf))
+    await play(world, usersOf(world));
   assert.equal(ejections.mock.callCount(), 0);
 });
 

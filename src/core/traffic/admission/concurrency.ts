@@ -275,12 +275,14 @@ export class ConcurrencyLimit {
     if (isEnforced && isNegligible) return;
     this.#adjust(load, tookMs, targetMs, now);
     if (!isEnforced && load < this.#limit / 2) return;
+    // LIMIT-6. The lowest limit also admits the next whole load.
+    const lowest = loadFor(this.#enforcedMin);
     const idle = this.#check.add(
       load,
       tookMs / usualMs,
       now - tookMs,
       now,
-      Math.floor(loadFor(this.#enforcedMin)),
+      lowest < 1 ? 0 : Math.ceil(lowest),
     );
     // A cut that has met its target stays.
     if (idle !== null && (!isEnforced || targetMs < idle.slowdown * usualMs))
