@@ -216,9 +216,11 @@ export class Try extends Attempt {
     const wasOvertaken = concurrency.abandoned.wasOvertaken(this.#requestSentAt, now);
     const isCalm = !concurrency.mayHaveQueue(now);
     // An enforced limit is no sign of a queue if long polls fill it, and the other requests are prompt.
+    // On a shared processor, though, a few prompt ones overtake the requests of a route that is usually quick.
+    const { usualMs } = this.#route;
+    const isSlowedDown = 0 < usualMs && usualMs < gaveUpAfterMs && concurrency.isSaturated(now);
     const isOutsideQueue =
-      isCalm ||
-      (concurrency.abandoned.wasOvertakenPromptly(this.#requestSentAt, now) && !concurrency.isSaturated(now));
+      isCalm || (!isSlowedDown && concurrency.abandoned.wasOvertakenPromptly(this.#requestSentAt, now));
     // Nothing overtakes the long polls of a service that gets no other requests. If quick ones wait too, slow work has taken the workers.
     const isAlone = isCalm && tracker.inFlight <= pendingSlowTries;
     const polls = {

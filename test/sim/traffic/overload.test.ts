@@ -89,6 +89,7 @@ const formerlyWrong = {
   "DEMAND-1: an edge whose share of a processor shrinks does not flood it": 1001973,
   "DEMAND-1: late responses after a rise do not become the usual": 1000141,
   "DEMAND-4: slow requests finish on a shared processor": 511201,
+  "POLL-1: long polls are recognized although their own responses are late": 1206936,
   "keystrokes are no measure of the users' patience": 1001964,
   "SAMPLE-4: two regions near their capacity do not overload each other": 701434,
 };
