@@ -187,7 +187,8 @@ test(`what a command has reported as done survives a power cut (seed ${seed})`, 
   const restore = `restore --to ${new Date(target).toISOString()} --in-place --reason test ${client.replaceAll("west", "east")}`;
   await cutDuring(restore, 12_000);
   await lead("east");
-  await cutAfter(restore);
+  // The interrupted restore may have finished, and a repetition is then refused without the epoch.
+  await cutAfter(`${restore} --if-epoch ${(await untilSettled()).epoch}`);
   await checkRows();
   assert.deepEqual(await sql("select to_regclass('mistake')"), [null]);
   application.start();
