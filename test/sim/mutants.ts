@@ -205,6 +205,7 @@ export const mutants: readonly Mutant[] = [
     find: "withSendTime({ record, revision, seenAt: context.at },",
     replace:
       "withSendTime({ record, revision, seenAt: context.state.storeLoaded ? context.at : context.at - 60_000 },",
+    plan: "lease2-read-long-after-the-start.json",
   },
   {
     name: "an observer counts from when it first saw the epoch",
