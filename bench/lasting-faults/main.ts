@@ -22,7 +22,7 @@ import { benchFlags, numberFlag, refuse } from "../shared/flags.ts";
 import { writeResults } from "../shared/results.ts";
 import { faults, rateMbitOf, roundTripMs } from "./faults.ts";
 
-const published = {
+const defaultCases = {
   "members/primary":
     "cut-off lossy-etcd-leader flapping gate-blocked replication-blocked edge-frozen edge-down agent-frozen postgres-frozen",
   "members/standby": "cut-off flapping edge-frozen",
@@ -68,7 +68,9 @@ const values = benchFlags(import.meta.url, {
 const seconds = numberFlag("seconds", values.seconds);
 const names =
   values.cases?.split(",") ??
-  Object.entries(published).flatMap(([where, list]) => list.split(" ").map((fault) => `${where}/${fault}`));
+  Object.entries(defaultCases).flatMap(([where, list]) =>
+    list.split(" ").map((fault) => `${where}/${fault}`),
+  );
 const cases = names.map((name) => {
   const [system = "", place = "", fault = ""] = name.split("/");
   if (!["primary", "standby", "all", system].includes(place)) refuse(`${name}: ${system} has no such place`);
