@@ -15,7 +15,6 @@
  * SHIP-5. WAL is added to a branch only if that branch starts as the member's own timeline does (HISTORY-1).
  */
 
-import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { quietMs } from "../../../core/archive/history.ts";
 import { historyFileName, recordName, timelineId, timelineOf } from "../../../core/archive/layout.ts";
@@ -28,9 +27,9 @@ import type {
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
 import type { WallMs } from "../../../core/model/time.ts";
-import { textNoFollow } from "../../../host/files/no-follow.ts";
 import type { ShipRequest } from "../../../ports/member-wal.ts";
 import type { Objects } from "../../../ports/objects.ts";
+import { readOrDeriveHistory } from "../changes/history-files.ts";
 import { readLocalHistory, type TimelineRange } from "../replication/local-timeline.ts";
 import { segmentSize } from "../replication/wal-files.ts";
 import { readControlFile } from "../server/hot-standby-limits.ts";
@@ -219,12 +218,7 @@ export class WalShipper {
     const { timeline } = range;
     const { dataDir, context: own } = this.#server;
     const historyFile = historyFileName(timeline);
-    const history = await readFile(join(dataDir, "pg_wal", historyFile), textNoFollow).catch(
-      (error: NodeJS.ErrnoException) => {
-        if (error.code === "ENOENT" && timeline === 1) return "";
-        throw error;
-      },
-    );
+    const history = await readOrDeriveHistory(dataDir, timeline, job.timeline);
     const record: ArchivedTimeline = {
       schema: 1,
       store: own.conf.store.name,

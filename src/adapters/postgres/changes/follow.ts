@@ -31,6 +31,7 @@ import {
 import { writeAtomic } from "../server/storage/durable-file.ts";
 import type { MemberFile } from "../server/storage/member-file.ts";
 import { until } from "../until.ts";
+import { completeHistoryFiles } from "./history-files.ts";
 import { startStandby } from "./new-tablespaces.ts";
 import { confirmPause } from "./sealed.ts";
 
@@ -106,6 +107,7 @@ export async function followUpstream(
   signal: AbortSignal,
 ): Promise<void> {
   await server.files.setRole(await attach(server, file, upstream, target, signal));
+  await completeHistoryFiles(server, target.position);
 }
 
 /**
@@ -202,6 +204,7 @@ export async function startFollowing(
   if (file.state.unfinished !== "") await file.update({ unfinished: "" });
   await awaitStreaming(server, upstream, target, signal);
   await server.files.setRole(role);
+  await completeHistoryFiles(server, target.position);
 }
 
 /**

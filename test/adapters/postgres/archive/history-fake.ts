@@ -148,19 +148,15 @@ export function fakeEngine(root: string, isLegacy: boolean, startsAt = Date.UTC(
 }
 
 const segmentsMax = 24;
-/** Each data directory gets its own files, which would be a gigabyte for a history of 500 promotions. */
-const historyFilesMax = 32;
 
+/** Like a clone of an earlier release, it has only the history file of its own timeline. */
 function serverIn(dataDir: string, { timeline, history }: Data): Server {
   for (const name of ["global", "pg_wal"]) mkdirSync(join(dataDir, name));
   const control = Buffer.alloc(8192);
   control.writeBigUInt64LE(7n, 0);
   control.writeUInt32LE(timeline, 48);
   writeFileSync(join(dataDir, "global", "pg_control"), control);
-  const lines = history.split(/(?<=\n)/);
-  for (const [index, range] of parseHistory(timeline, history).entries())
-    if (index > Math.max(0, lines.length - historyFilesMax))
-      writeFileSync(join(dataDir, "pg_wal", historyFileName(range.timeline)), lines.slice(0, index).join(""));
+  if (history !== "") writeFileSync(join(dataDir, "pg_wal", historyFileName(timeline)), history);
   const conf = { member: { name: "pg" }, store: { name: "orders-db", members: [] } };
   return { dataDir, context: { conf, binaries: { major: 15 } }, files: {} } as unknown as Server;
 }

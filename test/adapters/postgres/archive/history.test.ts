@@ -29,6 +29,7 @@ const known: Record<string, string> = {
     "stop-standby write write archive write archive recovery write archive",
   "the former primary is recovered, and chooses the timeline number of its successor":
     "write stop-standby failover write backup recovery write archive",
+  "the archive misses two promotions": "write failover write failover write archive",
   "two standbys are promoted at the same position, and the archive misses the second":
     "stop-standby forced-failover write archive forced-failover write failover write archive",
 };

@@ -92,16 +92,20 @@ thoroughTest(
     );
     rmSync(join(path, stored.sort().at(-3) ?? ""));
     await beginEpoch(2);
+    await beginEpoch(3);
     await outrun();
     const progress: string[] = [];
     let writing: Promise<void> | undefined;
-    const how = await rejoin(lab, b, 2, (text) => {
+    const how = await rejoin(lab, b, 3, (text) => {
       progress.push(text);
       if (text.startsWith("seeded")) writing ??= outrun();
     });
     await writing;
     assert.equal(how, "seeded");
     assert.match(progress.join(), /seeded .*catching up from/);
+    // Once the clone is primary, a standby from timeline 1 asks it for this file.
+    const history = "select rtrim(pg_read_file('pg_wal/00000002.history'), chr(10)) as text";
+    assert.deepEqual(await query(lab, "pg-b", history), await query(lab, "pg-a", history));
   },
 );
 
