@@ -16,7 +16,7 @@ RUN mkdir -p /etc/postgresql-common/createcluster.d \
  && echo "create_main_cluster = false" > /etc/postgresql-common/createcluster.d/holdfast.conf \
  && apt-get update \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends \
-      postgresql-${POSTGRESQL} etcd-server etcd-client catatonit ca-certificates curl ${PACKAGES} \
+      postgresql-${POSTGRESQL} etcd-server etcd-client catatonit ca-certificates curl libatomic1 ${PACKAGES} \
  && apt-get clean \
  && rm -rf /var/lib/apt/lists/* /etc/ssl/private/ssl-cert-snakeoil.key \
  && useradd --uid 10001 --user-group --home-dir /var/lib/holdfast --shell /usr/sbin/nologin holdfast \

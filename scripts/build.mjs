@@ -9,7 +9,6 @@ import {
   realpathSync,
   renameSync,
   rmSync,
-  symlinkSync,
   writeFileSync,
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
@@ -25,7 +24,6 @@ if (env.npm_lifecycle_event === "postpack") {
   rename("prepared", "prepare");
   process.exit();
 }
-linkNode();
 // `npm ci` is for work in a checkout. Other installations, such as from a git URL, need the compiled files.
 if (env.npm_command === "ci") process.exit();
 // `npm install -g GIT_URL` first installs its clone globally, too (npm/cli#8440), and prepares it only then.
@@ -34,15 +32,11 @@ if (isGlobal) undoLink();
 
 const tsc = join(root, "node_modules", ".bin", "tsc");
 if (!existsSync(tsc))
-  execFileSync(
-    process.execPath,
-    [env.npm_execpath, "ci", "--workspaces=false", "--ignore-scripts", "--no-audit", "--no-fund"],
-    {
-      cwd: root,
-      env: { ...env, npm_config_global: "false", npm_config_location: "project" },
-      stdio: "inherit",
-    },
-  );
+  execFileSync(process.execPath, [env.npm_execpath, "ci", "--ignore-scripts", "--no-audit", "--no-fund"], {
+    cwd: root,
+    env: { ...env, npm_config_global: "false", npm_config_location: "project" },
+    stdio: "inherit",
+  });
 
 // `npm run check` checks the types. Old output is removed, or renamed files would be packed twice.
 rmSync(join(root, "dist"), { recursive: true, force: true });
@@ -58,11 +52,8 @@ for (const file of [
 // Imported late, because `npm ci` may only just have installed it.
 const { consoleScript } = await import("./console.mjs");
 writeFileSync(join(root, "dist", "src", "console", "console.js"), await consoleScript(root));
-// This may run on a Node that cannot strip types.
-const { transformSync } = await import("esbuild");
-const manual = execFileSync(process.execPath, ["--input-type=module"], {
+const manual = execFileSync(process.execPath, [join(root, "scripts", "manual-site.ts")], {
   cwd: root,
-  input: transformSync(readFileSync(join(root, "scripts", "manual-site.ts"), "utf8"), { loader: "ts" }).code,
   maxBuffer: 32 * 1024 * 1024,
 });
 writeFileSync(join(root, "dist", "src", "console", "manual.json"), manual);
@@ -73,14 +64,6 @@ await (await import("./bundle-zod.mjs")).bundleZod(root);
 await (await import("./bundle-edge.mjs")).bundleEdge(root);
 // A packed `prepare` never runs, but npm warns of it at each installation.
 if (env.npm_lifecycle_event === "prepack") rename("prepare", "prepared");
-
-/** The Node that runs the sources. npm 10 removes its link together with the package for another processor. */
-function linkNode() {
-  const program = join("..", `node-${process.platform}-${process.arch}`, "bin", "node");
-  const links = join(root, "node_modules", ".bin");
-  if (existsSync(join(links, program)) && !existsSync(join(links, "node")))
-    symlinkSync(program, join(links, "node"));
-}
 
 /** Writes atomically, because other processes may read the file meanwhile. */
 function rename(script, name) {

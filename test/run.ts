@@ -7,7 +7,6 @@ import { accessSync, constants, existsSync, mkdirSync, readFileSync, rmSync, wri
 import { join, relative } from "node:path";
 import { spec as Spec, type TestEvent } from "node:test/reporters";
 import { fileURLToPath } from "node:url";
-import { groupBy } from "../src/core/model/primitives/group-by.ts";
 import { readCommandLine } from "./runner/command-line.ts";
 import { watchIdle } from "./runner/idle.ts";
 import { endLeftBehind } from "./runner/left-behind.ts";
@@ -76,7 +75,7 @@ rmSync(folder, { recursive: true, force: true, maxRetries: 5 });
 await new Promise((resolve) => report.on("end", resolve).end());
 
 const all = [...outcomes.values(), whole];
-const leftOut = groupBy(
+const leftOut = Map.groupBy(
   all.flatMap((each) => each.leftOut),
   (because) => because,
 );

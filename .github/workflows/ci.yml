@@ -10,7 +10,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 65
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       # The tests create network namespaces and mount file systems.
       options: --privileged --init --shm-size 8g
     steps:

@@ -19,12 +19,7 @@ export interface SessionEvent {
 }
 
 export type Cause =
-  | "failed-read"
-  | "lost-region"
-  | "replay-differed"
-  | "replay-refused"
-  | "interrupted"
-  | "other-write";
+  "failed-read" | "lost-region" | "replay-differed" | "replay-refused" | "interrupted" | "other-write";
 
 export interface Failure {
   readonly cause: Cause;

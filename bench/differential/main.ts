@@ -49,11 +49,14 @@ async function runBatch(differential: Differential): Promise<void> {
   const fault = faults[seed % faults.length] ?? "none";
   console.error(`seed ${seed}: ${fault}`);
   if (fault !== "none" && seed % faults.length < 3)
-    for (const { code, because } of await differential.runTeams(generateTeams(seed, teamsInBatch), fault)) {
+    for (const { code, because } of await differential.runTeams(
+      await generateTeams(seed, teamsInBatch),
+      fault,
+    )) {
       violations[code] = (violations[code] ?? 0) + 1;
       console.log(`seed ${seed}, ${code}: ${because}\n`);
     }
-  for (const result of await differential.run(generateScripts(seed, batchSize), fault)) {
+  for (const result of await differential.run(await generateScripts(seed, batchSize), fault)) {
     const { outcome, violation } = result;
     outcomes[fault] = { ...outcomes[fault], [outcome]: (outcomes[fault]?.[outcome] ?? 0) + 1 };
     if (violation === null) continue;

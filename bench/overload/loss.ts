@@ -73,7 +73,7 @@ export async function loseRegion(order: {
       (await edge.state()).upstreams.find(({ region }) => region === "central")?.limit ?? 0;
     const limits: { readonly at: number; readonly limit: number }[] = [];
     await central.counts();
-    for (let until = performance.now() + forMs - lostAtMs; performance.now() < until; ) {
+    for (let until = performance.now() + forMs - lostAtMs; performance.now() < until;) {
       await pause(lookEveryMs);
       const now = performance.now();
       limits.push({ at: now, limit: await limitOf() });

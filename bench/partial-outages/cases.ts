@@ -48,7 +48,7 @@ export async function runSql(lab: Lab, ...statements: readonly string[]): Promis
 }
 
 async function repeat(forMs: number, round: () => Promise<unknown>): Promise<void> {
-  for (const until = performance.now() + forMs; performance.now() < until; ) await round();
+  for (const until = performance.now() + forMs; performance.now() < until;) await round();
 }
 
 async function freeze({ lab, forMs }: Stage): Promise<void> {

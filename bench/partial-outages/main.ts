@@ -12,7 +12,6 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { findFreePorts } from "../../src/adapters/adapters.ts";
-import { groupBy } from "../../src/core/model/primitives/group-by.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { untilRedundant } from "../../src/lab/drill.ts";
 import { regionNames } from "../../src/lab/layout.ts";
@@ -65,7 +64,7 @@ async function status(): Promise<StatusView> {
 
 function impactOf(sent: readonly Sent[], from: number) {
   const during = sent.filter(({ at }) => from <= at);
-  const seconds = [...groupBy(during, ({ at }) => Math.floor((at - from) / 1000))].flatMap(
+  const seconds = [...Map.groupBy(during, ({ at }) => Math.floor((at - from) / 1000))].flatMap(
     ([second, some]) => (0.05 * some.length < some.filter(({ isBad }) => isBad).length ? [second] : []),
   );
   const bad = during.filter(({ isBad }) => isBad).length;

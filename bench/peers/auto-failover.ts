@@ -199,7 +199,7 @@ function managersIn(lab: PeerLab, region: string): number[] {
     }
   });
   const mine = new Set(top === null || top === undefined ? [] : [top]);
-  for (let size = -1; size !== mine.size; ) {
+  for (let size = -1; size !== mine.size;) {
     size = mine.size;
     for (const { pid, parent } of found) if (mine.has(parent)) mine.add(pid);
   }

@@ -7,7 +7,6 @@
  */
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { groupBy } from "../../src/core/model/primitives/group-by.ts";
 import { monotonicNow } from "../../src/host/monotonic.ts";
 import { holdfast } from "../peers/holdfast.ts";
 import { untilAnswered } from "../peers/peer-database.ts";
@@ -99,7 +98,7 @@ async function measure(running: RunningSystem, sessions: number) {
       all.reduce((longest, { doneAt }, at) => Math.max(longest, doneAt - (all[at - 1]?.doneAt ?? doneAt)), 0),
     );
   const since = acknowledgements.filter(({ doneAt }) => orderedAt <= doneAt);
-  const pauses = [...groupBy(since, ({ client }) => client).values()].map(longestGap);
+  const pauses = [...Map.groupBy(since, ({ client }) => client).values()].map(longestGap);
   return {
     sessions,
     errors: errors.reduce((sum, [, count]) => sum + count, 0),

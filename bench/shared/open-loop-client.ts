@@ -14,7 +14,7 @@ const cell = new Int32Array(new SharedArrayBuffer(4));
 
 process.once("message", (order: LoadOrder) => {
   run(order).then(
-    (result) => process.send?.(result, () => process.disconnect()),
+    (result) => process.send?.(result, () => process.disconnect?.()),
     (error: unknown) => {
       console.error(error);
       process.exit(1);

@@ -1,7 +1,6 @@
 /** Clients that insert rows through several addresses, and what their acknowledgements show: pauses, lost rows and two writers. */
 import { setTimeout as pause } from "node:timers/promises";
 import { Client, type QueryConfig } from "pg";
-import { groupBy } from "../../src/core/model/primitives/group-by.ts";
 
 export interface Acknowledged {
   readonly id: number;
@@ -64,7 +63,7 @@ export class Writers {
   }
 
   #afterSuccessor(time: "sentAt" | "at"): number {
-    const firsts = [...groupBy(this.acknowledged, ({ epoch }) => epoch).values()].flatMap((all) =>
+    const firsts = [...Map.groupBy(this.acknowledged, ({ epoch }) => epoch).values()].flatMap((all) =>
       all.slice(0, 1),
     );
     return this.acknowledged.filter((one) =>

@@ -27,7 +27,7 @@ export function judge(received: string): Treatment {
 
 /** Whether the recorded bytes are complete, or more are expected. */
 export function isWhole(received: string): boolean {
-  for (let rest = received; rest !== ""; ) {
+  for (let rest = received; rest !== "";) {
     const read = readOne(rest);
     if (typeof read === "string") return false;
     rest = read.rest;
@@ -72,7 +72,7 @@ function readOne(text: string): { readonly rest: string } | string {
 }
 
 function readChunks(text: string, from: number): { readonly rest: string } | string {
-  for (let at = from; ; ) {
+  for (let at = from; ;) {
     const lineEnd = text.indexOf("\r\n", at);
     if (lineEnd < 0) return "a body without an end";
     const size = /^([0-9A-Fa-f]{1,13})[ \t]*(?:;[\t\x20-\x7e\x80-\xff]*)?$/.exec(

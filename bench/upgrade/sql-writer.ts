@@ -34,7 +34,7 @@ export function startSqlWriter(run: string, urls: readonly string[]) {
   };
   const write = async (id: string) => {
     const from = performance.now();
-    for (let isDone = false; !isDone && !stopped; )
+    for (let isDone = false; !isDone && !stopped;)
       try {
         await send(id);
         acknowledged.push(id);

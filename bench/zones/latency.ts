@@ -27,7 +27,7 @@ export async function commitLatencies(
   writeFileSync(script, "insert into commits values (1);\n");
   for (const { url } of paths)
     await on(site, "west", "psql", url, "-c", "create table if not exists commits (n int)");
-  for (const until = performance.now() + measureForMs; performance.now() < until; )
+  for (const until = performance.now() + measureForMs; performance.now() < until;)
     for (const { url, medians } of paths) {
       const run = on(site, "west", "pgbench", "-n", `-t${commitsPerTurn}`, "-f", script, "--log", url);
       await run;

@@ -23,11 +23,7 @@ const bundled = /^node_modules\/(zod|preact|htm|minisearch)$/;
 export function withoutDevPackages(sbom: Sbom, lock: Lockfile): Sbom {
   const shipped = new Set(
     Object.entries(lock.packages)
-      // Only a checkout uses the Node from npm.
-      .filter(
-        ([path, { dev }]) =>
-          (!dev || bundled.test(path)) && !/^(scripts\/node$|node_modules\/node-linux-)/.test(path),
-      )
+      .filter(([path, { dev }]) => !dev || bundled.test(path))
       .map(([path, { name, version }]) => `${name ?? path.split("node_modules/").at(-1)}@${version}`),
   );
   return {

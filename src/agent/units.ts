@@ -6,7 +6,6 @@ import { basename, join } from "node:path";
 import { reachableAddress } from "../core/config/reachable-address.ts";
 import { hostOf, hostsOf } from "../core/model/hosts.ts";
 import type { EdgeName, HostName } from "../core/model/id.ts";
-import { groupBy } from "../core/model/primitives/group-by.ts";
 import { leaseProfiles } from "../core/model/profile.ts";
 import {
   type DnsZone,
@@ -328,7 +327,7 @@ function dnsOf(topology: Topology, { name, region, dns }: Edge): object {
     ];
   });
   const entrances = Object.fromEntries(
-    [...groupBy(others, (other) => other.region)].flatMap(([where, all]) => {
+    [...Map.groupBy(others, (other) => other.region)].flatMap(([where, all]) => {
       const seen = all.flatMap(({ at, isPlain }) => (at ? [{ ...at, isPlain }] : []));
       // If one of a region's entry points cannot be probed, clients may still be able to connect there.
       return seen.length === all.length ? [[where, seen]] : [];

@@ -13,6 +13,9 @@ import { print, progress } from "./output/print.ts";
 
 /** Adds `--wait`. Add it after `--no-wait`, whose default it must keep. */
 export function withQueueOption(command: Command): Command {
+  // Commander sets no default if a command has both forms.
+  if (command.options.some(({ long }) => long === "--no-wait"))
+    command.setOptionValueWithSource("wait", true, "default");
   return command
     .option("--wait", "if another operation is in the way, wait until it has finished")
     .hook("preAction", (_, action) => {

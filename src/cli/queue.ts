@@ -70,7 +70,7 @@ export async function queued<T>(
 ): Promise<T> {
   await using ticket = createTicket(ask);
   let told = "";
-  for (const since = performance.now(); ; ) {
+  for (const since = performance.now(); ;) {
     try {
       return await ask(call);
     } catch (error) {
@@ -87,7 +87,7 @@ export async function queued<T>(
       if (told !== blockedBy.id) process.stderr.write(queuedText(blockedBy));
       told = blockedBy.id;
       // A request is also sent for a new blocker, because it may attach to that.
-      for (let isDue = false; !isDue && waits(blockedBy); ) {
+      for (let isDue = false; !isDue && waits(blockedBy);) {
         await sleep(queuePollMs);
         const place = scope && (await ticket.place(scope));
         isDue = !place || (place.ahead === 0 && place.blocker !== blockedBy.id);

@@ -43,7 +43,7 @@ export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
   const { region, topology, stateDir, user, isHardened } = places;
   const etcd = findProgram("etcd") ?? "/usr/bin/etcd";
   const hasVault = isHardened && isInVault("/etc/holdfast/secrets");
-  const node = [process.execPath, ...(isHardened ? noInspector : [])];
+  const node = [process.execPath, ...(isHardened ? [noInspector] : [])];
   const path = (text: string) => text.replaceAll("%", "%%");
   const mounts = (directory: string) => path(/\s/.test(directory) ? `"${directory}"` : directory);
   const values: Readonly<Record<string, string>> = {

@@ -1,6 +1,5 @@
 /** Draws which service calls which, with the state of each service and of its data stores. Callers are on the left. */
 import type { VNode } from "preact";
-import { groupBy } from "../core/model/primitives/group-by.ts";
 import type { ServiceView, StatusView } from "../core/model/status.ts";
 import { callGraphOf } from "../core/model/traffic/call-graph.ts";
 import { affectedServices } from "../core/review/conditions/blame.ts";
@@ -45,7 +44,7 @@ export function CallGraph({
   const keys = new Set(conditions.map(({ key }) => key));
   const boxHeight =
     lineHeight * (2 + Math.max(...services.map(({ dataStores = [] }) => dataStores.length))) + 16;
-  const columns = [...groupBy(services, ({ name }) => graph.depthOf(name))].sort(([a], [b]) => a - b);
+  const columns = [...Map.groupBy(services, ({ name }) => graph.depthOf(name))].sort(([a], [b]) => a - b);
   const boxes = columns.flatMap(([, column], left) =>
     column.map(
       (service, top): Box => ({

@@ -119,7 +119,7 @@ function blocksIn(file: Uint8Array, label: RegExp): readonly string[] {
 function chainFrom(first: X509Certificate, all: readonly X509Certificate[]): readonly X509Certificate[] {
   const chain = [first];
   const rest = new Map(all.map((each) => [each.fingerprint256, each]));
-  for (let last: X509Certificate | undefined = first; last !== undefined; ) {
+  for (let last: X509Certificate | undefined = first; last !== undefined;) {
     rest.delete(last.fingerprint256);
     const issued: X509Certificate = last;
     last = [...rest.values()].find((each) => issued.checkIssued(each));

@@ -37,7 +37,7 @@ export function findSingletons(dataDir: string): readonly SingletonProcess[] {
   if (marked.size === 0) return [];
   const living = pids.flatMap((pid) => readStat(pid) ?? []);
   const names = new Map(marked);
-  for (let size = 0; size !== names.size; ) {
+  for (let size = 0; size !== names.size;) {
     size = names.size;
     for (const { pid, parent, session } of living) {
       const name = names.get(pid) ?? names.get(session) ?? names.get(parent);
@@ -58,7 +58,7 @@ export function findSingletons(dataDir: string): readonly SingletonProcess[] {
 export async function killSingletons(dataDir: string, signal: AbortSignal, only?: string): Promise<number> {
   const found = new Map<number, SingletonProcess>();
   // Stops all before it kills any: a child that is forked meanwhile could not be traced after its parent has died.
-  for (let size = -1; size !== found.size; ) {
+  for (let size = -1; size !== found.size;) {
     size = found.size;
     for (const one of findSingletons(dataDir)) {
       if (found.has(one.pid) || (only !== undefined && one.singleton !== only)) continue;

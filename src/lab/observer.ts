@@ -10,7 +10,6 @@ import type { SignedTable } from "../core/model/routing.ts";
 import type { Topology } from "../core/model/topology.ts";
 import type { IncidentRecord } from "../core/review/incident.ts";
 import { createDrillRecords } from "../features/drills/record.ts";
-import { anySignal } from "../host/any-signal.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import type { Store, StoredRecord } from "../ports/store.ts";
 
@@ -75,7 +74,7 @@ export class Observer {
     signal?: AbortSignal,
   ): Promise<void> {
     const deadline = AbortSignal.timeout(timeoutMs);
-    const both = signal ? anySignal([deadline, signal]) : deadline;
+    const both = signal ? AbortSignal.any([deadline, signal]) : deadline;
     while (!holds(this.seen)) {
       if (both.aborted) {
         if (signal?.aborted) throw signal.reason;

@@ -20,8 +20,7 @@ export interface PeerRequest {
 }
 
 export type PeerResponse =
-  | { readonly kind: "promised" }
-  | { readonly kind: "refused"; readonly because: string };
+  { readonly kind: "promised" } | { readonly kind: "refused"; readonly because: string };
 
 /** Announces that a member is sealed, or has stopped being primary. */
 export interface SealNotice extends DirectReport {

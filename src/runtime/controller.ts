@@ -8,7 +8,6 @@
 import type { Decision, Task } from "../core/model/decision.ts";
 import type { Revision } from "../core/model/id.ts";
 import type { SpanMs } from "../core/model/time.ts";
-import { anySignal } from "../host/any-signal.ts";
 import type { CasOutcome } from "../ports/store.ts";
 import type { Runtime } from "./runtime.ts";
 
@@ -48,7 +47,7 @@ export function startController<Facts, R, Effect, Report>(
     tasks.set(id, task);
     void runtime.spawn(`${controller.name} (${id})`, async () => {
       try {
-        await controller.perform(effect, anySignal([runtime.signal, cancel.signal]), report);
+        await controller.perform(effect, AbortSignal.any([runtime.signal, cancel.signal]), report);
       } catch (error) {
         if (!cancel.signal.aborted) throw error;
       } finally {

@@ -1,6 +1,5 @@
 /** Lets an agent start before its control store responds. Until the store is open, calls fail as in any outage of the store. */
 import type { SpanMs } from "../core/model/time.ts";
-import { anySignal } from "../host/any-signal.ts";
 import type { Clock } from "../ports/clock.ts";
 import { type Store, StoreError } from "../ports/store.ts";
 import { retry, sleep } from "./waiting.ts";
@@ -33,7 +32,7 @@ export function deferStore(
   }, onRefused);
 
   const waitFor = async (signal: AbortSignal): Promise<Store | undefined> => {
-    const waiting = anySignal([signal, settled.signal]);
+    const waiting = AbortSignal.any([signal, settled.signal]);
     while (!waiting.aborted) await sleep(clock, reportEveryMs, waiting);
     return store;
   };
@@ -52,7 +51,7 @@ export function deferStore(
       );
     },
     async *watch(prefix, from, signal) {
-      const waiting = anySignal([signal, settled.signal]);
+      const waiting = AbortSignal.any([signal, settled.signal]);
       while (!waiting.aborted) {
         await sleep(clock, reportEveryMs, waiting);
         if (!waiting.aborted) yield { kind: "lost", because: failure.message };

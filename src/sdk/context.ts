@@ -45,8 +45,7 @@ export interface RequestContext extends EdgeTold {
 
 /** Headers in Node's or the Fetch API's form. */
 export type IncomingFields =
-  | Readonly<Record<string, string | readonly string[] | undefined>>
-  | { get(name: string): string | null };
+  Readonly<Record<string, string | readonly string[] | undefined>> | { get(name: string): string | null };
 
 const storage = processSingleton("context", () => new AsyncLocalStorage<RequestContext>());
 const callStates = processSingleton("calls", () => new WeakMap<RequestContext, CallState>());

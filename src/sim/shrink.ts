@@ -28,7 +28,7 @@ export function shrink(plan: Plan, invariant: string, runsMax = 400): Shrunk {
   let chunkSize = Math.max(1, Math.ceil(best.faults.length / 2));
   while (best.faults.length > 0) {
     let removed = false;
-    for (let start = 0; start < best.faults.length; ) {
+    for (let start = 0; start < best.faults.length;) {
       const faults = [...best.faults.slice(0, start), ...best.faults.slice(start + chunkSize)];
       if (adopt({ ...best, faults })) removed = true;
       else start += chunkSize;

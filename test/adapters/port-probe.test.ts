@@ -11,7 +11,7 @@ import { monotonicNow } from "../../src/host/monotonic.ts";
 
 async function round(probe: TcpPortProbe) {
   probe.send();
-  for (const until = monotonicNow() + 10_000; probe.result === "silent" && monotonicNow() < until; )
+  for (const until = monotonicNow() + 10_000; probe.result === "silent" && monotonicNow() < until;)
     await yieldOnce();
   return probe.result;
 }

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { suite, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   type Store,
   type StoreChange,
@@ -174,7 +174,7 @@ export function storeContract(
       let run = 0;
       try {
         await fc.assert(
-          fc.asyncProperty(fc.array(operation, { maxLength: 25 }), async (operations) => {
+          fc.property(fc.array(operation, { maxLength: 25 }), async (operations) => {
             run += 1;
             await sameAsModel([one, two], `run-${run}/`, operations);
           }),

@@ -138,11 +138,6 @@ test("features, the runtime and the lease loop take time from the Clock port, an
   assert.deepEqual(found(writers, /\.compareAndSwap\(/), []);
 });
 
-test("Node code combines abort signals with anySignal, which does not leak on Node 20", () => {
-  const inNode = sources.filter(({ file }) => /^src\/(?!console\/|host\/any-signal)/.test(file));
-  assert.deepEqual(found(inNode, /\bAbortSignal\.any\(/), []);
-});
-
 test("no decision depends on the text of a Holdfast message", () => {
   // Adapters and the lab parse the output of other programs.
   const deciding = sources.filter(({ file }) =>

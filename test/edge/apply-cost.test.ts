@@ -1,7 +1,7 @@
 /** The cost of applying a table. Work is counted, not timed, because unchanged services must cost nothing at all. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { RoutingTable, ServiceRoute } from "../../src/core/model/routing.ts";
 import { canonicalJson } from "../../src/core/traffic/canonical.ts";
 import { type ParsedTable, TableReader } from "../../src/edge/table/table-reader.ts";
@@ -97,7 +97,7 @@ test("incremental parsing yields the same signed and digested texts as parsing t
     extra: fc.jsonValue({ maxDepth: 2 }),
   });
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(fc.dictionary(word, routeArb, { maxKeys: 6 }), { minLength: 1, maxLength: 4 }),
       fc.dictionary(word, fc.jsonValue({ maxDepth: 1 }), { maxKeys: 2 }),
       async (tables, more) => {

@@ -89,7 +89,7 @@ function shopAt(route: ServiceRoute) {
       }
       return level.current.level;
     },
-    [Symbol.dispose]: () => plans.close(),
+    [Symbol.dispose]: () => void plans.close(),
   };
 }
 

@@ -1,7 +1,7 @@
 /** Compares the default cache with its origin, for random origins, logins, encodings and releases. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { defaultLifetimeMs } from "../../src/core/traffic/cache/freshness.ts";
 import { ResponseCache } from "../../src/edge/cache/response-cache.ts";
 
@@ -58,7 +58,7 @@ function respond(file: Generated<typeof files>, version: number, client: Generat
   return reply(200, `version ${version} ${coding} ${user}`, "vary", vary);
 }
 
-test("the default cache returns only what the origin gave that client within the cache's lifetime", () => {
+test("the default cache returns only what the origin gave that client within the cache's lifetime", async () => {
   let hits = 0;
   const property = fc.property(fc.tuple(files, files), fc.array(steps, { minLength: 20 }), (origin, all) => {
     let now = 0;
@@ -97,6 +97,6 @@ test("the default cache returns only what the origin gave that client within the
       assert.ok(allowed.includes(String(found.response.body)), `${found.response.body} is not in ${allowed}`);
     }
   });
-  fc.assert(property, { numRuns: 400 });
+  await fc.assert(property, { numRuns: 400 });
   assert.ok(100 < hits, `only ${hits} hits`);
 });

@@ -1,5 +1,4 @@
 /** A clock that jumps from timer to timer. */
-import { anySignal } from "../../src/host/any-signal.ts";
 import type { Clock } from "../../src/ports/clock.ts";
 
 export function virtualClock() {
@@ -16,7 +15,7 @@ export function virtualClock() {
     timeout(ms, ...others) {
       const controller = new AbortController();
       clock.after(ms, () => controller.abort());
-      return anySignal([controller.signal, ...others]);
+      return AbortSignal.any([controller.signal, ...others]);
     },
   };
   const runUntil = async (end: number) => {

@@ -1,7 +1,7 @@
 /** Table and property tests of the fencer's deadline rules, FENCER-1 to FENCER-5. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   confirmKill,
   type DeadlineState,
@@ -91,7 +91,7 @@ test("a disarmed fencer lets a member start in any epoch, because a restored con
   check(outcome.state, 6, 2000, 1001, /already seen the later epoch 7/);
 });
 
-test("in any order of requests, epochs and deadlines never decrease, and a fired epoch is never armed again", () => {
+test("in any order of requests, epochs and deadlines never decrease, and a fired epoch is never armed again", async () => {
   // Small numbers, so that equal ones are common.
   const small = fc.integer({ min: 0, max: 6 });
   const step = fc.record({
@@ -100,7 +100,7 @@ test("in any order of requests, epochs and deadlines never decrease, and a fired
     ahead: small,
     pass: small,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
       let state = neverArmed;
       let now = 0;

@@ -1,7 +1,7 @@
 /** While a 0.1.0 agent runs alongside this version, every record and message is one that 0.1.0 accepts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { z } from "zod";
 import type { Command } from "../../src/core/machine/command.ts";
 import { splitKey } from "../../src/core/model/record.ts";
@@ -71,8 +71,8 @@ test("failures and planned changes produce no record or message that a 0.1.0 age
   for (const kind of ["lease", "agent", "incident", "routing", "notice"]) assert.ok(seen.has(kind), kind);
 });
 
-test("0.1.0 edges accept the table of any topology that 0.1.0 supports", () => {
-  fc.assert(
+test("0.1.0 edges accept the table of any topology that 0.1.0 supports", async () => {
+  await fc.assert(
     fc.property(topologyArb, (some) => {
       const facts = { stores: {}, regions: {}, health: {}, modes: {} };
       const topology = { ...some, digest: "t" };

@@ -1,7 +1,7 @@
 /** A generated topology text compiles to the requested topology. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type ComposedRegion, composeTopology } from "../../src/lab/compose.ts";
 import { topologyOf } from "../core/config/text.ts";
 
@@ -24,8 +24,8 @@ function region(name: string, index: number): ComposedRegion {
   };
 }
 
-test("the demo's generated topology compiles to the requested settings", () => {
-  fc.assert(
+test("the demo's generated topology compiles to the requested settings", async () => {
+  await fc.assert(
     fc.property(
       fc.constantFrom("fast", "balanced", "cautious"),
       fc.uniqueArray(fc.stringMatching(/^[a-z]([a-z0-9-]{0,8}[a-z0-9])?$/), { minLength: 1, maxLength: 5 }),

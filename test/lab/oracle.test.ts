@@ -1,7 +1,7 @@
 /** The oracle rejects every known-bad history, for the right reason. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { LoadHistory, RequestRecord } from "../../src/lab/load/record.ts";
 import type { OrderRow, StoredOrders } from "../../src/lab/oracle/evidence.ts";
 import { type EventWindow, type Findings, judgeRun } from "../../src/lab/oracle/oracle.ts";
@@ -371,8 +371,8 @@ const interval = fc.record({
   length: fc.integer({ min: 0, max: 30 }),
 });
 
-test("property: overlap is reported exactly when two closed intervals meet, whatever the order of the records", () => {
-  fc.assert(
+test("property: overlap is reported exactly when two closed intervals meet, whatever the order of the records", async () => {
+  await fc.assert(
     fc.property(interval, interval, fc.boolean(), (a, b, flip) => {
       const acks = [
         order({ number: 0, sentAt: 0, doneAt: a.first, by: "a@1" }),
@@ -388,9 +388,9 @@ test("property: overlap is reported exactly when two closed intervals meet, what
   );
 });
 
-test("property: lost and doubled equal the numbers of removed and added rows", () => {
+test("property: lost and doubled equal the numbers of removed and added rows", async () => {
   const numbers = fc.uniqueArray(fc.integer({ min: 0, max: 25 }), { maxLength: 10 });
-  fc.assert(
+  await fc.assert(
     fc.property(numbers, numbers, (gone, again) => {
       const stored = storedFor(good);
       const doubled = again.filter((number) => !gone.includes(number));

@@ -1,7 +1,7 @@
 /** The drill report: its figures follow from the findings, and its HTML page escapes all input. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { html } from "../../src/host/html.ts";
 import { duration, niceStep } from "../../src/lab/report/format.ts";
 import { renderReportPage } from "../../src/lab/report/page.ts";
@@ -141,12 +141,12 @@ test("hostile names are escaped, and create no element, attribute or script", ()
   assert.ok(page.includes("&lt;script&gt;alert(1)&lt;/script&gt;"));
 });
 
-test("property: no input changes the markup of the page", () => {
+test("property: no input changes the markup of the page", async () => {
   const shape = (text: string) => {
     const spoken = html`<p class="${text}" title='${text}'>${text}</p>`.text;
     return spoken.replace(/[^<>"']/g, "");
   };
-  fc.assert(fc.property(fc.string({ unit: "binary-ascii" }), (text) => shape(text) === shape("")));
+  await fc.assert(fc.property(fc.string({ unit: "binary-ascii" }), (text) => shape(text) === shape("")));
 });
 
 test("the page loads no external resources, and forbids scripts", () => {
@@ -202,8 +202,8 @@ test("durations are formatted in readable units", () => {
   for (const [ms, text] of cases) assert.equal(duration(ms), text);
 });
 
-test("property: axis steps are 1, 2 or 5 times a power of ten and never too many", () => {
-  fc.assert(
+test("property: axis steps are 1, 2 or 5 times a power of ten and never too many", async () => {
+  await fc.assert(
     fc.property(
       fc.double({ min: 0.001, max: 1e9, noNaN: true }),
       fc.integer({ min: 1, max: 20 }),

@@ -1,6 +1,5 @@
 /** Turns test files into jobs: which run in one process, in which order, and how much of the machine each needs. */
 import { availableParallelism } from "node:os";
-import { groupBy } from "../../src/core/model/primitives/group-by.ts";
 import { mentions, needsOwnProcess } from "./mentions.ts";
 import { needs, sharedProcesses } from "./needs.ts";
 import { type Selection, secondsOf, tierOf } from "./tiers.ts";
@@ -45,7 +44,7 @@ export function planOf(root: string, { files, isThorough }: Selection): readonly
     isThorough,
   });
   const longestFirst = sharedProcesses.toSorted((a, b) => b.length - a.length);
-  const groups = groupBy(files, (file) => {
+  const groups = Map.groupBy(files, (file) => {
     const isLong = needs(file, "deployment") || (isThorough && needs(file, "wholeCore"));
     const shares = tierOf(file) === "fast" && !isLong && !needsOwnProcess(root, file);
     return shares ? longestFirst.find((directory) => file.startsWith(directory)) : undefined;

@@ -1,7 +1,7 @@
 /** Parsing idempotency keys, and which requests count as identical. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readKey } from "../../src/sdk/idempotency-key.ts";
 import { fingerprintOf, idOf, lockOf } from "../../src/sdk/memory.ts";
 
@@ -31,9 +31,9 @@ test("keys are read with and without quotation marks, and nothing else is a key"
   }
 });
 
-test("different pairs of scope and key never have the same ID", () => {
+test("different pairs of scope and key never have the same ID", async () => {
   const text = fc.string({ maxLength: 6, unit: fc.constantFrom("a", "1", ":", "") });
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, text, text, (scope, key, otherScope, otherKey) => {
       const same = scope === otherScope && key === otherKey;
       assert.equal(idOf(scope, key) === idOf(otherScope, otherKey), same);

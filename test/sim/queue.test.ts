@@ -1,12 +1,12 @@
 /** The simulator's queue orders events by time, and then by insertion. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Random } from "../../src/core/model/primitives/random.ts";
 import { Queue } from "../../src/sim/queue.ts";
 
-test("events are popped by time, and simultaneous ones in insertion order", () => {
-  fc.assert(
+test("events are popped by time, and simultaneous ones in insertion order", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 0, max: 20 }), { maxLength: 300 }), (times) => {
       const queue = new Queue();
       const out: [number, number][] = [];

@@ -6,7 +6,6 @@ import type { MemberName } from "../../core/model/id.ts";
 import { drainExtensionMaxMs, type NextPrimary, type SessionInfo } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import type { Gate, GateOrder, PositionReading, ReadersOrder } from "../../ports/router.ts";
 import { AdminClient, type AdminResponse, type EdgeClientOptions, EdgeError } from "./admin-client.ts";
 import { GateOrders, orderTimeoutMs } from "./gate-orders.ts";
@@ -62,7 +61,7 @@ export class EdgeGate implements Gate {
   }
 
   async prepareMoves(member: MemberName, next: NextPrimary, signal: AbortSignal): Promise<void> {
-    const within = anySignal([signal, AbortSignal.timeout(prepareTimeoutMs)]);
+    const within = AbortSignal.any([signal, AbortSignal.timeout(prepareTimeoutMs)]);
     await this.#client.call("POST", "/v1/gate/prepare", { member, next }, within);
   }
 

@@ -10,8 +10,6 @@
 
 import { type Client, createClient } from "@connectrpc/connect";
 import { createGrpcTransport, Http2SessionManager } from "@connectrpc/connect-node";
-import { anySignal } from "../../host/any-signal.ts";
-import { deferred } from "../../host/deferred.ts";
 import type { AccessSource, Tls } from "./access.ts";
 import { EtcdFailure, nameDeniedMaintenance } from "./failure.ts";
 import { Auth, KV, Maintenance, Watch } from "./generated/etcd_pb.js";
@@ -112,7 +110,7 @@ async function untilOpen(
 ): Promise<void> {
   const initialState = session.state();
   if (initialState === "open" || initialState === "idle") return;
-  const state = await orAborted(session.connect(), anySignal([signal, AbortSignal.timeout(ms)]));
+  const state = await orAborted(session.connect(), AbortSignal.any([signal, AbortSignal.timeout(ms)]));
   if (state === "error") throw session.error();
   if (state === "aborted")
     throw new EtcdFailure({
@@ -183,7 +181,7 @@ function connect(url: string, { ca, certificate, key }: Tls = {}): Connection {
 
 /** Removes its listener from the signal, which may live as long as the store: a lost store is tried some 50 times a second. */
 export async function orAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | "aborted"> {
-  const { promise: aborted, resolve } = deferred<"aborted">();
+  const { promise: aborted, resolve } = Promise.withResolvers<"aborted">();
   const onAbort = () => resolve("aborted");
   signal.addEventListener("abort", onAbort);
   if (signal.aborted) onAbort();

@@ -13,7 +13,6 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { CallOptions } from "@connectrpc/connect";
-import { anySignal } from "../../host/any-signal.ts";
 import type { Access, AccessSource } from "./access.ts";
 import { type Clients, type Connection, Connections, orAborted } from "./connections.ts";
 import { EndpointSelector } from "./endpoint-selector.ts";
@@ -170,7 +169,7 @@ export class Endpoints {
   }
 
   async #measureRoundTripMs(url: string, timeoutMs = ROUND_TRIP_TIMEOUT_MS): Promise<number | null> {
-    const signal = anySignal([this.closing, AbortSignal.timeout(timeoutMs)]);
+    const signal = AbortSignal.any([this.closing, AbortSignal.timeout(timeoutMs)]);
     let bestMs = Number.POSITIVE_INFINITY;
     try {
       const { maintenance } = await this.#connect(url, signal);
@@ -253,7 +252,7 @@ export class Endpoints {
     attempt: (clients: Clients, options: CallOptions) => Promise<T>,
     { signal, repeatable, extraTimeoutMs = 0 }: CallRules,
   ): Promise<T> {
-    const callSignal = anySignal([signal, this.closing]);
+    const callSignal = AbortSignal.any([signal, this.closing]);
     let lastFailure: Failure | null = null;
     for (let tries = 1; !callSignal.aborted; tries += 1) {
       const running = this.#attempt(attempt, callSignal, extraTimeoutMs);
@@ -300,7 +299,7 @@ export class Endpoints {
   ): { readonly outcome: Promise<Outcome<T>>; readonly isSent: () => boolean } {
     const { url } = this.#selector;
     // A separate signal, so that the call's listeners are released with it: `closing` lives as long as the store.
-    const attemptSignal = anySignal([this.closing]);
+    const attemptSignal = AbortSignal.any([this.closing]);
     let sent = false;
     const run = async (): Promise<Outcome<T>> => {
       try {
@@ -327,7 +326,7 @@ export class Endpoints {
   /** The endpoint in use, with a separate connection for a stream (ETCD-3). Call `leave(url)` if the stream fails. */
   async forStream(signal: AbortSignal): Promise<StreamEndpoint> {
     const { url } = this.#selector;
-    const callSignal = anySignal([signal, this.closing]);
+    const callSignal = AbortSignal.any([signal, this.closing]);
     let clients: Connection | undefined;
     try {
       clients = await this.#connections.own(url, this.#connectOptions(url, callSignal));

@@ -2,7 +2,6 @@
 
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Revision } from "../../core/model/id.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import {
   type CasOutcome,
   type Store,
@@ -175,7 +174,7 @@ class EtcdStore implements Store {
       head: (attemptSignal: AbortSignal) => this.#head(attemptSignal),
       list: (listPrefix: string, attemptSignal: AbortSignal) => this.list(listPrefix, attemptSignal),
     };
-    return watchPrefix(source, prefix, from, anySignal([signal, this.#endpoints.closing]));
+    return watchPrefix(source, prefix, from, AbortSignal.any([signal, this.#endpoints.closing]));
   }
 
   close(): Promise<void> {

@@ -3,7 +3,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { successorOfSlowLeader } from "../../core/model/database/store-leader.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import type { Vicinity } from "../../ports/store.ts";
 import { Endpoints, type EndpointsOptions } from "./endpoints.ts";
 import { EtcdCluster } from "./members.ts";
@@ -80,7 +79,7 @@ export async function attractLeader(
 ): Promise<string | null> {
   const members = membersOf(options);
   try {
-    const measuring = anySignal([signal, AbortSignal.timeout(measureWithinMs)]);
+    const measuring = AbortSignal.any([signal, AbortSignal.timeout(measureWithinMs)]);
     const results = await Promise.allSettled(members.map((member) => measure(member, measuring)));
     if (results.every((result) => result.status === "rejected")) throw results[0]?.reason;
     const onHost = members.filter(({ url }) => new URL(url).hostname.replace(/^\[|\]$/g, "") === here.host);

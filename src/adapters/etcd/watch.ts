@@ -17,7 +17,6 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Revision } from "../../core/model/id.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import type { StoreChange, StoredRecord, WatchEvent } from "../../ports/store.ts";
 import type { Endpoints } from "./endpoints.ts";
 import { toFailure } from "./failure.ts";
@@ -76,7 +75,7 @@ export async function* watchPrefix(
       // A watch that is already lost gets more time: enough for two slow calls to distant members, and one
       // timeout.
       const budgetMs = lost ? callsPerAttempt * source.callTimeoutMs : untilLostMs(lastResponseAt);
-      const within = (ms: number) => anySignal([signal, AbortSignal.timeout(ms)]);
+      const within = (ms: number) => AbortSignal.any([signal, AbortSignal.timeout(ms)]);
       let attemptSignal = within(budgetMs);
       const head = await source.head(attemptSignal);
       if (head.revision < cursor || (clusterId !== null && head.clusterId !== clusterId))

@@ -3,7 +3,6 @@ import { urlOf } from "../../core/model/address.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { Address } from "../../core/model/topology.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import { describeNetworkError } from "../../host/network/failure.ts";
 import { Agent } from "../../host/network/undici.ts";
 import type { Connector } from "../../host/trust/connector.ts";
@@ -170,7 +169,7 @@ export class PeersClient implements Peers {
 
   async keepConnectionsWarm(signal: AbortSignal): Promise<void> {
     const others = Object.keys(this.#options.agents);
-    const deadline = anySignal([signal, AbortSignal.timeout(pingTimeoutMs)]);
+    const deadline = AbortSignal.any([signal, AbortSignal.timeout(pingTimeoutMs)]);
     await Promise.allSettled(
       others.map((region) => this.#sendOneWay(region, "GET", "/livez", null, deadline)),
     );

@@ -53,8 +53,7 @@ export interface MigrationStore {
 }
 
 export type MoveOutcome =
-  | { readonly kind: "moved" | "would-move"; readonly plan: MovePlan }
-  | Exclude<MoveVerdict, { kind: "move" }>;
+  { readonly kind: "moved" | "would-move"; readonly plan: MovePlan } | Exclude<MoveVerdict, { kind: "move" }>;
 
 /** The time limit for one call of a store. */
 const callTimeoutMs = 5000;

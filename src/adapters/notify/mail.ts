@@ -57,10 +57,10 @@ export function openMail(options: MailOptions): NotificationSender {
       const stop = () => transport.close();
       signal.addEventListener("abort", stop, { once: true });
       try {
-        const envelope = { from, to };
+        const envelope = { from: addressIn(from), to };
         const { rejectedErrors = [] } = await transport.sendMail({
-          from,
-          to: [...recipients],
+          from: nameAndAddress(from),
+          to: recipients.map(nameAndAddress),
           envelope,
           ...mailOf(notice),
         });
@@ -114,6 +114,12 @@ function greeting(): string {
 /** `On call <a@example.com>` */
 function addressIn(mailbox: string): string {
   return /<(.*)>$/.exec(mailbox)?.[1] ?? mailbox;
+}
+
+/** The library would refuse an unquoted name that contains an address. */
+function nameAndAddress(mailbox: string) {
+  const name = /^(.*)</.exec(mailbox)?.[1]?.trim() ?? "";
+  return { name: name.replace(/^"(.*)"$/, "$1"), address: addressIn(mailbox) };
 }
 
 function mailOf(notice: NotificationMessage) {

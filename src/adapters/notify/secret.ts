@@ -2,8 +2,7 @@
 import { readTextFile } from "../../host/files/text-file.ts";
 
 export type Secret =
-  | { readonly kind: "read"; readonly text: string }
-  | { readonly kind: "failed"; readonly because: string };
+  { readonly kind: "read"; readonly text: string } | { readonly kind: "failed"; readonly because: string };
 
 export function readSecret(file: string): Secret {
   try {

@@ -3,7 +3,6 @@ import { buffer } from "node:stream/consumers";
 import type { ContainerClient, RestError } from "@azure/storage-blob";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { ArchiveContainer } from "../../core/model/topology.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import type { ObjectInfo, Objects } from "../../ports/objects.ts";
 import { azureClient } from "./azure-client.ts";
 import { byName, keyPrefix, requireProgress } from "./bucket.ts";
@@ -133,7 +132,7 @@ export class ContainerObjects implements Objects {
     content?: Buffer,
   ): Promise<Outcome<T>> {
     const attempt = async (): Promise<Outcome<T>> => {
-      const within = anySignal([signal, attemptTimeout(content)]);
+      const within = AbortSignal.any([signal, attemptTimeout(content)]);
       const client = await this.#client();
       try {
         return { value: await untilAborted(call(client, within), within) };

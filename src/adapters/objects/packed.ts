@@ -1,5 +1,5 @@
 /**
- * Compresses objects with zstd if Node supports it, otherwise with gzip, and encrypts them if there is a key.
+ * Compresses objects with zstd, and encrypts them if there is a key. Earlier releases may have used gzip.
  * Stored names have the standard extensions, so the programs zstd, gzip and age can read them.
  */
 import { promisify } from "node:util";
@@ -10,22 +10,6 @@ import type { ObjectInfo, Objects } from "../../ports/objects.ts";
 import { type AgeKeys, decrypt, encrypt, NoMatchingKey } from "./age.ts";
 import { RequestLimit } from "./request-limit.ts";
 
-type Codec = (
-  content: Buffer,
-  options: { readonly chunkSize: number; readonly params?: Readonly<Record<number, number>> },
-  done: (error: Error | null, packed: Buffer) => void,
-) => void;
-
-/** Node 20 and its types lack zstd. */
-const { zstdCompress, zstdDecompress, zstdDecompressSync } = zlib as {
-  zstdCompress?: Codec;
-  zstdDecompress?: Codec;
-  zstdDecompressSync?: (packed: Buffer, options: zlib.ZlibOptions) => Buffer;
-};
-const zstd =
-  zstdCompress && zstdDecompress
-    ? { pack: promisify(zstdCompress), unpack: promisify(zstdDecompress) }
-    : null;
 /**
  * Parameters from zstd.h. 100 is `ZSTD_c_compressionLevel`: the default of 3 takes five times the CPU time of
  * 1 on digits, and makes text only a tenth smaller. 201 is `ZSTD_c_checksumFlag`, which detects corruption.
@@ -36,7 +20,9 @@ const params = { 100: 1, 201: 1 };
  * result.
  */
 const chunkOptionsFor = ({ length }: Buffer) => ({ chunkSize: length < 2 ** 16 ? 2 ** 18 : 17 * 2 ** 20 });
-const [gzip, gunzip] = [promisify(zlib.gzip), promisify(zlib.gunzip)];
+const compress = promisify(zlib.zstdCompress);
+const decompress = promisify(zlib.zstdDecompress);
+const gunzip = promisify(zlib.gunzip);
 
 /** WAL is packed in the agent, which needs its event loop and some of its four threads for the lease and for files. */
 const walPacking = new RequestLimit(2);
@@ -61,10 +47,10 @@ export class PackedObjects implements Objects {
   async put(name: string, content: Buffer, signal: AbortSignal): Promise<"stored" | "there" | "differs"> {
     if (isPlain(name)) return this.#destination.put(name, content, signal);
     const keys = await this.#readKeys();
-    const packed = `${name}${zstd ? ".zst" : ".gz"}`;
+    const packed = `${name}.zst`;
     const stored = keys ? `${packed}.age` : packed;
     const prepare = async () => {
-      const bytes = await pack(packed, content);
+      const bytes = await compress(content, { params, chunkSize: content.length + 2 ** 17 });
       return keys ? encrypt(bytes, keys) : bytes;
     };
     const bytes = await (name.startsWith("wal/") ? walPacking.run(prepare, signal) : prepare());
@@ -132,29 +118,21 @@ export class PackedObjects implements Objects {
   }
 }
 
-async function pack(stored: string, content: Buffer): Promise<Buffer> {
-  const chunkSize = content.length + 2 ** 17;
-  if (stored.endsWith(".gz")) return gzip(content, { level: 1, chunkSize });
-  if (!stored.endsWith(".zst") || zstd === null) return content;
-  return zstd.pack(content, { params, chunkSize });
-}
-
 async function unpack(stored: string, packed: Buffer): Promise<Buffer> {
   if (stored.endsWith(".gz"))
     return unpackTiny(zlib.gunzipSync, packed) ?? gunzip(packed, chunkOptionsFor(packed));
   if (!stored.endsWith(".zst")) return packed;
-  if (zstd) return unpackTiny(zstdDecompressSync, packed) ?? zstd.unpack(packed, chunkOptionsFor(packed));
-  throw new HoldfastError(
-    "HOLDFAST_ARCHIVE_PLACE",
-    `this Node (${process.version}) cannot read zstd: use Node 22.15 or later, or the program zstd`,
-  );
+  return unpackTiny(zlib.zstdDecompressSync, packed) ?? decompress(packed, chunkOptionsFor(packed));
 }
 
 const tinyBytes = 2048;
 
 /** For one row's WAL, another thread and a large buffer cost more than the work. Returns null for anything else. */
-function unpackTiny(unpackSync: typeof zstdDecompressSync, packed: Buffer): Buffer | null {
-  if (unpackSync === undefined || tinyBytes < packed.length) return null;
+function unpackTiny(
+  unpackSync: (packed: Buffer, options: { chunkSize: number; maxOutputLength: number }) => Buffer,
+  packed: Buffer,
+): Buffer | null {
+  if (tinyBytes < packed.length) return null;
   try {
     return unpackSync(packed, { chunkSize: tinyBytes, maxOutputLength: tinyBytes });
   } catch {

@@ -3,7 +3,6 @@ import { createHash, getFips } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { ArchiveBucket } from "../../core/model/topology.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import { signForAws } from "../../host/network/aws-signature.ts";
 import { outboundRouteTo } from "../../host/network/outbound.ts";
 import { request } from "../../host/network/undici.ts";
@@ -87,7 +86,7 @@ export class S3Client {
     const response = await request(url, {
       method,
       dispatcher,
-      signal: anySignal([signal, attemptTimeout(content)]),
+      signal: AbortSignal.any([signal, attemptTimeout(content)]),
       // An unresponsive store times out sooner than a slow one.
       ...(content ? { body: content } : { headersTimeout: responseWithinMs, bodyTimeout: responseWithinMs }),
       headers: signForAws(

@@ -8,7 +8,6 @@
  * - DATABASE-4. `freeze` aborts operations that let commits through, and `seal` aborts one that follows, instead of waiting for them.
  */
 
-import { anySignal } from "../../host/any-signal.ts";
 import { TaskQueue } from "../../host/task-queue.ts";
 import type { Outcome } from "../../ports/database.ts";
 import { DatabaseError } from "./database-error.ts";
@@ -49,7 +48,7 @@ export class Operations {
   ): Promise<Outcome<T>> {
     const operation = { what, control: new AbortController() };
     this.#pending.add(operation);
-    const combined = anySignal([signal, operation.control.signal]);
+    const combined = AbortSignal.any([signal, operation.control.signal]);
     return this.#queue.run(async (): Promise<Outcome<T>> => {
       try {
         await this.#begin(what, combined);

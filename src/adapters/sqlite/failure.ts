@@ -30,12 +30,10 @@ const NOTADB = 26;
 /** The file was renamed or removed while it was open. */
 const READONLY_DBMOVED = READONLY | (4 << 8);
 
-/** Node's SQLite has the code in `errcode`, and libsql in `rawCode`. */
 function resultCode(error: unknown): number | null {
   if (!(error instanceof Error)) return null;
-  const { errcode, rawCode } = error as { readonly errcode?: unknown; readonly rawCode?: unknown };
-  const code = errcode ?? rawCode;
-  return typeof code === "number" ? code : null;
+  const { errcode } = error as { readonly errcode?: unknown };
+  return typeof errcode === "number" ? errcode : null;
 }
 
 /** Whether another process holds a lock. The same call may succeed a moment later. */

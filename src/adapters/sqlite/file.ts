@@ -12,11 +12,10 @@
  * ms. TRUNCATE is preferred to PERSIST, because an old journal that stays on disk could be misread.
  */
 import { type BigIntStats, statSync } from "node:fs";
+import { DatabaseSync, type StatementSync } from "node:sqlite";
 import type { Revision } from "../../core/model/id.ts";
 import type { CasOutcome, StoreChange, StoredRecord } from "../../ports/store.ts";
-import { type Connection, openConnection, type Statement } from "./engine.ts";
 import { emptied, FileFailure, isBusy, moved, toFailure } from "./failure.ts";
-import type { EngineName } from "./protocol.ts";
 
 /** "HFST". It distinguishes a control store from the databases of other programs. */
 const APPLICATION_ID = 0x48465354;
@@ -49,8 +48,6 @@ export interface FileOptions {
   /** How many revisions the log keeps. */
   readonly keepRevisions: number;
   readonly mayCreate: boolean;
-  /** Default: the first engine that this version of Node has. */
-  readonly engine?: EngineName | undefined;
 }
 
 export type ChangesSince =
@@ -65,16 +62,16 @@ export type ChangesSince =
 
 export class ControlFile implements Disposable {
   readonly #options: FileOptions;
-  readonly #database: Connection;
+  readonly #database: DatabaseSync;
   /** Device and inode of the file. */
   readonly identity: string;
-  readonly #statements = new Map<string, Statement>();
+  readonly #statements = new Map<string, StatementSync>();
 
   constructor(options: FileOptions) {
     this.#options = options;
     const before = identityOf(options.path);
     if (before === null && !options.mayCreate) throw moved();
-    this.#database = openConnection(options.path, 0, options.engine);
+    this.#database = new DatabaseSync(options.path);
     try {
       this.#prepare();
       const identity = identityOf(options.path);
@@ -314,7 +311,7 @@ export class ControlFile implements Disposable {
     return this.#prepared(sql).get(...parameters);
   }
 
-  #prepared(sql: string): Statement {
+  #prepared(sql: string): StatementSync {
     const known = this.#statements.get(sql);
     if (known !== undefined) return known;
     const statement = this.#database.prepare(sql);

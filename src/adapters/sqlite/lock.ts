@@ -4,8 +4,7 @@
  * It runs in its own process: `node lock.ts PATH FOR_MS` prints `locked` when it holds the lock, and `released` when it has
  * released it. The kernel drops the lock if that process dies, so the fault always ends (SAFE-15).
  */
-import { fileURLToPath } from "node:url";
-import { openConnection } from "./engine.ts";
+import { DatabaseSync } from "node:sqlite";
 
 /** The longest wait for the lock; commits take a millisecond. */
 const ACQUIRE_TIMEOUT_MS = 5000;
@@ -20,7 +19,7 @@ export interface LockOptions {
 export async function lockStore(path: string, { forMs, onLocked }: LockOptions): Promise<void> {
   if (!(0 < forMs && forMs <= 3_600_000))
     throw new RangeError(`cannot lock ${path} for ${forMs} ms: at least 1 ms and at most an hour`);
-  const database = openConnection(path, ACQUIRE_TIMEOUT_MS);
+  const database = new DatabaseSync(path, { timeout: ACQUIRE_TIMEOUT_MS });
   try {
     database.exec("BEGIN EXCLUSIVE");
     onLocked?.();
@@ -31,7 +30,7 @@ export async function lockStore(path: string, { forMs, onLocked }: LockOptions):
   }
 }
 
-if (process.argv[1] === fileURLToPath(import.meta.url)) {
+if (import.meta.main) {
   const [path, forMs] = process.argv.slice(2);
   if (path === undefined || forMs === undefined) {
     console.error("usage: node lock.ts PATH FOR_MS");

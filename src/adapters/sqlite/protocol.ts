@@ -97,7 +97,6 @@ export function isAbandoned(ticket: Ticket): boolean {
 }
 
 /** Node's own SQLite, or the npm package. */
-export type EngineName = "node" | "libsql";
 
 export interface ThreadOptions {
   readonly path: string;
@@ -107,7 +106,6 @@ export interface ThreadOptions {
   readonly bell: WakeSignal;
   /** False after a restart: a missing file is then not created again. */
   readonly mayCreate: boolean;
-  readonly engine: EngineName | undefined;
 }
 
 /**

@@ -8,14 +8,12 @@
 import type { FSWatcher } from "node:fs";
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from "node:worker_threads";
 import type { Revision } from "../../core/model/id.ts";
-import { deferred } from "../../host/deferred.ts";
 import { programFile } from "../../host/program-file.ts";
 import type { CasOutcome, Store, StoredRecord, StoreError, WatchEvent } from "../../ports/store.ts";
 import { closed, ended, limitFailure, overloaded, pendingMax, timedOut, toError } from "./client-failure.ts";
 import { wakeOnCommits } from "./commit-watch.ts";
 import {
   abandonTicket,
-  type EngineName,
   type Failure,
   type FromThread,
   newTicket,
@@ -44,8 +42,6 @@ export interface SqliteStoreOptions {
    * as much as its value.
    */
   readonly keepRevisions?: number;
-  /** The SQLite engine. Default: the first that this version of Node has. */
-  readonly engine?: EngineName;
 }
 
 /** After this silence, the watch reports `lost`. The thread sends a heartbeat every 400 ms. */
@@ -76,7 +72,7 @@ class SqliteStore implements Store {
   readonly #pending = new Map<number, Pending>();
   readonly #subscriptions = new Set<Subscription>();
   readonly #ids = new Map<number, Subscription>();
-  readonly #closed = deferred<void>();
+  readonly #closed = Promise.withResolvers<void>();
   #lastId = 0;
   #worker!: Worker;
   #port!: MessagePort;
@@ -156,7 +152,6 @@ class SqliteStore implements Store {
       keepRevisions: this.#options.keepRevisions ?? 10_000,
       bell,
       mayCreate,
-      engine: this.#options.engine,
     };
     this.#wakeSignal = bell;
     this.#port = port1;
@@ -182,7 +177,7 @@ class SqliteStore implements Store {
       resourceLimits: { maxYoungGenerationSizeMb: 4, maxOldGenerationSizeMb: 256 },
     });
     let because = "the thread of the control store exited";
-    this.#worker.on("error", (error) => {
+    this.#worker.on("error", (error: Error) => {
       because = `the thread of the control store exited: ${error.message}`;
     });
     this.#worker.on("exit", () => {

@@ -1,6 +1,5 @@
 /** The host's clocks and timers. */
 
-import { anySignal } from "../../host/any-signal.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Clock } from "../../ports/clock.ts";
 
@@ -19,6 +18,6 @@ export const systemClock: Clock = {
     if (others.length === 0) return signal;
     // Without a listener, older versions of Node collect a timeout that only `any` refers to, and it never fires.
     signal.addEventListener("abort", () => {}, { once: true });
-    return anySignal([...others, signal]);
+    return AbortSignal.any([...others, signal]);
   },
 };

@@ -114,7 +114,7 @@ export class FileJournal implements Journal {
     const gap = this.#gap;
     const notice = gap === 0 ? "" : `${JSON.stringify({ kind: "journal-gap", dropped: gap })}\n`;
     const text = Buffer.from(`${this.#torn ? "\n" : ""}${notice}${lines.join("\n")}\n`);
-    for (let at = 0; at < text.length; ) {
+    for (let at = 0; at < text.length;) {
       this.#torn = true;
       const { bytesWritten } = await this.#file.write(text, at);
       at += bytesWritten;

@@ -17,7 +17,6 @@ import type { Address } from "../../core/model/topology.ts";
 import type { Access, AuthHandlers } from "../../features/auth/handlers.ts";
 import type { Rollout, TopologyOutcome } from "../../features/rollout/controller.ts";
 import { topologyBytesMax } from "../../features/rollout/record.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import { listenOnAll } from "../../host/network/listen.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { serveTlsAndPlain } from "../../host/trust/dual-protocol.ts";
@@ -298,7 +297,7 @@ export function createApi(options: ApiOptions): Api {
     return streamSSE(c, async (stream) => {
       const gone = new AbortController();
       stream.onAbort(() => gone.abort());
-      const signal = anySignal([closing.signal, gone.signal]);
+      const signal = AbortSignal.any([closing.signal, gone.signal]);
       const keepAlive = () =>
         clock.after(keepAliveMs, () => {
           if (!middleware.isAuthenticated(c)) return gone.abort();

@@ -135,8 +135,7 @@ export interface ApiHandlers {
 }
 
 export type SubmitOutcome =
-  | { readonly kind: "accepted"; readonly record: RequestRecord; readonly repeated: boolean }
-  | Refused;
+  { readonly kind: "accepted"; readonly record: RequestRecord; readonly repeated: boolean } | Refused;
 
 export type DegradeOutcome = { readonly kind: "ordered"; readonly record: LevelRecord } | Refused;
 

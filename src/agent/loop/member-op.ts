@@ -6,7 +6,6 @@ import { isLimitedByProgress } from "../../core/machine/progress/progress.ts";
 import { messageOf } from "../../core/model/error-code.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import { describeRisks, drainExtensionMaxMs, hasWork } from "../../core/model/session.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import { watchProgress, workMaxMs } from "../../host/stall.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Outcome } from "../../ports/database.ts";
@@ -42,9 +41,9 @@ export function withDeadline(
 ): Promise<MemberOutcome> {
   const stall = progress && isLimitedByProgress(op) ? watchProgress(timeoutMs, progress, clock) : undefined;
   const limitMs = stall ? timeoutMs + workMaxMs : timeoutMs;
-  const interrupted = stall ? anySignal([superseded, stall.signal]) : superseded;
+  const interrupted = stall ? AbortSignal.any([superseded, stall.signal]) : superseded;
   const running = work(
-    stall ? anySignal([stopping, interrupted]) : clock.timeout(limitMs, stopping, interrupted),
+    stall ? AbortSignal.any([stopping, interrupted]) : clock.timeout(limitMs, stopping, interrupted),
   );
   return new Promise<MemberOutcome>((resolve) => {
     const settle = (outcome: MemberOutcome) => {

@@ -25,16 +25,12 @@ export function archiveTasks({ secretsDir, pgBin, pgUser }: Omit<TaskInput, "ord
   return async (order, signal, reportProgress) => {
     const input: TaskInput = { order, secretsDir, pgBin, pgUser };
     signal.throwIfAborted();
-    const child = spawn(
-      process.execPath,
-      [...noInspector, programFile("src/agent/process/archive-main.ts")],
-      {
-        stdio: ["pipe", "pipe", "ignore"],
-        env: { ...process.env, NODE_NO_WARNINGS: "1" },
-        signal,
-        killSignal: "SIGTERM",
-      },
-    );
+    const child = spawn(process.execPath, [noInspector, programFile("src/agent/process/archive-main.ts")], {
+      stdio: ["pipe", "pipe", "ignore"],
+      env: { ...process.env, NODE_NO_WARNINGS: "1" },
+      signal,
+      killSignal: "SIGTERM",
+    });
     // The child exits when its stdin closes, however this process terminates.
     child.stdin.on("error", () => undefined);
     child.stdin.write(`${JSON.stringify(input)}\n`);

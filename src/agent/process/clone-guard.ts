@@ -83,7 +83,7 @@ export async function awaitOtherAgentSilent(host: GuardedHost, recovery: string)
   const readRevision = async () =>
     (await store.get(recordKeys.agent(region), AbortSignal.timeout(storeTimeoutMs)))?.revision;
   try {
-    for (let before = await readRevision(); ; ) {
+    for (let before = await readRevision(); ;) {
       const now = await sleep(silenceMs).then(readRevision);
       if (now === before) break;
       before = now;

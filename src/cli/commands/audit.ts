@@ -149,7 +149,7 @@ async function compare(connection: Connection) {
   const responses = await connection.askEach(async (client) => {
     const lines: string[] = [];
     let written: number | undefined;
-    for (let after = 0; ; ) {
+    for (let after = 0; ;) {
       const { lines: page, end } = await client.audit(after);
       written ??= end;
       lines.push(...page);

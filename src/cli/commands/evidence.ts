@@ -89,7 +89,7 @@ async function auditSince(connection: Connection, from: number) {
   const lines: string[] = [];
   const entries: AuditEntry[] = [];
   let oldest: AuditEntry | null = null;
-  for (let after = 0; ; ) {
+  for (let after = 0; ;) {
     const { lines: page } = await connection.ask((client) => client.audit(after));
     for (const line of page) {
       const entry = parseAuditEntry(line);

@@ -43,6 +43,6 @@ export function register(program: Command): void {
       }
       const config = writeFencerConfig({ ...options, topology: inForce.topology }, members);
       Object.assign(process.env, fencerEnvironment(join(options.stateDir, "compile-cache")));
-      await execNode(fencerArguments(config));
+      execNode(fencerArguments(config));
     });
 }

@@ -7,7 +7,6 @@ import { sessionWaitMs } from "../../core/model/session.ts";
 import { maintenanceOf, notReadyReason } from "../../core/model/shutdown-blockers.ts";
 import type { DataStoreView, StatusView } from "../../core/model/status.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import { type Connection, connect, nullWhilePending } from "../connect.ts";
 import { order, untilRouted } from "../drains.ts";
 import { move } from "../maintenance.ts";
@@ -57,7 +56,7 @@ const waiting = "waiting to stop: ";
 export async function handOver(handover: Handover, withinMs: SpanMs, interrupt: AbortSignal): Promise<void> {
   interrupt.throwIfAborted();
   const finished = new AbortController();
-  const signal = anySignal([finished.signal, interrupt]);
+  const signal = AbortSignal.any([finished.signal, interrupt]);
   const late = sleep(withinMs, `the handover has not finished within ${withinMs / 1000} s`, { signal });
   const because = await Promise.race([late, leave(handover, withinMs, signal)]).finally(() =>
     finished.abort(),
@@ -78,7 +77,7 @@ export async function takeTurn(
   };
   const deadline = AbortSignal.timeout(withinMs);
   try {
-    await leave({ ...handover, log }, Number.POSITIVE_INFINITY, anySignal([interrupt, deadline]));
+    await leave({ ...handover, log }, Number.POSITIVE_INFINITY, AbortSignal.any([interrupt, deadline]));
     return null;
   } catch (error) {
     // If this fails too, the maintenance expires.
@@ -189,7 +188,7 @@ export async function resume(handover: Handover, signal: AbortSignal): Promise<v
   const { connection, host, log } = handover;
   // Outlives an iteration, because an order can take effect although its response is lost.
   let led: readonly string[] | null = null;
-  for (const until = performance.now() + maintenanceMs; performance.now() < until; ) {
+  for (const until = performance.now() + maintenanceMs; performance.now() < until;) {
     await sleep(4 * pollMs, undefined, { signal });
     const view = await nullWhilePending(connection.ask((client) => client.status()));
     if (!view?.routing) continue;

@@ -80,7 +80,7 @@ export async function applyMounted(
     const { topology, tokenFile } = agentAccess(configDir);
     const options = ["--topology", topology, "--token-file", tokenFile, "--reason", `mounted on ${host}`];
     const program = join(packageDirectory, "bin", "holdfast.mjs");
-    const apply = spawn(process.execPath, [...noInspector, program, "apply", file, ...options], {
+    const apply = spawn(process.execPath, [noInspector, program, "apply", file, ...options], {
       stdio: ["ignore", "inherit", "inherit"],
       signal,
     });

@@ -37,8 +37,7 @@ export async function resolverLines(
 
 /** Why there is no address. */
 type LookupFailure =
-  | (DnsResult & { readonly kind: "silent" })
-  | { readonly kind: "code"; readonly code: number };
+  (DnsResult & { readonly kind: "silent" }) | { readonly kind: "code"; readonly code: number };
 
 function isLookupFailure(found: readonly DnsRecord[] | LookupFailure): found is LookupFailure {
   return "kind" in found;

@@ -5,7 +5,6 @@
  * store names from the host's topology, assuming its usual formatting.
  */
 import type { Argument, Command, Option } from "commander";
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { commandOf, nouns, tasks } from "./nouns.ts";
 
 export const shells = ["bash", "zsh", "fish"] as const;
@@ -137,7 +136,7 @@ function casesOf(levels: readonly Level[], actionFor: (values: readonly string[]
   const taking = levels.flatMap(({ path, options }) =>
     options.flatMap(({ word, values }) => (values === null ? [] : [{ at: `"${path} ${word}"`, values }])),
   );
-  const groups = groupBy(taking, ({ values }) => actionFor(values));
+  const groups = Map.groupBy(taking, ({ values }) => actionFor(values));
   return [...groups].map(([what, all]) => `    ${all.map(({ at }) => at).join("|")}) ${what} ;;`).join("\n");
 }
 

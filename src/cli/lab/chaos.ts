@@ -2,7 +2,6 @@
 
 import { resolve } from "node:path";
 import type { Layout } from "../../core/config/starter.ts";
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { seededRandom } from "../../core/model/primitives/random.ts";
 import { linksWithRoundTrip } from "../../lab/net/hub.ts";
 import { exemptionChecks } from "../../lab/scenarios/availability.ts";
@@ -98,7 +97,7 @@ export async function chaos(options: ChaosOptions): Promise<void> {
       let hasPassed = false;
       try {
         await soak?.betweenRounds();
-        for (const until = Date.now() + forMs; Date.now() < until || 0 < due.length; ) {
+        for (const until = Date.now() + forMs; Date.now() < until || 0 < due.length;) {
           const drawn = drawRound(
             chance,
             results.length + 1,
@@ -176,7 +175,7 @@ function describeSoak({ resources, drivers, checks }: SoakReport): string {
 function describeChaos(results: readonly Played[], faults: readonly string[]): string {
   const verdicts = results.flatMap(({ verdict }) => verdict ?? []);
   const sum = (of: (verdict: Verdict) => number) => verdicts.reduce((all, verdict) => all + of(verdict), 0);
-  const kinds = [...groupBy(faults, (kind) => kind)].map(([kind, some]) => `${some.length} ${kind}`);
+  const kinds = [...Map.groupBy(faults, (kind) => kind)].map(([kind, some]) => `${some.length} ${kind}`);
   return [
     `${verdicts.length} ${verdicts.length === 1 ? "round" : "rounds"}, ${verdicts.filter(({ met }) => met).length} passed; ${faults.length} faults: ${kinds.join(", ")}`,
     `${sum(({ figures }) => figures.epoch.after - figures.epoch.before)} changes of primary; ${sum(({ figures }) => figures.acknowledged.outside + figures.acknowledged.inside)} orders acknowledged; ${sum(({ figures }) => figures.history?.ok ?? 0)} statements in the checked histories, ${sum(({ figures }) => figures.history?.moved ?? 0)} sessions moved; ${sum(({ figures }) => figures.safeFailed)} idempotent requests failed`,

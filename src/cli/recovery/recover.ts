@@ -231,14 +231,14 @@ async function writeRecords(
 ): Promise<void> {
   const write = async ([key, value]: readonly [string, string]) => {
     const signal = AbortSignal.timeout(callTimeoutMs);
-    for (let expect = 0; ; ) {
+    for (let expect = 0; ;) {
       const outcome = await writeUntilKnown({ clock: systemClock, store }, key, expect, value, signal);
       if (outcome.kind === "succeeded") return;
       if (outcome.kind === "unknown") fail(`${failureOf(outcome)}. Run this command again`, exit.unknown);
       expect = outcome.current?.revision ?? 0;
     }
   };
-  for (const queue = Object.entries(others); queue.length > 0; )
+  for (const queue = Object.entries(others); queue.length > 0;)
     await Promise.all(queue.splice(0, 32).map(write));
   await write([recordKeys.recovery, recovery]);
 }

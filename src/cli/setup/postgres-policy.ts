@@ -35,7 +35,7 @@ extension uuid-ossp
 `;
 
 export const noSandboxWarning =
-  "PostgreSQL can read this host's secrets, because its sandbox needs Linux 5.19 with Landlock, Node 22.15 and the package koffi";
+  "PostgreSQL can read this host's secrets, because its sandbox needs Linux 5.19 with Landlock, and the package koffi";
 
 /** A file with this name has no effect. It holds the operator's edits until the host is hardened. */
 export const inactivePathOf = (file: string) => `${file}.inactive`;

@@ -72,7 +72,7 @@ export function commandsOf(
   const prepare: HostProcess = {
     name: "edge",
     command: process.execPath,
-    args: [...noInspector, program, "edge", "prepare", ...place, ...secrets],
+    args: [noInspector, program, "edge", "prepare", ...place, ...secrets],
     env: () => ({}),
   };
   const prepared = { args: edgeArguments(preparedConfigFile(stateDir)), prepare };
@@ -104,7 +104,7 @@ export function commandsOf(
     ...processesIn(topology, region).map((name) => ({
       name,
       command: process.execPath,
-      args: [...noInspector, program, ...args[name]],
+      args: [noInspector, program, ...args[name]],
       env: () => ({
         HOLDFAST_RESTART_HUNG: process.env.HOLDFAST_RESTART_HUNG ?? "true",
         ...(name === "agent" && agentEnvironment),

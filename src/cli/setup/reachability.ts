@@ -4,7 +4,6 @@ import { possibleEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
 import { parseOrigin } from "../../core/config/decoding/units.ts";
 import { hostNamed, hostOf, hostsOf } from "../../core/model/hosts.ts";
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
 
 const responseTimeoutMs = 3000;
@@ -28,7 +27,7 @@ export async function closedPorts(
   probe: PortProbe = probeTcp,
 ): Promise<readonly string[]> {
   const others = hostsOf(topology).filter(({ name }) => name !== hostName);
-  const hosts = groupBy(
+  const hosts = Map.groupBy(
     others.flatMap(({ name }) => neededIn(topology, name, hostName, hasOwnEtcd)),
     ({ host }) => host,
   );

@@ -8,7 +8,6 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
 import { terminateServer } from "../../adapters/adapters.ts";
 import { handoverMaxMs } from "../../features/shutdown/handover.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import type { ServiceUser } from "./host.ts";
 import type { HostProcess } from "./processes.ts";
 
@@ -76,7 +75,7 @@ async function keepRunning(
     const startedAt = performance.now();
     const unwanted = new AbortController();
     const timer = one.isWanted && setInterval(() => one.isWanted?.() || unwanted.abort(), reconcileEveryMs);
-    const stop = anySignal([signal, unwanted.signal]);
+    const stop = AbortSignal.any([signal, unwanted.signal]);
     const how = await runOnce(one, runner, stop, handover).catch((error: Error) => error.message);
     clearInterval(timer);
     if (stop.aborted) continue;

@@ -117,7 +117,7 @@ export class Exercise {
   /** Runs until `isDone`, at most for `ms`. Returns whether it is done. */
   advance(ms: SpanMs, isDone: () => boolean = () => false): boolean {
     const { kernel } = this.world;
-    for (const end = kernel.now + millis(ms); kernel.now < end && !kernel.violation; ) {
+    for (const end = kernel.now + millis(ms); kernel.now < end && !kernel.violation;) {
       kernel.run(kernel.now + tick);
       this.pager.tick();
       const due = this.#duePlans();

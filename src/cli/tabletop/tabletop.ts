@@ -73,7 +73,7 @@ export async function play(exercise: Exercise, terminal: Terminal): Promise<Cond
   exercise.advance(noticedWithinMs, () => pager.pages.length > 0);
   if (pager.pages.length === 0)
     print(`\nNo notification came within ${describeSpan(noticedWithinMs)}. You look anyway.`);
-  for (let [shown, isFirst] = [0, true]; !world.kernel.violation && exercise.elapsedMs() < exerciseMaxMs; ) {
+  for (let [shown, isFirst] = [0, true]; !world.kernel.violation && exercise.elapsedMs() < exerciseMaxMs;) {
     for (const plan of exercise.automaticPlans.filter((name) => !conduct.plans.has(name))) {
       print(`\nThe plan ${plan} starts by itself.`);
       await run(plan);
@@ -114,7 +114,7 @@ async function choose(
   const width = Math.max(...rows.map(({ word }) => word.length));
   const menu = rows.map(({ word, text }) => `\n  ${word.padEnd(width)}  ${text}`).join("");
   const words = ` ${rows.map(({ word }) => word).join(", ")}`;
-  for (let showsMenu = isFirst; ; ) {
+  for (let showsMenu = isFirst; ;) {
     print(`\n${paint("bold", "What do you do?")}${showsMenu ? ` Type one of these:${menu}` : words}`);
     const reply = await ask("> ");
     if (reply === null) return null;

@@ -59,7 +59,7 @@ function mended<Valid extends { readonly kind: "valid" }>(
   const slips: Problem[] = [];
   let left = Math.min(repairsMax, Math.max(2, Math.floor(charactersMax / Math.max(1, text.length))));
   for (const mend of corrections) {
-    for (let isMended = true; isMended && best.compiled.kind === "invalid"; ) {
+    for (let isMended = true; isMended && best.compiled.kind === "invalid";) {
       const before = best;
       let chosen: Repair | null = null;
       for (const repair of mend(before.text.split("\n"), best.compiled.problems)) {

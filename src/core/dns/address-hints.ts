@@ -37,7 +37,7 @@ export function withoutHints(
 
 function stripHints(params: string): string {
   let kept = "";
-  for (let at = 0; at + 4 <= params.length; ) {
+  for (let at = 0; at + 4 <= params.length;) {
     const key = readU16(params, at);
     const next = at + 4 + readU16(params, at + 2);
     const value = params.slice(at + 4, next);

@@ -211,7 +211,7 @@ function readData(message: string, type: number, from: number, end: number): str
 
 function readOptions(data: string): readonly Option[] | null {
   const options: Option[] = [];
-  for (let at = 0; at < data.length; ) {
+  for (let at = 0; at < data.length;) {
     const end = at + 4 + readU16(data, at + 2);
     if (!(end <= data.length)) return null;
     options.push({ code: readU16(data, at), value: data.slice(at + 4, end) });

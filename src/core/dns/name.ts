@@ -86,7 +86,7 @@ export function parentOf(name: WireName): WireName {
 /** Lists the ancestors of `name` up to the zone's apex. `name` must be within the zone. */
 export function ancestorsOf(name: WireName, zone: WireName): readonly WireName[] {
   const names: WireName[] = [];
-  for (let at = name; at !== zone; ) {
+  for (let at = name; at !== zone;) {
     at = parentOf(at);
     names.push(at);
   }

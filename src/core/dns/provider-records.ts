@@ -85,7 +85,7 @@ export function* syncRecords(
   let refusal = "";
   let markersAtRefusal: string | null = null;
   let fewestChanges = Number.POSITIVE_INFINITY;
-  for (let round = 0; round < roundsMax; ) {
+  for (let round = 0; round < roundsMax;) {
     const diff = yield* diffRecords(api, desired);
     if (diff.kind === "failed") return diff.because;
     const { marks, newest, changes } = diff;

@@ -1,7 +1,6 @@
 /** Finds failure domains that several regions share, so that one failure would affect all of those regions. */
 
 import type { RegionName } from "./id.ts";
-import { groupBy } from "./primitives/group-by.ts";
 import type { Topology } from "./topology.ts";
 
 export interface SharedDomain {
@@ -16,7 +15,7 @@ export function sharedDomains({ regions }: Pick<Topology, "regions">): readonly 
   const memberships = regions.flatMap(({ name: region, failureDomains }) =>
     Object.entries(failureDomains).map(([kind, name]) => ({ kind, name, region })),
   );
-  return [...groupBy(memberships, ({ kind, name }) => `${kind}: ${name}`).values()].flatMap((group) => {
+  return [...Map.groupBy(memberships, ({ kind, name }) => `${kind}: ${name}`).values()].flatMap((group) => {
     const [first] = group;
     return first === undefined || group.length < 2
       ? []

@@ -5,9 +5,7 @@ export type AssertNone<Paths extends never> = Paths;
 
 /** Paths of the fields, at any depth, that only one of the two types declares or whose values the schema rejects, such as `.regions[].partOf`. */
 export type FieldMismatch<Type, Parsed> =
-  | MissingFields<Type, Parsed>
-  | MissingFields<Parsed, Type>
-  | RejectedValues<Type, Parsed>;
+  MissingFields<Type, Parsed> | MissingFields<Parsed, Type> | RejectedValues<Type, Parsed>;
 
 /** Paths of the fields of `A` that `B` lacks. A part of `B` that declares no fields, such as `unknown` or a record, lacks none. */
 export type MissingFields<A, B, Path extends string = ""> = unknown extends B

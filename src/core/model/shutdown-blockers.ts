@@ -7,7 +7,6 @@
  */
 
 import { hostOf } from "./hosts.ts";
-import { groupBy } from "./primitives/group-by.ts";
 import { isHostScope, isInAnyScope, isInScope, type Scope, scopeView, scopeViews } from "./scope.ts";
 import {
   type DataStoreView,
@@ -55,7 +54,7 @@ function votingBlockers(
   const hosts = hostViews(view)
     .filter((host) => host.votes !== false)
     .map((host) => ({ ...host, hostName: host.name }));
-  const voters = [...groupBy(hosts, ({ region }) => region).values()].map((group) => group.map(hostOf));
+  const voters = [...Map.groupBy(hosts, ({ region }) => region).values()].map((group) => group.map(hostOf));
   const count = (votingHosts: typeof hosts) =>
     countVotes(voters, (name) => votingHosts.some((host) => host.name === name));
   const others = hosts.filter((host) => !isInScope(scope, host));

@@ -25,7 +25,6 @@ import { urlOf } from "./address.ts";
 import type { Regions } from "./hosts.ts";
 import { hostNamed, hostOf, hostsOf } from "./hosts.ts";
 import type { HostName } from "./id.ts";
-import { groupBy } from "./primitives/group-by.ts";
 import type { LeaseRecord } from "./record.ts";
 import type { DataStore, Edge, Host, Region, Topology } from "./topology.ts";
 
@@ -85,7 +84,7 @@ const hostOfVoter = (voterId: VoterId): HostName => voterId.slice(voterId.indexO
 export type VotersByRegion = readonly (readonly HostName[])[];
 
 function groupVotersByRegion(voterIds: readonly VoterId[]): VotersByRegion {
-  return [...groupBy(voterIds, (voterId) => voterId.split("/")[0] ?? voterId).values()].map((group) =>
+  return [...Map.groupBy(voterIds, (voterId) => voterId.split("/")[0] ?? voterId).values()].map((group) =>
     group.map(hostOfVoter),
   );
 }

@@ -1,7 +1,6 @@
 /** Compares the topology's assumptions with measurements. */
 
 import { describeNames, describeSize, describeSpan } from "../model/primitives/describe.ts";
-import { groupBy } from "../model/primitives/group-by.ts";
 import type { Assumption } from "../model/review/readiness.ts";
 import type { StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
@@ -163,7 +162,7 @@ function dependencies({ topology, view }: AssumedFacts): readonly Assumption[] {
       },
     ];
   });
-  const shared = [...groupBy(all, ({ url }) => hostOf(url))].flatMap(([host, users]) => {
+  const shared = [...Map.groupBy(all, ({ url }) => hostOf(url))].flatMap(([host, users]) => {
     const services = [...new Set(users.map(({ service }) => service))];
     return services.length < 2
       ? []

@@ -1,7 +1,6 @@
 /** Derives peak demand, and the load that each region has served, from the edges' request counts. */
 
 import type { RegionName, StoreName } from "../model/id.ts";
-import { groupBy } from "../model/primitives/group-by.ts";
 import { percentile } from "../model/primitives/percentile.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import type { TrafficCounts } from "../model/traffic/data-plane.ts";
@@ -188,7 +187,7 @@ export interface DailyUsage {
 /** Returns one entry per day, oldest first. */
 export function dailyUsageOf(records: readonly DemandRecord[]): readonly DailyUsage[] {
   const all: readonly DemandDay[] = records.flatMap(({ days = [] }) => days);
-  const byDay = [...groupBy(all, ({ at }) => String(at)).values()]
+  const byDay = [...Map.groupBy(all, ({ at }) => String(at)).values()]
     .map((days) => ({ at: days[0]?.at ?? 0, asked: sumOf(days.map(({ asked }) => asked)), days }))
     .sort((a, b) => a.at - b.at);
   const sizes: Record<StoreName, number> = {};

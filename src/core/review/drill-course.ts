@@ -41,8 +41,7 @@ export interface DrillProgressFacts extends DrillFacts {
 }
 
 export type DrillStep =
-  | { readonly kind: "inject" | "continue" }
-  | { readonly kind: "stop"; readonly result: FaultResult };
+  { readonly kind: "inject" | "continue" } | { readonly kind: "stop"; readonly result: FaultResult };
 
 const injectWithinMs: SpanMs = 10_000;
 /** Other agents stop a drill this much later than its own, which has the request counts for the verdict. */

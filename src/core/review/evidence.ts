@@ -8,7 +8,6 @@
 import type { AuditDraft, AuditEntry } from "../model/access/audit.ts";
 import type { RestoreTestResult } from "../model/archive.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
-import { groupBy } from "../model/primitives/group-by.ts";
 import { type RequestRecord, splitKey } from "../model/record.ts";
 import { type DrillObjective, type DrillRecord, isSimulated } from "../model/review/drill.ts";
 import type { EvidenceRecord, ReviewAction, ReviewRecord } from "../model/review/review.ts";
@@ -129,12 +128,12 @@ export function evidenceOf(
     const isRepeated = newest.get(entry.why)?.entry.evidence.record === entry.evidence.record;
     if (record !== null && !isRepeated) newest.set(entry.why, { key: entry.why, record, entry });
   }
-  const byKind = groupBy([...newest.values()], ({ key }) => splitKey(key)[0]);
+  const byKind = Map.groupBy([...newest.values()], ({ key }) => splitKey(key)[0]);
   const of = <T>(kind: string) => (byKind.get(kind) ?? []) as readonly Kept<T>[];
   const acts = entries.filter(({ how, outcome }) => how !== "rule" && outcome === "done");
   const incidents = of<IncidentRecord>("incident").filter(({ record }) => record.kind !== "bootstrap");
   const changes = incidents.map(({ record }) => record);
-  const alerts = [...groupBy(of<EvidenceRecord>("evidence"), ({ record }) => record.alarm.id)].map(
+  const alerts = [...Map.groupBy(of<EvidenceRecord>("evidence"), ({ record }) => record.alarm.id)].map(
     ([id, seen]) => {
       const found = new Set(seen.flatMap(({ record }) => changesDuring(record.alarm, changes, until)));
       return { id, seen, during: incidents.filter(({ record }) => found.has(record)) };

@@ -1,6 +1,5 @@
 /** What has happened, for the headline: which regions are lost, when a primary moved, and whether writes were lost. */
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
-import { groupBy } from "../model/primitives/group-by.ts";
 import type { DataStoreView, PrimaryMove, StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
 import { reachesMajority } from "./conditions/condition.ts";
@@ -44,7 +43,7 @@ export function primaryMoves({ dataStores, saidAt }: StatusView): readonly strin
     const isShown = ageMs < (move.kind === "failover" ? failoverShownMs : plannedShownMs);
     return isShown ? [{ name, ageMs, change: describeChange(move), loss }] : [];
   });
-  return [...groupBy(moved, ({ change, loss }) => change + loss).values()].map((stores) => {
+  return [...Map.groupBy(moved, ({ change, loss }) => change + loss).values()].map((stores) => {
     const { change, loss } = stores[0] as (typeof moved)[number];
     const names = describeNames(stores.map(({ name }) => name));
     const ageMs = Math.min(...stores.map((one) => one.ageMs));

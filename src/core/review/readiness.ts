@@ -11,7 +11,6 @@ import { readinessJson, severityNames } from "../model/diagnostic-json.ts";
 import { sharedDomains } from "../model/failure-domain.ts";
 import { memberDiagnostics, unfencedRolesKey } from "../model/member-diagnostic.ts";
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
-import { groupBy } from "../model/primitives/group-by.ts";
 import type { Grade, ReadinessView } from "../model/review/readiness.ts";
 import type { SpanMs } from "../model/time.ts";
 import { version } from "../model/version.ts";
@@ -100,7 +99,7 @@ export function readinessOf(given: ReadinessFacts): ReadinessView {
 function missingSafeguards({
   topology: { dataStores, notifiers = [] },
 }: ReadinessFacts): readonly Diagnostic[] {
-  const stores = groupBy(dataStores, ({ name, shared }) => shared?.of ?? name);
+  const stores = Map.groupBy(dataStores, ({ name, shared }) => shared?.of ?? name);
   const found = [...stores]
     .filter(([, parts]) => !parts.some(({ archive, backups }) => archive || backups))
     .map(([name]) =>

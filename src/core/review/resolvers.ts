@@ -4,7 +4,6 @@ import { type Diagnostic, diagnostic } from "../model/diagnostic.ts";
 import type { ResolverMeasurement } from "../model/host-requirements.ts";
 import type { RegionName } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
-import { groupBy } from "../model/primitives/group-by.ts";
 import type { Assumption } from "../model/review/readiness.ts";
 import type { StatusView } from "../model/status.ts";
 import type { SpanMs } from "../model/time.ts";
@@ -27,7 +26,7 @@ const slowestFirst = (a: ResolverMeasurement, b: ResolverMeasurement) => cachedM
 /** The worst measurement of each name at each resolver, the slowest first. */
 function measurementsIn({ hostChecks = [] }: StatusView): readonly ResolverMeasurement[] {
   const all = hostChecks.flatMap(({ resolvers = [] }) => resolvers).toSorted(slowestFirst);
-  return [...groupBy(all, ({ name, resolver }) => `${name} ${resolver}`).values()].flatMap(
+  return [...Map.groupBy(all, ({ name, resolver }) => `${name} ${resolver}`).values()].flatMap(
     ([worst]) => worst ?? [],
   );
 }

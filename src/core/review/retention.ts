@@ -6,7 +6,6 @@
  * - PAST-3. Nothing is deleted while an agent runs a version that reads only the store.
  * - PAST-4. A copy that is made only now says nothing about the versions, the objectives or the end of its event.
  */
-import { groupBy } from "../model/primitives/group-by.ts";
 import { splitKey } from "../model/record.ts";
 import type { ReviewRecord } from "../model/review/review.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
@@ -64,7 +63,7 @@ function expiredIncidents({ topology, incidents }: RetentionFacts): readonly str
     const isMeasured = (one: IncidentRecord) => recoveryWithoutApprovalMs(one) !== null;
     // Readiness asks when the primary last left and reached each member, and when each member was last lost.
     const routes = [own, silencesIn(own, topology)].flatMap((some) => [
-      ...groupBy(some, ({ from, to }) => `${from} ${to}`).values(),
+      ...Map.groupBy(some, ({ from, to }) => `${from} ${to}`).values(),
     ]);
     return [
       ...samples.flatMap((some) => some.filter(isMeasured).slice(0, recentMax)),
@@ -79,7 +78,7 @@ function expiredIncidents({ topology, incidents }: RetentionFacts): readonly str
 
 function expiredEvidence({ evidence }: RetentionFacts): readonly string[] {
   // An alert's ID begins with its time, so the oldest come first.
-  const byAlert = groupBy(evidence.toSorted(), (key) => key.split("/")[1] ?? "");
+  const byAlert = Map.groupBy(evidence.toSorted(), (key) => key.split("/")[1] ?? "");
   return [...byAlert.values()].slice(0, -retained.alerts).flat();
 }
 

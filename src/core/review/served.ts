@@ -4,14 +4,13 @@ import { hostOf } from "../model/hosts.ts";
 import { livenessOf, reportingRegions } from "../model/liveness.ts";
 import { readOnlyStateOf } from "../model/member-diagnostic.ts";
 import { describeNames } from "../model/primitives/describe.ts";
-import { groupBy } from "../model/primitives/group-by.ts";
 import { type DataStoreView, isBlocked, type StatusView } from "../model/status.ts";
 import { reachesMajority } from "./conditions/condition.ts";
 import { withSilentPrimary } from "./verdict.ts";
 
 /** `omitsNextFailure` omits the effect of one more failure, because the caller states it. */
 export function servedText(view: StatusView, omitsNextFailure: boolean): readonly string[] {
-  const groups = groupBy(view.dataStores, ({ primary, frozen, stalled, takeover }) =>
+  const groups = Map.groupBy(view.dataStores, ({ primary, frozen, stalled, takeover }) =>
     JSON.stringify([primary?.region, frozen, stalled, takeover && forAll(takeover.text)]),
   );
   return [...groups.values()].map((stores) => {

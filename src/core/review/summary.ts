@@ -2,7 +2,6 @@
 
 import type { AlertRecord } from "../model/notification.ts";
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
-import { groupBy } from "../model/primitives/group-by.ts";
 import type { RequestRecord } from "../model/record.ts";
 import { errorsIn, type Impact, totalIn } from "../model/review/outcomes.ts";
 import type { RequestCounts, ReviewView } from "../model/review/review.ts";
@@ -38,7 +37,7 @@ export function summaryOf(facts: Facts): readonly string[] {
   const { incidents, operatorRequests, runs, alarm, impactMs, budget, withoutWritesMs, requests, impact } =
     facts;
   const noticedMs = detectionMsOf(alarm ?? undefined, incidents);
-  const titles = groupBy(incidents, titleOf);
+  const titles = Map.groupBy(incidents, titleOf);
   // A full disk takes writes for as long as they fit into its files.
   const upTo = incidents.some(({ stuckMs }) => stuckMs) ? "up to " : "";
   return [

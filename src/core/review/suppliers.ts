@@ -5,7 +5,6 @@ import { sharedDomains } from "../model/failure-domain.ts";
 import type { HostCheck, Supplier } from "../model/host-requirements.ts";
 import { regionOfHost } from "../model/hosts.ts";
 import { describeNames } from "../model/primitives/describe.ts";
-import { groupBy } from "../model/primitives/group-by.ts";
 import type { SharedSupplier } from "../model/review/readiness.ts";
 import type { Topology } from "../model/topology.ts";
 
@@ -46,7 +45,7 @@ export function sharedSuppliers(
     );
   const regionsOf = (some: readonly Use[]) => [...new Set(some.map(({ region }) => region))];
   const declared = sharedDomains(topology);
-  const groups = groupBy(uses.filter(isShareable), ({ kind, name, of, device }) =>
+  const groups = Map.groupBy(uses.filter(isShareable), ({ kind, name, of, device }) =>
     [kind, name, of, device].join(),
   );
   return [...groups.values()].flatMap((group): readonly SharedSupplier[] => {

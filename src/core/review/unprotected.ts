@@ -1,6 +1,5 @@
 /** Risks that no grade of readiness covers, such as state that Holdfast neither replicates nor observes. */
 import { describeNames, describeSpan } from "../model/primitives/describe.ts";
-import { groupBy } from "../model/primitives/group-by.ts";
 import type { Unprotected } from "../model/review/readiness.ts";
 import type { Topology } from "../model/topology.ts";
 
@@ -34,7 +33,7 @@ export function unprotectedIn({ dataStores }: Pick<Topology, "dataStores">): rea
 
 /** Either choice has a cost, so neither lowers the grade. */
 function readsWithoutPrimary(dataStores: Topology["dataStores"]): readonly Unprotected[] {
-  const byMaxAge = groupBy(
+  const byMaxAge = Map.groupBy(
     dataStores.filter(({ shared }) => !shared),
     ({ readOnlyFallback }) => readOnlyFallback?.maxAgeMs ?? 0,
   );

@@ -6,7 +6,6 @@
  * the first label of the host or the first segment of the path.
  */
 import type { ServiceName } from "../model/id.ts";
-import { groupBy } from "../model/primitives/group-by.ts";
 import type { Service } from "../model/topology.ts";
 import {
   hasPrefix,
@@ -31,7 +30,7 @@ export function compileServiceFinder(services: readonly Routed[]): ServiceFinder
   };
   const routes = routesInOrder(services);
   if (routes.length === 0) return byName;
-  const exact = groupBy(routes, ({ host }) => host);
+  const exact = Map.groupBy(routes, ({ host }) => host);
   const wildcardRoutes = routes.filter(({ host = "*" }) => host.startsWith("*"));
   return (requestHost, path) => {
     const name = hostName(requestHost);

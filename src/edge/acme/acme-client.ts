@@ -6,7 +6,6 @@ import { createPrivateKey, type KeyObject, sign, X509Certificate } from "node:cr
 import { setTimeout as pause } from "node:timers/promises";
 import type { AcmeOrder } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import { describeServiceError, isUnknownCaError } from "../../host/network/certificate-authorities.ts";
 import { type OutboundRoute, outboundRouteTo } from "../../host/network/outbound.ts";
 import { retryAfterMsIn } from "../../host/network/retry-after.ts";
@@ -230,7 +229,7 @@ class AcmeClient {
       },
       ...(body !== undefined && { body }),
       dispatcher: this.#outbound.dispatcher,
-      signal: anySignal([this.#signal, AbortSignal.timeout(responseTimeoutMs)]),
+      signal: AbortSignal.any([this.#signal, AbortSignal.timeout(responseTimeoutMs)]),
     }).catch((error: Error) => {
       const hint = isUnknownCaError(error)
         ? "; for a private CA, name its root certificate with authorityFile"

@@ -95,7 +95,6 @@ export class ClientSession implements StreamOwner {
       maxSessionMemory: baseMemoryMb + Math.ceil((streamsMax * (headMaxBytes + shareMinBytes)) / 1e6),
       maxSessionInvalidFrames: 100,
       maxSessionRejectedStreams: 100,
-      // Node 20 does not have these two options, and uses 1000 and 33 per second.
       streamResetBurst: resetBurst,
       streamResetRate: resetsPerSecond,
     };

@@ -104,7 +104,7 @@ export class DatagramBatches {
   }
 
   #send(count: number): void {
-    for (let slot = 0; slot < count; ) {
+    for (let slot = 0; slot < count;) {
       const headers = this.#baseAddress + responseHeaders + slot * headerBytes;
       // Skip a datagram that cannot be sent: clients retry their queries.
       slot += Math.max(1, this.#calls.send(this.#socket, headers, count - slot));

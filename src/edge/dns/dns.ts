@@ -9,7 +9,6 @@ import { Worker } from "node:worker_threads";
 import { withdrawnKey } from "../../core/dns/service-zone.ts";
 import type { RoutingTable } from "../../core/model/routing.ts";
 import type { Address } from "../../core/model/topology.ts";
-import { type Deferred, deferred } from "../../host/deferred.ts";
 import { programFile } from "../../host/program-file.ts";
 import { ListenError } from "../listen.ts";
 import type { Metrics } from "../telemetry/metrics.ts";
@@ -37,7 +36,7 @@ export class DnsServer {
   readonly #options: DnsThreadOptions;
   readonly #metrics: Metrics;
   #worker: Worker | null = null;
-  #listening: Deferred<Address | null> = deferred();
+  #listening: PromiseWithResolvers<Address | null> = Promise.withResolvers();
   #boundAddress: Address | null = null;
   #hasListened = false;
   #table: RoutingTable | null = null;

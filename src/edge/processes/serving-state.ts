@@ -1,6 +1,5 @@
 /** The state of an edge for operators, and how the states of several processes are merged. */
 
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { mergeTraffic, type ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
 
 export interface ServingState {
@@ -45,7 +44,7 @@ export function mergeStates(states: readonly ServingState[]): ServingState {
     select: (state: ServingState) => readonly T[],
     key: (item: T) => string,
   ): readonly T[][] => {
-    const groups = groupBy(states.flatMap(select), key);
+    const groups = Map.groupBy(states.flatMap(select), key);
     return [...groups.values()];
   };
   const sum = <T>(group: readonly T[], select: (item: T) => number) =>

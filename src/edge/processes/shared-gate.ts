@@ -13,7 +13,6 @@ import type { NextPrimary, SessionInfo } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { type GateCommand, isRenewal } from "../../core/sql/gate.ts";
-import { deferred } from "../../host/deferred.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { listen } from "../listen.ts";
 import { MemberGate } from "../sql/gate/gate.ts";
@@ -47,7 +46,7 @@ export class SharedGate implements GateControl {
   readonly #mirror: MemberGate;
   readonly #workers: () => readonly WorkerProcess[];
   /** Resolves once the port could be bound. Until then, a stopped worker of an earlier main process may hold it and have sessions. */
-  readonly #hasPort = deferred<void>();
+  readonly #hasPort = Promise.withResolvers<void>();
   /** Resolves when the workers have applied the last order that was not a renewal. */
   #applied: Promise<void> = Promise.resolve();
   #readers: ReaderPlacement | undefined;

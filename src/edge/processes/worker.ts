@@ -7,7 +7,6 @@
 
 import { join } from "node:path";
 import { version } from "../../core/model/version.ts";
-import { deferred } from "../../host/deferred.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { dnsCacheFile, installDnsCache } from "../../host/network/dns-cache.ts";
 import { connectLocally } from "../../host/network/nat.ts";
@@ -45,7 +44,7 @@ const metrics = new Metrics();
 /** Needs no keys, because the main process has verified the tables. */
 const tableLoader = new TableLoader(null);
 const trust = new LiveTrust(null);
-const gatesReady = deferred<WorkerGates>();
+const gatesReady = Promise.withResolvers<WorkerGates>();
 const awaitedReplies = new Map<number, (reply: unknown) => void>();
 let lastRequestId = 0;
 let serving: Serving | null = null;

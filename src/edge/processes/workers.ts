@@ -28,7 +28,6 @@ import { version } from "../../core/model/version.ts";
 import { BusyInstances } from "../../core/traffic/busy-instances.ts";
 import { directPaths, type PathsView } from "../../core/traffic/distance/link-health.ts";
 import { mergeChecks, type ServiceCheck } from "../../core/traffic/distance/withdrawal.ts";
-import { type Deferred, deferred } from "../../host/deferred.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { programFile } from "../../host/program-file.ts";
 import { LiveTrust } from "../../host/trust/live-trust.ts";
@@ -111,7 +110,7 @@ export class Workers implements Frontend, WorkerOwner {
   /** Tables that some worker may still use, by sequence number. */
   readonly #tables = new Map<number, RoutingTable>();
   #table: SequencedTable | null = null;
-  #starting: Deferred<ServingAddresses> | null = null;
+  #starting: PromiseWithResolvers<ServingAddresses> | null = null;
   #checkTimer: NodeJS.Timeout | null = null;
   #isClosing = false;
   #paths = { view: directPaths, linkKey: "" };
@@ -164,7 +163,7 @@ export class Workers implements Frontend, WorkerOwner {
     cluster.setupPrimary({ exec: program, args: [], serialization: "advanced" });
     this.#checkTimer = setInterval(() => this.#checkWorkers(), checkEveryMs);
     this.#checkTimer.unref();
-    this.#starting = deferred();
+    this.#starting = Promise.withResolvers();
     for (let index = 0; index < this.#processes; index++) this.#start(index);
     try {
       return await this.#starting.promise;

@@ -4,7 +4,6 @@ import type { Socket } from "node:net";
 import type { RegionName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
-import { type Deferred, deferred } from "../../host/deferred.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { BorrowedBytes } from "../clients/shared-read-buffer.ts";
 import type { GateDialer } from "./gate-dialer.ts";
@@ -62,7 +61,7 @@ export class MemberPositions {
 interface Connection {
   readonly socket: Socket;
   /** The requests without a response, oldest first. */
-  readonly pending: Deferred<GatePosition | null>[];
+  readonly pending: PromiseWithResolvers<GatePosition | null>[];
   readonly idleTimer: NodeJS.Timeout;
   isReady: boolean;
   served: number;
@@ -74,7 +73,7 @@ class PositionLink {
   readonly #member: GateLocation;
   #connection: Connection | null = null;
   /** The request that all callers of this turn of the event loop share. */
-  #batch: Deferred<GatePosition | null> | null = null;
+  #batch: PromiseWithResolvers<GatePosition | null> | null = null;
   #last: { readonly at: InstantMs; readonly reading: GatePosition } | null = null;
   /** Set from a failure until the next response. Meanwhile no caller waits for the gate. */
   #failedAt: InstantMs | null = null;
@@ -94,11 +93,12 @@ class PositionLink {
 
   read(): Promise<GatePosition | null> {
     if (this.#failedAt !== null) {
-      if (!this.isOpen && this.#failedAt + retryAfterMs <= monotonicNow()) this.#send(deferred());
+      if (!this.isOpen && this.#failedAt + retryAfterMs <= monotonicNow())
+        this.#send(Promise.withResolvers());
       return Promise.resolve(null);
     }
     if (this.#batch !== null) return this.#batch.promise;
-    const batch = deferred<GatePosition | null>();
+    const batch = Promise.withResolvers<GatePosition | null>();
     this.#batch = batch;
     setImmediate(() => {
       if (this.#batch !== batch) return;
@@ -114,7 +114,7 @@ class PositionLink {
     if (this.#connection !== null) this.#disconnect(this.#connection);
   }
 
-  #send(request: Deferred<GatePosition | null>): void {
+  #send(request: PromiseWithResolvers<GatePosition | null>): void {
     const { gate, region } = this.#member;
     const before = this.#connection;
     if (before?.pending.length === 0 && this.#dialer.isOutdated(before.socket, gate, region))

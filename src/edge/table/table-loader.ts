@@ -175,7 +175,7 @@ export class TableLoader {
       if (message.kind === "ready") thread.isReady = true;
       else deliver(message);
     });
-    worker.on("error", (error) =>
+    worker.on("error", (error: Error) =>
       logError(
         `HOLDFAST_EDGE_READING: ${error.message}; routing tables are parsed in the main thread instead`,
       ),

@@ -9,7 +9,6 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { RegionName } from "../../core/model/id.ts";
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { Upstream } from "./upstream.ts";
@@ -66,7 +65,7 @@ export class LostRegions {
   }
 
   #checkRegions() {
-    const regions = [...groupBy(this.#service.upstreams(), ({ region }) => region)];
+    const regions = [...Map.groupBy(this.#service.upstreams(), ({ region }) => region)];
     return Promise.all(
       regions.map(async ([region, upstreams]) => {
         const best = upstreams

@@ -1,6 +1,5 @@
 /** One backend per service of the routing table, as in HAProxy: the service's upstreams, its rules, and its current load. */
 
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { RoutingTable, ServiceRoute, Target } from "../../core/model/routing.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
@@ -304,7 +303,7 @@ export class ServiceBackend {
   /** To be called once the upstreams of a new route exist. The setting `outliers` replaces the comparison of instances. */
   refreshUpstreams(): void {
     this.#upstreams = null;
-    for (const instances of groupBy(this.upstreams, ({ region }) => region).values()) {
+    for (const instances of Map.groupBy(this.upstreams, ({ region }) => region).values()) {
       const known = instances.find(({ concurrency }) => concurrency.region !== null)?.concurrency.region;
       const region = 1 < instances.length ? Object.assign(known ?? new RegionWatch(), { instances }) : null;
       for (const { concurrency } of instances) concurrency.region = region;
@@ -321,7 +320,7 @@ export class ServiceBackend {
       ({ isEjected }) => isEjected,
     );
     const endpoints = [
-      ...groupBy(instances, ({ region, isTrial: isCanary }) => `${region} ${isCanary}`).values(),
+      ...Map.groupBy(instances, ({ region, isTrial: isCanary }) => `${region} ${isCanary}`).values(),
     ];
     this.outliers.follow(endpoints.map((targets) => this.#upstreamsOf(targets)));
   }

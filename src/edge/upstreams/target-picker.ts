@@ -3,7 +3,6 @@
  * The order is computed on first use, so that a table that moves a thousand services takes effect at once.
  */
 
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { RegionState, RoutingTable, ServiceRoute, Target } from "../../core/model/routing.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Priority } from "../../core/model/traffic/degradation.ts";
@@ -270,7 +269,7 @@ export class TargetPicker {
     }));
     const active = withoutBackups(withHealth);
     const instances = active.filter(({ upstream, isEjected }) => upstream.isInstance && !isEjected);
-    const endpoints = groupBy(instances, ({ target }) => `${target.region} ${target.isTrial}`);
+    const endpoints = Map.groupBy(instances, ({ target }) => `${target.region} ${target.isTrial}`);
     this.#siblings = new Map(
       [...endpoints.values()].flatMap((group) => {
         const all = group.map(({ upstream }) => upstream);

@@ -23,8 +23,7 @@ export interface ApplyFacts {
 }
 
 export type ApplyDecision =
-  | { readonly kind: "converged" | "apply" }
-  | { readonly kind: "wait" | "fail"; readonly because: string };
+  { readonly kind: "converged" | "apply" } | { readonly kind: "wait" | "fail"; readonly because: string };
 
 /** For a file that has changed (INSTALL-5). */
 export function decideApply({ isRunning, rollout, endedBefore, followed }: ApplyFacts): ApplyDecision {

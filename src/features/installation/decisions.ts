@@ -32,9 +32,7 @@ export type Admission =
 
 /** `foreign`: its secrets are those of another installation. */
 export type PeerReport =
-  | EmptyHost
-  | Admission
-  | { readonly kind: "silent" | "foreign"; readonly because: string };
+  EmptyHost | Admission | { readonly kind: "silent" | "foreign"; readonly because: string };
 export type Peer = PeerReport & { readonly name: HostName };
 
 export interface InstallFacts {

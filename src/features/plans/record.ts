@@ -150,8 +150,7 @@ export function runText(run: Run, seal: RecordSigner): string {
 }
 
 export type ReadRun =
-  | ({ readonly kind: "read" } & StoredRun)
-  | { readonly kind: "unreadable"; readonly because: string };
+  ({ readonly kind: "read" } & StoredRun) | { readonly kind: "unreadable"; readonly because: string };
 
 export function readRun(text: string, seal: RecordSigner): ReadRun {
   try {

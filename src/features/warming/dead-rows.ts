@@ -2,7 +2,6 @@
 import type { DataStoreState } from "../../core/machine/state.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import type { SpanMs } from "../../core/model/time.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import type { Database } from "../../ports/database.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { sleep } from "../../runtime/waiting.ts";
@@ -48,6 +47,8 @@ export function startDeadRowCounts(
     current = { epoch, controller };
     // The first primary has lost no counts.
     if (1 < epoch)
-      void spawn(`counting the dead rows of ${name}`, () => count(anySignal([signal, controller.signal])));
+      void spawn(`counting the dead rows of ${name}`, () =>
+        count(AbortSignal.any([signal, controller.signal])),
+      );
   });
 }

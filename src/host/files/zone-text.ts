@@ -3,8 +3,7 @@ import { dirname, resolve } from "node:path";
 import { readBounded, TooLarge } from "./bounded-file.ts";
 
 export type Included =
-  | { readonly kind: "found"; readonly text: string }
-  | { readonly kind: "failed"; readonly because: string };
+  { readonly kind: "found"; readonly text: string } | { readonly kind: "failed"; readonly because: string };
 
 export interface ZoneText {
   readonly text: string;

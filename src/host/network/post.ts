@@ -1,6 +1,5 @@
 /** Posts JSON to an external service, and describes any failure in one sentence. */
 
-import { anySignal } from "../any-signal.ts";
 import { whyNotReached } from "./certificate-authorities.ts";
 import { outboundRouteTo } from "./outbound.ts";
 import { retryAfterMsIn } from "./retry-after.ts";
@@ -8,7 +7,7 @@ import { request } from "./undici.ts";
 
 export type PostOutcome = { readonly kind: "sent" } | { readonly kind: "failed"; readonly because: string };
 
-const withTimeout = (signal: AbortSignal) => anySignal([signal, AbortSignal.timeout(timeoutMs)]);
+const withTimeout = (signal: AbortSignal) => AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
 const timeoutMs = 10_000;
 /** A mistaken `Retry-After` must not silence alerts for a day. */
 const pauseMaxMs = 3_600_000;

@@ -11,7 +11,6 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { LeaseRecord } from "../../core/model/record.ts";
 import { regionOf as regionIn, type Topology } from "../../core/model/topology.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import { untilRedundant } from "../drill.ts";
 import { mountMemberDisks } from "../hung-disk.ts";
 import { Observer } from "../observer.ts";
@@ -385,9 +384,9 @@ export class Dev {
   /** Waits until the front edge has a routing table with the service. */
   async #waitForFrontEdge(): Promise<void> {
     const { signal } = this.options;
-    for (const until = performance.now() + 30_000; performance.now() < until; ) {
+    for (const until = performance.now() + 30_000; performance.now() < until;) {
       const response = await fetch(`http://127.0.0.1:${this.places.front.http}/`, {
-        signal: anySignal([signal, AbortSignal.timeout(20_000)]),
+        signal: AbortSignal.any([signal, AbortSignal.timeout(20_000)]),
         redirect: "manual",
       }).catch(() => null);
       signal.throwIfAborted();

@@ -1,5 +1,4 @@
 /** Findings from the SQL that a service has sent: jobs that run in every region, and transactions that a failover would break. */
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Outlook, TransactionKind } from "./sql-transactions.ts";
 import type { Finding } from "./verdict.ts";
@@ -25,7 +24,9 @@ function listed(kinds: readonly TransactionKind[]): string {
 /** The snapshots are from the start and the end of `idleMs` without requests. */
 export function jobFindings(before: SqlSnapshot, after: SqlSnapshot, idleMs: SpanMs): readonly Finding[] {
   const writes = between(before, after).filter((kind) => kind.writes);
-  const duplicated = [...groupBy(writes, ({ text }) => text).values()].filter((kinds) => 1 < kinds.length);
+  const duplicated = [...Map.groupBy(writes, ({ text }) => text).values()].filter(
+    (kinds) => 1 < kinds.length,
+  );
   const fix = "list it under singletons in holdfast.yaml";
   const text =
     duplicated.length > 0
@@ -64,7 +65,7 @@ export function transactionFindings(
 }
 
 function outlookFindings(kinds: readonly TransactionKind[]): readonly Finding[] {
-  return [...groupBy(kinds, ({ outlook }) => outlook)].map(([outlook, group]) => ({
+  return [...Map.groupBy(kinds, ({ outlook }) => outlook)].map(([outlook, group]) => ({
     kind: outlook === "continues" ? "good" : "note",
     route: null,
     text: `judging by their SQL, these transactions ${outlookTexts[outlook]}: ${listed(group)}`,

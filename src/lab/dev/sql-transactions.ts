@@ -4,13 +4,7 @@ import { classify, type Statement } from "../../edge/sql/continuity/statement.ts
 
 /** For a transaction that is in flight when the primary fails (docs/guide/session-continuity.md). */
 export type Outlook =
-  | "continues"
-  | "generated-values"
-  | "not-replayed"
-  | "locks"
-  | "function"
-  | "closes"
-  | "listens";
+  "continues" | "generated-values" | "not-replayed" | "locks" | "function" | "closes" | "listens";
 
 export interface TransactionKind {
   /** Its statements without their values, shortened. */

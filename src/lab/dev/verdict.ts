@@ -1,5 +1,4 @@
 /** Evaluates a drill from responses and rows alone, and reports which routes the fault affected. */
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { percentile } from "../../core/model/primitives/percentile.ts";
 import type { GrayFault } from "../gray-faults.ts";
 import { isWrite } from "./request-template.ts";
@@ -61,7 +60,7 @@ export function judge(raw: DrillObservations): Verdict {
       ...new Set([...observations.routes, ...visits].map((one) => ("route" in one ? one.route : one.name))),
     ].flatMap((route) => judgeRoute(route, judged, others)),
     ...evacuation(observations),
-    ...[...groupBy(observations.ended, ({ region }) => region).values()].flatMap(([first]) =>
+    ...[...Map.groupBy(observations.ended, ({ region }) => region).values()].flatMap(([first]) =>
       first ? [exitFinding(first)] : [],
     ),
     ...(observations.keepsData ? [] : [unusedDatabaseFinding]),
@@ -130,7 +129,7 @@ function judgeRoute(
       visit.complaint !== null ||
       !(usual.has(visit.status) || (usual.size === 0 && isGood(visit))),
   );
-  const groups = groupBy(failed, (visit) => reasonOf(visit, observations));
+  const groups = Map.groupBy(failed, (visit) => reasonOf(visit, observations));
   return [
     ...[...groups].map(([reason, group]) => explain(reason, group, routeVisits, observations)),
     ...(observations.fault === "link-slow" ? distanceFindings(name, routeVisits, before, observations) : []),
@@ -144,15 +143,7 @@ const unusedDatabaseFinding: Finding = {
 };
 
 type Reason =
-  | "unknown"
-  | "busy"
-  | "silence"
-  | "held"
-  | "late"
-  | "error"
-  | "complaint"
-  | "session"
-  | "refused";
+  "unknown" | "busy" | "silence" | "held" | "late" | "error" | "complaint" | "session" | "refused";
 
 function reasonOf(
   { route, code, status, failure, complaint, ms }: Visit,
@@ -297,7 +288,7 @@ function rowFindings(
     (visit) => countOf(visit) > (usual.get(visit.route) ?? Number.POSITIVE_INFINITY),
   );
   const totalOf = (route: string) => visits.filter((visit) => visit.route === route).length;
-  const by = (group: readonly Visit[]) => [...groupBy(group, ({ route }) => route)];
+  const by = (group: readonly Visit[]) => [...Map.groupBy(group, ({ route }) => route)];
   const found = [
     ...by(lost).map(
       ([route, group]): Finding => ({

@@ -7,7 +7,6 @@
  * must see epochs only rise, and an operation that is sent after any client has seen an epoch must not be answered in a lower
  * one. A read that the network delivers late is harmless, because its result was true at the time.
  */
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { RequestRecord } from "../load/record.ts";
 import type { Violation } from "../oracle/evidence.ts";
 import { checkWriters } from "../oracle/writers.ts";
@@ -72,7 +71,7 @@ function requestOf({ number, client, sentAt, doneAt, by }: Acknowledged): Reques
 
 /** Includes reads. */
 function sharedEpochs(acknowledged: readonly Acknowledged[]): readonly Finding[] {
-  return [...groupBy(acknowledged, ({ by }) => by.epoch)].flatMap(([epoch, some]) => {
+  return [...Map.groupBy(acknowledged, ({ by }) => by.epoch)].flatMap(([epoch, some]) => {
     const other = some.find(({ by }) => by.member !== some[0]?.by.member);
     const witness = other && some[0] ? [some[0], other] : [];
     return other ? [finding("epoch-shared", "", `epoch ${epoch} had two members`, witness)] : [];
@@ -80,7 +79,7 @@ function sharedEpochs(acknowledged: readonly Acknowledged[]): readonly Finding[]
 }
 
 function perClient(acknowledged: readonly Acknowledged[]): readonly Finding[] {
-  return [...groupBy(acknowledged, ({ client }) => client)].flatMap(([client, some]) => {
+  return [...Map.groupBy(acknowledged, ({ client }) => client)].flatMap(([client, some]) => {
     const findings: Finding[] = [];
     let highest: Acknowledged | null = null;
     for (const one of some) {

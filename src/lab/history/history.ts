@@ -14,7 +14,6 @@
  * Serializability across objects is not checked: snapshot isolation permits write skew, which PostgreSQL shows without any fault,
  * and a failover does not make it worse.
  */
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { checkAcknowledgements } from "./acknowledgements.ts";
 import { checkBank } from "./banks.ts";
 import type { Checked, Finding, FindingKind, Verdict } from "./finding.ts";
@@ -66,7 +65,7 @@ export interface HistoryVerdict {
 export function checkHistory(history: History, options: Partial<CheckOptions> = {}): HistoryVerdict {
   const { stepsMax } = { ...checkDefaults, ...options };
   const { operations, bank } = history;
-  const objects = groupBy(operations, ({ ask }) => objectOf(ask));
+  const objects = Map.groupBy(operations, ({ ask }) => objectOf(ask));
   const check: Readonly<Record<ObjectKind, (key: string, some: readonly Operation[]) => Checked>> = {
     register: (key, some) => checkRegister(key, some, stepsMax),
     list: (key, some) => checkList(key, some, stepsMax),
@@ -88,7 +87,7 @@ export function checkHistory(history: History, options: Partial<CheckOptions> = 
     addCheck(
       kind,
       some.length,
-      [...groupBy(some, ({ ask }) => ask.key)].map(([key, ofOne]) => check[kind](key, ofOne)),
+      [...Map.groupBy(some, ({ ask }) => ask.key)].map(([key, ofOne]) => check[kind](key, ofOne)),
     );
   addCheck("acknowledgements", operations.length, [checkAcknowledgements(history)]);
 
@@ -104,9 +103,9 @@ export function checkHistory(history: History, options: Partial<CheckOptions> = 
     verdict: worst === "valid" && problems.length > 0 ? "unknown" : worst,
     checks: figures,
     found: Object.fromEntries(
-      [...groupBy(findings, ({ kind }) => kind)].map(([kind, some]) => [kind, some.length]),
+      [...Map.groupBy(findings, ({ kind }) => kind)].map(([kind, some]) => [kind, some.length]),
     ),
-    findings: [...groupBy(findings, ({ kind }) => kind).values()].flatMap((some) =>
+    findings: [...Map.groupBy(findings, ({ kind }) => kind).values()].flatMap((some) =>
       some.slice(0, examplesMax),
     ),
     problems,
@@ -122,7 +121,7 @@ export function checkHistory(history: History, options: Partial<CheckOptions> = 
 /** LINEARIZE-6: after any other outcome a client begins a new session. */
 function countMoves(operations: readonly Operation[]): number {
   let moves = 0;
-  for (const some of groupBy(operations, ({ client }) => client).values())
+  for (const some of Map.groupBy(operations, ({ client }) => client).values())
     for (const [at, { outcome }] of some.entries()) {
       const before = some[at - 1]?.outcome;
       if (before?.kind !== "ok" || outcome.kind !== "ok" || !before.by || !outcome.by) continue;
@@ -143,7 +142,7 @@ function whyItProvesNothing({ operations }: History): readonly string[] {
   const acknowledged = operations.filter((operation) => resultOf(operation) !== null);
   const writes = acknowledged.filter(mayWrite);
   if (writes.length === 0) return ["no write was acknowledged"];
-  const unseen = [...groupBy(acknowledged, ({ ask }) => ask.key)].flatMap(([key, some]) => {
+  const unseen = [...Map.groupBy(acknowledged, ({ ask }) => ask.key)].flatMap(([key, some]) => {
     const lastWrite = some.filter(mayWrite).reduce((last, { doneAt }) => Math.max(last, doneAt), -Infinity);
     const wasRead = some.some((one) => !mayWrite(one) && isRead(one) && lastWrite < one.sentAt);
     return lastWrite === Number.NEGATIVE_INFINITY || wasRead ? [] : [key];

@@ -39,7 +39,7 @@ export const registerModel: Model<number | null> = {
     if (wanted.size === 0) return nothing;
     // The wanted value may come from another compare-and-set, which needs a value in turn.
     const swaps = unknown.flatMap(({ ask }) => (ask.kind === "swap" ? [ask] : []));
-    for (let before = -1; before < wanted.size; ) {
+    for (let before = -1; before < wanted.size;) {
       before = wanted.size;
       for (const { from, to } of swaps) if (wanted.has(to)) wanted.add(from);
     }

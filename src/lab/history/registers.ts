@@ -1,5 +1,4 @@
 /** Checks a register: values that were never written, lost and stale values, and then the search. */
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { type Checked, type Finding, finding, found } from "./finding.ts";
 import { type Linearized, linearize } from "./linearize.ts";
 import { registerModel } from "./models.ts";
@@ -21,7 +20,7 @@ export function searchRegister(operations: readonly Operation[], stepsMax: numbe
 }
 
 function namedFindings(key: string, operations: readonly Operation[]): readonly Finding[] {
-  const writersOf = groupBy(operations.filter(writes), (operation) => writtenBy(operation));
+  const writersOf = Map.groupBy(operations.filter(writes), (operation) => writtenBy(operation));
   const acknowledged = operations.filter((operation) => mayWrite(operation) && resultOf(operation) !== null);
   const reads = operations.filter((operation) => seenBy(operation) !== undefined);
   const last = reads.filter(({ ask }) => ask.kind === "read").sort((a, b) => b.sentAt - a.sentAt)[0];

@@ -21,9 +21,9 @@ export function shrink(operations: Operations, search: (some: Operations) => Lin
   let kept = shortestPrefix(operations, isBad);
   // As in delta debugging: halves first, then smaller parts, until no single operation can be weakened.
   const firm = () => kept.filter(({ outcome }) => outcome.kind === "ok");
-  for (let size = Math.ceil(firm().length / 2), isDone = false; !isDone && searches < searchesMax; ) {
+  for (let size = Math.ceil(firm().length / 2), isDone = false; !isDone && searches < searchesMax;) {
     let weakened = 0;
-    for (let at = 0; at < firm().length && searches < searchesMax; ) {
+    for (let at = 0; at < firm().length && searches < searchesMax;) {
       const chunk = new Set(firm().slice(at, at + size));
       const weaker = weaken(kept, (operation) => chunk.has(operation));
       if (isBad(weaker)) {

@@ -8,7 +8,6 @@ import { Agent, request as httpRequest, type IncomingMessage } from "node:http";
 import type { LookupFunction } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import { deferred } from "../../host/deferred.ts";
 import { jsonIfAny } from "../../host/files/json.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import type { FailedTry } from "./record.ts";
@@ -126,7 +125,7 @@ export class Client {
     deadline: InstantMs,
     { connectMs, withinMs }: Waits,
   ): Promise<Attempt> {
-    const { promise, resolve } = deferred<Attempt>();
+    const { promise, resolve } = Promise.withResolvers<Attempt>();
     const state: { sentAt: InstantMs | null; timer?: NodeJS.Timeout } = { sentAt: null };
     const failed = (failure: string) =>
       resolve({ failure, sentAt: state.sentAt, status: 0, headers: {}, body: null });

@@ -2,7 +2,6 @@
 
 import { seededRandom } from "../../core/model/primitives/random.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
-import { deferred } from "../../host/deferred.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import {
   Client,
@@ -63,7 +62,7 @@ export class LoadGenerator {
   readonly #known: string[] = [];
   readonly #notFound: Record<number, string> = {};
   readonly #streams: { order: Stream; read: Stream };
-  readonly #idle = deferred<void>();
+  readonly #idle = Promise.withResolvers<void>();
   #timer: NodeJS.Timeout | null = null;
   #stopping = false;
   #sent = 0;

@@ -5,7 +5,6 @@
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { parseArgs } from "node:util";
-import { deferred } from "../../host/deferred.ts";
 import { raiseOwnPriority } from "../../host/priority.ts";
 import { LoadGenerator } from "./generator.ts";
 import type { LoadCommand, LoadReport, LoadRunConfig } from "./load.ts";
@@ -26,7 +25,7 @@ if (values.remote) raiseOwnPriority(-15);
 process.stdout.on("error", () => {});
 const generator = new LoadGenerator(config);
 const statsTimer = setInterval(() => send(generator.takeStats()), statsEveryMs);
-const stopped = deferred<void>();
+const stopped = Promise.withResolvers<void>();
 // EOF on stdin means that the parent process has exited, so the load stops.
 createInterface(process.stdin)
   .on("line", (line) => handleCommand(JSON.parse(line) as LoadCommand))

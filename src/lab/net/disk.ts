@@ -12,7 +12,6 @@ import { once } from "node:events";
 import { mkdirSync, readdirSync, statfsSync } from "node:fs";
 import { join, sep } from "node:path";
 import type { SpanMs } from "../../core/model/time.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import { commandLineOf, textIn } from "../../host/files/best-effort.ts";
 import { signalTo } from "../../host/signal.ts";
 import { findTool, runTool, sleepSync, tryTool } from "./tool.ts";
@@ -256,7 +255,7 @@ function fork(command: string, args: readonly string[]): ChildProcess {
 async function over(child: ChildProcess, mountPoint: string, signal: AbortSignal): Promise<void> {
   child.ref();
   if (child.exitCode === null && child.signalCode === null)
-    await once(child, "exit", { signal: anySignal([signal, AbortSignal.timeout(repairTimeoutMs)]) });
+    await once(child, "exit", { signal: AbortSignal.any([signal, AbortSignal.timeout(repairTimeoutMs)]) });
   if (child.exitCode !== 0)
     throw new Error(
       `the disk at ${mountPoint} is still faulty: its repair ended with exit code ${child.exitCode}`,

@@ -4,7 +4,6 @@
  * - Packets are dropped at the receiver. The sender's kernel would notice a local drop, unlike a real loss.
  * - The kernel expires each entry after its timeout, even if the lab, its reaper and this command have died.
  */
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { NetworkSite } from "./site.ts";
 import { runTool } from "./tool.ts";
 
@@ -39,7 +38,7 @@ add rule ${table} arriving ip saddr . tcp sport @cut_port counter drop
 /** Takes effect before it returns, and expires after `forMs`. Replaces an existing entry for the same direction. */
 export function dropPackets(directions: readonly Direction[], rule: DropRule, forMs: number): void {
   const timeout = `timeout ${Math.max(1, Math.round(forMs))}ms`;
-  for (const [to, inbound] of groupBy(directions, (direction) => direction.to)) {
+  for (const [to, inbound] of Map.groupBy(directions, (direction) => direction.to)) {
     const lines: string[] = [];
     for (const { from } of inbound) {
       // Added, deleted and added again, because an existing element would keep its old timeout.

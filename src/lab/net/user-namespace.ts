@@ -12,7 +12,7 @@
 import { randomUUID } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { execve } from "../../host/exec.ts";
+import { exec } from "../../host/exec.ts";
 import { jsonIn, textIn } from "../../host/files/best-effort.ts";
 import { signalTo } from "../../host/signal.ts";
 import type { LabState } from "./state-file.ts";
@@ -78,8 +78,6 @@ export function ownUserId(): number {
 
 /** Why an enclosure cannot be created, with advice, or null if it can. */
 export function userNamespaceProblem(): string | null {
-  if (!execve)
-    return `Node ${process.versions.node} cannot run the lab without root: use Node 22.15 or later, or run the lab as root ("sudo")`;
   const [command = "", ...args] = enclosing(["sh", "-c", probe]);
   const told = tryTool(command, args, { env: environment() });
   return told.kind === "done" ? null : `${told.why}; ${adviceOn(readSetting)}`;
@@ -154,8 +152,8 @@ function thisCommand(): readonly string[] {
 
 function become([command = "", ...args]: readonly string[]): never {
   const path = findTool(command);
-  if (path === null || !execve) throw new Error(`${command} cannot be run`);
-  return execve(path, [command, ...args], environment());
+  if (path === null) throw new Error(`${command} cannot be run`);
+  return exec(path, args, environment());
 }
 
 function environment(): NodeJS.ProcessEnv {

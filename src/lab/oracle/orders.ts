@@ -1,5 +1,4 @@
 /** Checks that each acknowledged order is stored once and unaltered, and that every stored order was requested (ORACLE-1, ORACLE-2). */
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { LoadHistory, RequestRecord } from "../load/record.ts";
 import type { OrderRow, StoredOrders, Violation } from "./evidence.ts";
@@ -33,7 +32,7 @@ export function checkOrders(history: LoadHistory, stored: StoredOrders): Checked
   const ours = (tag: string) => tag.startsWith(prefix) && /^\d+$/.test(tag.slice(prefix.length));
   const rows = stored.orders.filter((row) => ours(tagOf(row)) || ours(row.item));
   const rowsById = new Map(rows.map((row) => [row.id, row]));
-  const rowsByTag = groupBy(rows, tagOf);
+  const rowsByTag = Map.groupBy(rows, tagOf);
   const asked = new Map(
     history.requests
       .filter(({ kind }) => kind === "order" || kind === "unsafe-order")

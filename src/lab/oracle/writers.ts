@@ -4,7 +4,6 @@
  */
 
 import type { Epoch, MemberName } from "../../core/model/id.ts";
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { RequestRecord } from "../load/record.ts";
 import type { OrderRow, Violation } from "./evidence.ts";
@@ -76,7 +75,7 @@ export function checkWriters(
     }),
   );
 
-  for (const [epoch, members] of groupBy(terms, (term) => term.epoch))
+  for (const [epoch, members] of Map.groupBy(terms, (term) => term.epoch))
     if (members.length > 1)
       violations.push({
         kind: "epoch-shared",

@@ -1,5 +1,4 @@
 /** The charts of a report as inline SVG. They share one time axis, and no information depends on colour alone. */
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { html, type Markup } from "../../host/html.ts";
 import { count, duration, niceStep, second } from "./format.ts";
 import type { DrillReport, Mark, ReportTerm } from "./report.ts";
@@ -206,7 +205,7 @@ const laneHeight = 34;
 
 /** One lane per member, with a bar for each of its terms. Bars in different lanes must never cover the same time. */
 export function writersChart(report: DrillReport): Markup {
-  const lanes = [...groupBy(report.writers.terms, ({ member }) => member)];
+  const lanes = [...Map.groupBy(report.writers.terms, ({ member }) => member)];
   const frame = frameOf(report, Math.max(1, lanes.length) * laneHeight + 4);
   const bar = (term: ReportTerm, lane: number) => {
     const x = frame.x(term.firstAckMs);

@@ -3,7 +3,6 @@ import { once } from "node:events";
 import { type IncomingMessage, request } from "node:http";
 import { json } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { poll } from "../../host/poll.ts";
 import { hostsWith, type LabHost } from "../hosts.ts";
 
@@ -28,7 +27,7 @@ interface MemberStatus {
 /** Returns null if no majority of the members agrees on a leader. */
 export async function etcdLeader(layout: EtcdLayout): Promise<string | null> {
   const members = await statuses(layout);
-  const votes = groupBy(members, ({ leader }) => leader);
+  const votes = Map.groupBy(members, ({ leader }) => leader);
   for (const [leader, voters] of votes)
     if (voters.length > hostsWith("etcd", layout.regions).length / 2)
       return members.find(({ id }) => id === leader)?.region ?? null;

@@ -16,7 +16,6 @@ import { parseDuration } from "../../core/config/decoding/units.ts";
 import { defaultRpo, type Layout } from "../../core/config/starter.ts";
 import type { ProfileName } from "../../core/model/profile.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import { untilRedundant } from "../drill.ts";
 import { archiveIn, untilBackedUp } from "../dropped-table.ts";
 import { hostsWith, regionNameOf } from "../hosts.ts";
@@ -205,7 +204,7 @@ export async function startLab(options: LabOptions): Promise<Lab> {
     observer = await openObserverWithRetry(withEtcdAddresses(topology, layout), layout.secretsDir, signal);
     reportProgress("all processes run; creating the first primary and its standbys");
     await untilRedundant(observer, topology, 300_000, signal);
-    await untilBackedUp(topology, anySignal([signal, AbortSignal.timeout(300_000)]));
+    await untilBackedUp(topology, AbortSignal.any([signal, AbortSignal.timeout(300_000)]));
     world.publish();
     return { network, world, observer, topology, stateFile, setRoundTrips, close };
   } catch (error) {

@@ -7,7 +7,6 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { AgentClient, operatorConnector } from "../../adapters/adapters.ts";
 import { placeLeaderAfterMs } from "../../core/machine/preparation/successor.ts";
-import { anySignal } from "../../host/any-signal.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { leaseOf, regionsByMember, runDrill } from "../drill.ts";
 import { checkHistory, type HistoryVerdict } from "../history/history.ts";
@@ -290,7 +289,7 @@ export async function injectAllFaults(
   { reportProgress, signal }: Telling,
 ): Promise<readonly InjectedFault[]> {
   const failing = new AbortController();
-  const telling = { reportProgress, signal: anySignal([signal, failing.signal]) };
+  const telling = { reportProgress, signal: AbortSignal.any([signal, failing.signal]) };
   const all = faults.map((fault) => breakFor(telling, parts, fault));
   try {
     return await Promise.all(all);

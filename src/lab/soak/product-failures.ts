@@ -1,6 +1,5 @@
 /** Failures that recovery hides from the verdict of a round: crashed processes, and planned operations that never succeed. */
 
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import type { RequestRecord } from "../../core/model/record.ts";
 import { textIn } from "../../host/files/best-effort.ts";
 import type { LabProcess } from "../process.ts";
@@ -21,7 +20,7 @@ export function kindsThatNeverSucceed(
 ): readonly string[] {
   // A random request may have nothing to do, such as a failback without a failover.
   const accepted = requests.filter(({ status }) => status !== "refused");
-  return [...groupBy(accepted, ({ kind }) => kind)]
+  return [...Map.groupBy(accepted, ({ kind }) => kind)]
     .filter(([, some]) => attemptsMin <= some.length && some.every(({ status }) => status !== "succeeded"))
     .map(([kind]) => kind);
 }

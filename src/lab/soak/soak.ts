@@ -3,7 +3,6 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Client, ClientConfig } from "pg";
 import { terminateServer } from "../../adapters/adapters.ts";
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { type Attempt, judge } from "../drivers/judge.ts";
 import { schema } from "../drivers/workload.ts";
 import { restoredCopyOf, runRestore } from "../dropped-table.ts";
@@ -104,7 +103,7 @@ export class Soak {
   }
 
   #checkGrowth(): void {
-    for (const [resource, series] of groupBy(this.#resources.judge(), (one) => one.resource)) {
+    for (const [resource, series] of Map.groupBy(this.#resources.judge(), (one) => one.resource)) {
       const count = (verdict: Growth) => series.filter(({ growth }) => growth === verdict).length;
       const judged = count("bounded") + count("unbounded");
       if (judged > 0)

@@ -5,7 +5,6 @@
 
 import { defaultStoragePolicy } from "../../core/model/database/storage.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
-import { groupBy } from "../../core/model/primitives/group-by.ts";
 import { Random } from "../../core/model/primitives/random.ts";
 import type { ProfileName } from "../../core/model/profile.ts";
 import { nothingAblated } from "../ablation.ts";
@@ -117,7 +116,7 @@ export function livenessPlan(seed: number, profile?: ProfileName): Plan {
 /** Groups of hosts that fail together: each is a whole region, or one of its hosts. */
 function drawMinority(random: Random, shape: Shape): readonly (readonly number[])[] {
   const hosts = hostsOf(topologyOf(shape)).map(({ region }, index) => ({ region, index }));
-  const [home = [], ...others] = [...groupBy(hosts, ({ region }) => region).values()].map((region) =>
+  const [home = [], ...others] = [...Map.groupBy(hosts, ({ region }) => region).values()].map((region) =>
     region.map(({ index }) => index),
   );
   // A region that has all votes is no minority, but each of its hosts is.

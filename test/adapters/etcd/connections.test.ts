@@ -24,7 +24,8 @@ test("a call right after the GOAWAY of an idle connection reconnects, and the pr
   const closed = new Promise((resolve) => idle.once("close", resolve));
   const second = new Promise<typeof first>((resolve) => idle.once("goaway", () => resolve(call())));
   ((await accepted)[0] as Http2Session).goaway();
-  const [headers] = await once((await second).resume(), "response");
-  await Promise.all([closed, once(await second, "close")]);
+  const stream = await second;
+  const [headers] = await once(stream.resume(), "response");
+  await Promise.all([closed, once(stream, "close")]);
   assert.equal(headers[":status"], 200);
 });

@@ -60,7 +60,7 @@ async function unreachable(t: TestContext): Promise<number> {
   t.after(() => {
     for (const socket of sockets) socket.destroy();
   });
-  for (let isFull = false; !isFull; ) {
+  for (let isFull = false; !isFull;) {
     const socket = connect(port, host).on("error", () => {});
     sockets.push(socket);
     isFull = await Promise.race([once(socket, "connect").then(() => false), sleep(300, true)]);

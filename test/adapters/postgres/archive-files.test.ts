@@ -522,7 +522,7 @@ test("SHIP-4: a return to an earlier history continues from WAL that only the de
   );
   const shipper = new WalShipper(server, () => noon + hour);
   let upTo: ArchivedUpTo = { timeline: "7-00000003-x", position: segment + 800 };
-  for (let isComplete = false; !isComplete; ) {
+  for (let isComplete = false; !isComplete;) {
     const shipped = await shipper.ship({ place, upTo, end: wal.at, timeline: 4, writer }, within());
     assert.equal(shipped.gap, null);
     ({ upTo, isComplete } = shipped);

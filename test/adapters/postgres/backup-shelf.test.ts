@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   backupName,
   backupsToPrune,
@@ -29,21 +29,21 @@ function shelf(states: readonly (readonly [State, testedAt: number])[]): readonl
   );
 }
 
-test("backup names sort chronologically", () => {
+test("backup names sort chronologically", async () => {
   assert.equal(backupName(Date.parse("2026-11-22T02:30:00.999Z")), "20261122T023000Z");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 4e12 }), fc.integer({ min: 0, max: 4e12 }), (a, b) => {
       assert.equal(backupName(a) <= backupName(b), Math.floor(a / 1000) <= Math.floor(b / 1000));
     }),
   );
 });
 
-test("retention keeps the newest, the last passing, the last tested and any unreadable backups (SHELF-3)", () => {
+test("retention keeps the newest, the last passing, the last tested and any unreadable backups (SHELF-3)", async () => {
   const states = fc.tuple(
     fc.constantFrom<State>("passed", "failed", "untested", "unreadable"),
     fc.integer({ min: 1, max: 20 }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(states, { maxLength: 12 }), fc.integer({ min: 1, max: 5 }), (all, keep) => {
       const kept = shelf(all);
       const going = new Set(backupsToPrune(kept, keep));
@@ -101,11 +101,11 @@ test("an unsupported manifest is rejected with the reason", () => {
   );
 });
 
-test("any alteration or truncation of a manifest is detected", () => {
+test("any alteration or truncation of a manifest is detected", async () => {
   const good = manifest('{ "Path": "x", "Size": 5, "Checksum-Algorithm": "SHA256", "Checksum": "00" }\n');
   const closing = '"}\n'.length;
   const place = fc.integer({ min: 0, max: good.length - closing - 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(place, fc.integer({ min: 1, max: 255 }), (at, by) => {
       const bad = Buffer.from(good);
       bad[at] = (bad[at] as number) ^ by;

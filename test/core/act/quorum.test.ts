@@ -1,7 +1,7 @@
 /** The commit quorum is strengthened before it is published, and published before it is weakened. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { nextQuorumStep, type QuorumSet, sameSet } from "../../../src/core/act/quorum.ts";
 import type { MemberRef } from "../../../src/core/model/record.ts";
 
@@ -43,8 +43,8 @@ function walk(
   }
 }
 
-test("QUORUM-1: the configured quorum is always at least as strong as the published one", () => {
-  fc.assert(
+test("QUORUM-1: the configured quorum is always at least as strong as the published one", async () => {
+  await fc.assert(
     fc.property(quorumSet, quorumSet, (start, wanted) => {
       walk(start, wanted, (published, configured) => {
         assert.ok(isAtLeastAsStrong(configured, published));
@@ -54,8 +54,8 @@ test("QUORUM-1: the configured quorum is always at least as strong as the publis
   );
 });
 
-test("QUORUM-1 holds when the target quorum changes in the middle of a transition", () => {
-  fc.assert(
+test("QUORUM-1 holds when the target quorum changes in the middle of a transition", async () => {
+  await fc.assert(
     fc.property(quorumSet, fc.array(fc.tuple(quorumSet, fc.nat(3)), { maxLength: 6 }), (start, plan) => {
       let published = start;
       let configured = start;
@@ -71,8 +71,8 @@ test("QUORUM-1 holds when the target quorum changes in the middle of a transitio
   );
 });
 
-test("a quorum change reaches its target in at most three steps", () => {
-  fc.assert(
+test("a quorum change reaches its target in at most three steps", async () => {
+  await fc.assert(
     fc.property(quorumSet, quorumSet, (start, wanted) => {
       let last: [QuorumSet, QuorumSet] = [start, start];
       const steps = walk(start, wanted, (published, configured) => {
@@ -84,8 +84,8 @@ test("a quorum change reaches its target in at most three steps", () => {
   );
 });
 
-test("a write acknowledged by a stronger quorum also satisfies the weaker one", () => {
-  fc.assert(
+test("a write acknowledged by a stronger quorum also satisfies the weaker one", async () => {
+  await fc.assert(
     fc.property(quorumSet, quorumSet, fc.subarray([...copies]), (configured, published, flushed) => {
       const count = (set: QuorumSet) => set.standbys.filter((copy) => flushed.includes(copy)).length;
       const acknowledged = count(configured) >= configured.acknowledgements;

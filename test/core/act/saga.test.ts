@@ -1,7 +1,7 @@
 /** Sagas: which step runs next, and how failed and unknown outcomes are handled. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { nextSagaStep, type SagaEntry, type SagaNext, type SagaStep } from "../../../src/core/act/saga.ts";
 
 const steps: readonly SagaStep[] = [
@@ -105,11 +105,11 @@ function drive(outcomes: readonly ("succeeded" | "failed" | "unknown")[]): {
   return { entries, end: null };
 }
 
-test("every saga finishes, a rollback undoes every completed step, and nothing is undone after the point of no return", () => {
+test("every saga finishes, a rollback undoes every completed step, and nothing is undone after the point of no return", async () => {
   const outcome = fc.constantFrom("succeeded", "failed", "unknown") as fc.Arbitrary<
     "succeeded" | "failed" | "unknown"
   >;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(outcome, { maxLength: 12 }), (outcomes) => {
       const { entries, end } = drive(outcomes);
       assert.ok(end?.kind === "finished");

@@ -1,7 +1,7 @@
 /** The archive's pure decisions: file names, which agent writes, and when tasks are due. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { defaultRates, describeProgress, progressOf, ratesOf } from "../../../src/core/archive/estimate.ts";
 import {
   plainName,
@@ -36,8 +36,8 @@ import {
 
 const mib = 2 ** 20;
 
-test("a WAL file name encodes its byte range, for whole and partial segments", () => {
-  fc.assert(
+test("a WAL file name encodes its byte range, for whole and partial segments", async () => {
+  await fc.assert(
     fc.property(
       fc.nat(2 ** 20),
       fc.nat(4 * mib - 1),
@@ -61,13 +61,13 @@ test("a WAL file name encodes its byte range, for whole and partial segments", (
   assert.equal(readWalName("00000002.history", 4 * mib), null);
 });
 
-test("overlapping parts are joined, and parts after a gap are ignored", () => {
+test("overlapping parts are joined, and parts after a gap are ignored", async () => {
   const part = (from: number, to: number) => ({ name: "", timeline: 1, from, to });
   const ends = (found: readonly { readonly to: number }[]) => found.map(({ to }) => to);
   assert.deepEqual(ends(withoutGap([part(0, 5), part(3, 9), part(0, 2), part(9, 12)], 0)), [5, 9, 12]);
   assert.deepEqual(ends(withoutGap([part(0, 5), part(6, 9)], 0)), [5]);
   assert.deepEqual(withoutGap([part(1, 5)], 0), []);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(30), fc.integer({ min: 1, max: 8 }))), (all) => {
       const parts = all.map(([from, length]) => part(from, from + length));
       let at = 0;
@@ -157,14 +157,14 @@ test("an archive written by a lagging standby is complete only up to a known pos
   assert.equal(completeUntil(900, known, { end: 100, at: 7 }), known.at);
 });
 
-test("a trial restore targets a time between two known transactions", () => {
+test("a trial restore targets a time between two known transactions", async () => {
   const marks = [1, 2, 3].map((n) => ({
     xid: String(n),
     begunAt: noon - 5000 + n * 1000,
     doneAt: noon - 4900 + n * 1000,
   }));
   assert.equal(nextRestoreTest(record(), noon, policy, 0.5), null);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.double({ min: 0, max: 1, noNaN: true }), (chance) => {
       const proof = nextRestoreTest(record({ marks }), noon, policy, chance);
       const before = marks.find(({ xid }) => xid === proof?.xids.before);

@@ -1,7 +1,7 @@
 /** When a base backup may be incremental, and what that changes for retention, estimates and readiness. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { buildHistory } from "../../../src/core/archive/history.ts";
 import { refuseBase, refuseIncrementals } from "../../../src/core/archive/incremental.ts";
 import { retentionOf } from "../../../src/core/archive/retention.ts";
@@ -77,10 +77,10 @@ test("a full backup is due on its schedule, and after a gap, damage, a new key o
     assert.equal(dueAfter(record), at, JSON.stringify(record));
 });
 
-test("RETAIN-3: incremental backups change nothing for full ones and the WAL, and stay exactly as long as their base", () => {
+test("RETAIN-3: incremental backups change nothing for full ones and the WAL, and stay exactly as long as their base", async () => {
   const record = { parent: null, epoch: 1, history: "", startedAt: 0 } as ArchivedTimeline;
   const facts = [{ id: "main", record, lineage: [{ id: "main", timeline: 1, begin: 0, end: Infinity }] }];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.boolean(), { maxLength: 20 }), fc.nat(22), (areFull, keptDays) => {
       const all = [backupOn(0)];
       for (const isFull of areFull)

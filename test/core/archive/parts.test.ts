@@ -1,7 +1,7 @@
 /** How the parts of a WAL segment replace one another. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { rangeToStore, withoutCovered, withoutGap } from "../../../src/core/archive/layout.ts";
 
 const segmentBytes = 2 ** 22;
@@ -9,13 +9,13 @@ const part = (from: number, to: number) => ({ name: "", timeline: 1, from, to })
 const inOrder = (parts: readonly ReturnType<typeof part>[]) =>
   parts.toSorted((a, b) => a.from - b.from || a.to - b.to);
 
-test("for any sequence of writes to a WAL segment, a restore reads at most one part per 256 KiB plus 95 parts", () => {
+test("for any sequence of writes to a WAL segment, a restore reads at most one part per 256 KiB plus 95 parts", async () => {
   const writeBytes = fc.oneof(
     fc.constantFrom(8, 24, 256, 8192, 2 ** 18),
     fc.integer({ min: 1, max: 2000 }).map((n) => 8 * n),
   );
   const writes = fc.array(fc.tuple(writeBytes, fc.integer({ min: 1, max: 1500 })), { maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(writes, (runs) => {
       const stored = [];
       let at = 0;
@@ -40,9 +40,9 @@ test("a segment that is complete is stored whole", () => {
   });
 });
 
-test("a part is dropped only if a longer retained part covers it", () => {
+test("a part is dropped only if a longer retained part covers it", async () => {
   const parts = fc.array(fc.tuple(fc.nat(12), fc.integer({ min: 1, max: 6 })));
-  fc.assert(
+  await fc.assert(
     fc.property(parts, (ranges) => {
       const all = inOrder(ranges.map(([from, length]) => part(from, from + length)));
       const kept = withoutCovered(all);

@@ -1,5 +1,5 @@
 /** Generates small valid topologies, with unique names and ports. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { PostgresConfig } from "../../../src/core/model/database/postgres.ts";
 import type { Notifier } from "../../../src/core/model/notification.ts";
 import { leaseProfiles } from "../../../src/core/model/profile.ts";

@@ -1,5 +1,5 @@
 /** Generates valid request classes and degradation levels. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Level, Levels, TrafficClass } from "../../../src/core/model/traffic/degradation.ts";
 
 const nameArb = fc.stringMatching(/^[a-z0-9]([a-z0-9-]{0,10}[a-z0-9])?$/).filter((name) => name !== "other");

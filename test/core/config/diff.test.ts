@@ -1,7 +1,7 @@
 /** The differences between two topologies. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { diffTopologies } from "../../../src/core/config/diff.ts";
 import { topologyArb } from "./arbitrary.ts";
 import { edit, exampleText, topologyOf } from "./text.ts";
@@ -80,8 +80,8 @@ test("a change of region order is reported, because it determines failover prefe
   );
 });
 
-test("a topology has no diff with itself, and a diff lists the same paths in both directions", () => {
-  fc.assert(
+test("a topology has no diff with itself, and a diff lists the same paths in both directions", async () => {
+  await fc.assert(
     fc.property(topologyArb, topologyArb, (one, other) => {
       const [before, after] = [
         { ...one, digest: "1" },

@@ -1,7 +1,7 @@
 /** Topology files that are well-formed but cannot work, or probably not as intended. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { accept } from "../../../src/core/traffic/accept.ts";
 import { compileTable } from "../../../src/core/traffic/compile.ts";
 import { isThorough } from "../../thorough.ts";
@@ -317,8 +317,8 @@ test("a repeated problem is reported at its first occurrence, with the lines of 
   assert.match(reported?.hint ?? "", /; also in line 67, 72, 77, /);
 });
 
-test("edges accept the first routing table of every valid topology", () => {
-  fc.assert(
+test("edges accept the first routing table of every valid topology", async () => {
+  await fc.assert(
     fc.property(topologyArb, (written) => {
       const compiled = compile(writeTopology(written));
       assert.ok(compiled.kind === "valid");

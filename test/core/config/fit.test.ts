@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   attemptMs,
   rateCommit,
@@ -35,8 +35,8 @@ test("an attempt lasts the machine's store timeout, and an etcd endpoint gets tw
   );
 });
 
-test("a commit latency that fits allows two renewal attempts before the freeze", () => {
-  fc.assert(
+test("a commit latency that fits allows two renewal attempts before the freeze", async () => {
+  await fc.assert(
     fc.property(profile, kind, fc.integer({ min: 0, max: 5000 }), (each, store, p99) => {
       const { fit } = rateCommit(each, store, p99);
       assert.equal(fit !== "problem", p99 <= attemptMs(each, store));
@@ -46,8 +46,8 @@ test("a commit latency that fits allows two renewal attempts before the freeze",
   );
 });
 
-test("the advice names a profile that fits, or says that none does", () => {
-  fc.assert(
+test("the advice names a profile that fits, or says that none does", async () => {
+  await fc.assert(
     fc.property(kind, fc.integer({ min: 0, max: 5000 }), (store, p99) => {
       const best = shortestFitting(store, p99);
       if (best !== null) assert.equal(rateCommit(leaseProfiles[best], store, p99).fit, "ok");

@@ -1,7 +1,7 @@
 /** The JSON Schema for editors agrees with the compiler. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseAllDocuments } from "yaml";
 import { z } from "zod";
 import { topologySchema } from "../../../src/core/config/json-schema.ts";
@@ -23,9 +23,9 @@ for (const name of exampleNames) {
   test(`the example ${name} matches the JSON Schema`, () => assert.ok(fits(exampleText(name))));
 }
 
-test("every generated topology matches the JSON Schema", () => {
+test("every generated topology matches the JSON Schema", async () => {
   // toJS drops a header named `__proto__`, but our decoder does not.
-  fc.assert(
+  await fc.assert(
     fc.property(topologyArb, (topology) => assert.ok(fits(writeTopology(topology)))),
     { numRuns: 50 },
   );

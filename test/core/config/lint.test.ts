@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type FindingCode, findingCodes } from "../../../src/core/config/analysis/finding.ts";
 import { lint } from "../../../src/core/config/analysis/lint.ts";
 import { assumptionsFor, recoveryFrom } from "../../../src/core/config/analysis/recovery.ts";
@@ -570,9 +570,9 @@ test("the tests trigger exactly the registered finding codes", () => {
   assert.deepEqual([...provoked].sort(), Object.keys(findingCodes).sort());
 });
 
-test("lint accepts any topology, and lists errors first", () => {
+test("lint accepts any topology, and lists errors first", async () => {
   const rank = { error: 0, warning: 1, info: 2 };
-  fc.assert(
+  await fc.assert(
     fc.property(topologyArb, (topology) => {
       const found = lint({ ...topology, digest: "" } satisfies Topology, { roundTripMs: 10 }).map(checkJson);
       const ranks = found.map(({ severity }) => rank[severity]);
@@ -583,7 +583,7 @@ test("lint accepts any topology, and lists errors first", () => {
   );
 });
 
-test("a capacity shortage is found exactly when some set of services exceeds its regions (Hall's theorem)", () => {
+test("a capacity shortage is found exactly when some set of services exceeds its regions (Hall's theorem)", async () => {
   const regions = ["a", "b", "c", "d"];
   const demandArb = fc.record({
     service: fc.constant("s"),
@@ -591,7 +591,7 @@ test("a capacity shortage is found exactly when some set of services exceeds its
     regions: fc.subarray(regions, { minLength: 1 }),
   });
   const capacityArb = fc.array(fc.integer({ min: 1, max: 8 }), { minLength: 4, maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(demandArb, { maxLength: 6 }),
       capacityArb,

@@ -1,7 +1,7 @@
 /** Compiling a topology file: the result, or every problem with its location and a hint. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { isThorough } from "../../thorough.ts";
 import { topologyArb } from "./arbitrary.ts";
 import { compile, edit, exampleNames, exampleText, topologyOf } from "./text.ts";
@@ -469,8 +469,8 @@ test("deeply nested, oversized or alias-heavy input is rejected without hanging"
   assert.equal(compile(bomb).kind, "invalid");
 });
 
-test("every topology round-trips through writing and compiling", () => {
-  fc.assert(
+test("every topology round-trips through writing and compiling", async () => {
+  await fc.assert(
     fc.property(topologyArb, (topology) => {
       const { digest: _, ...compiled } = topologyOf(writeTopology(topology, "a comment\nof two lines"));
       // The allowed regions are a set, in the topology's order.
@@ -498,7 +498,7 @@ test("whitespace-only bodies of a step are preserved exactly", () => {
   }
 });
 
-test("any mutation of a valid file compiles or yields located problems, and never throws", () => {
+test("any mutation of a valid file compiles or yields located problems, and never throws", async () => {
   const pieces = [
     "",
     " ",
@@ -529,7 +529,7 @@ test("any mutation of a valid file compiles or yields located problems, and neve
       fc.nat({ max: three.length - 40 }).map((from) => three.slice(from, from + 40)),
     ),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(mutation, { minLength: 1, maxLength: 4 }), (mutations) => {
       const text = mutations.reduce(
         (now, { at, drop, piece }) => now.slice(0, at) + piece + now.slice(at + drop),

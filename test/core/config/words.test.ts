@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { editDistance, nearest } from "../../../src/core/config/decoding/similar-word.ts";
 import {
   absolutePath,
@@ -113,24 +113,24 @@ table(
   ],
 );
 
-test("a duration round-trips through formatting and parsing", () => {
-  fc.assert(
+test("a duration round-trips through formatting and parsing", async () => {
+  await fc.assert(
     fc.property(fc.nat({ max: 31_536_000_000 }), (ms) => assert.equal(parseDuration(formatDuration(ms)), ms)),
   );
 });
 
-test("an address round-trips through formatting and parsing", () => {
+test("an address round-trips through formatting and parsing", async () => {
   const host = fc.constantFrom("a", "10.0.0.1", "::1", "fe80::1", "x-y.example");
-  fc.assert(
+  await fc.assert(
     fc.property(host, fc.integer({ min: 1, max: 65_535 }), (name, port) => {
       assert.deepEqual(parseAddress(formatAddress({ host: name, port })), { host: name, port });
     }),
   );
 });
 
-test("the edit distance is symmetric, and zero only between equal words", () => {
+test("the edit distance is symmetric, and zero only between equal words", async () => {
   const word = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(word, word, (a, b) => {
       assert.equal(editDistance(a, b), editDistance(b, a));
       assert.equal(editDistance(a, b) === 0, a === b);

@@ -1,7 +1,7 @@
 /** Which members are proven to have every acknowledged write. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { prove, trustedMembers, withFetchedWal } from "../../../src/core/decide/proof.ts";
 import type { LeaseRecord, MemberReport } from "../../../src/core/model/record.ts";
 
@@ -39,7 +39,7 @@ function report(position: number, more: Partial<MemberReport> = {}): MemberRepor
 
 const copy = (member: string, life = 1) => ({ member, incarnation: `${member}#${life}` });
 
-test("PROOF-1 to PROOF-3: in random histories, every proven standby has every acknowledged write", () => {
+test("PROOF-1 to PROOF-3: in random histories, every proven standby has every acknowledged write", async () => {
   // Writes are acknowledged one after the other, each on enough of the standbys; each standby holds a prefix of the WAL.
   const world = fc
     .record({
@@ -52,7 +52,7 @@ test("PROOF-1 to PROOF-3: in random histories, every proven standby has every ac
     })
     .filter(({ count, acknowledgements }) => acknowledgements <= count);
   let proofs = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(world, ({ count, acknowledgements, flushed, sealed, rebuilt, lag }) => {
       const members = names.slice(0, count);
       const positions = members.map((_, index) => flushed[index] as number);

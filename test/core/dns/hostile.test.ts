@@ -1,7 +1,7 @@
 /** Fuzzes DNS messages and zone files from a seed: no exception, and no oversized or malformed response. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { compareNames, formatName, isWithin, parseName } from "../../../src/core/dns/name.ts";
 import { types } from "../../../src/core/dns/record.ts";
 import { parseZoneFile } from "../../../src/core/dns/zone-file.ts";
@@ -44,9 +44,9 @@ const hostileArb = fc.oneof(
     }),
 );
 
-test("every query gets a well-formed response within the size limit, or none", () => {
+test("every query gets a well-formed response within the size limit, or none", async () => {
   const served = serve(allWell, { file: "sub NS ns.sub\nns.sub A 192.0.2.8\n*.w CNAME www" });
-  fc.assert(
+  await fc.assert(
     fc.property(hostileArb, (message) => {
       const answer = served.ask(message);
       if (answer === null) return;
@@ -58,7 +58,7 @@ test("every query gets a well-formed response within the size limit, or none", (
   );
 });
 
-test("any zone file parses, or yields problems with line numbers", () => {
+test("any zone file parses, or yields problems with line numbers", async () => {
   const word = fc.constantFrom(
     ...[
       "@",
@@ -86,7 +86,7 @@ test("any zone file parses, or yields problems with line numbers", () => {
     bytes(120),
     fc.array(word, { maxLength: 40 }).map((words) => words.join(" ")),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(text, (written) => {
       const { records, problems } = parseZoneFile(written, zone);
       for (const { name, data } of records) assert.ok(isWithin(name, zone) && data.length < 65_536);
@@ -96,7 +96,7 @@ test("any zone file parses, or yields problems with line numbers", () => {
   );
 });
 
-test("DNS names round-trip through formatting and parsing, and their order is consistent", () => {
+test("DNS names round-trip through formatting and parsing, and their order is consistent", async () => {
   const label = bytes(12).filter((text) => text.length > 0);
   const name = fc
     .array(label, { maxLength: 4 })
@@ -104,7 +104,7 @@ test("DNS names round-trip through formatting and parsing, and their order is co
     .map((labels) => `${labels}\0`)
     // Only ASCII letters are case-insensitive here.
     .filter((wire) => !/[\xc0-\xff]/.test(wire));
-  fc.assert(
+  await fc.assert(
     fc.property(name, name, (one, other) => {
       assert.equal(parseName(formatName(one)), one);
       assert.equal(Math.sign(compareNames(one, other)) + Math.sign(compareNames(other, one)), 0);

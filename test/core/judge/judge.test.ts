@@ -1,7 +1,7 @@
 /** Combining the observations of vantage points into a verdict. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { judge, type VantagePoint } from "../../../src/core/judge/judge.ts";
 import type { Observation } from "../../../src/core/observe/window.ts";
 
@@ -50,10 +50,10 @@ test("VERDICT-3: a stale vantage point counts neither for nor against", () => {
   assert.equal(judge(target, [...vantages("uu", false), ...vantages("d")]).kind, "unknown");
 });
 
-test("another down report never improves the verdict, and the order of vantage points does not matter", () => {
+test("another down report never improves the verdict, and the order of vantage points does not matter", async () => {
   const worse = { up: 0, unknown: 1, suspected: 1, down: 2 };
   const observation = fc.constantFrom<Observation>("up", "suspected", "down");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(observation, { minLength: 1, maxLength: 7 }), fc.nat(6), (observations, at) => {
       const build = (list: readonly Observation[]): VantagePoint[] =>
         list.map((seen, index) => ({

@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   type Delays,
   delaysFrom,
@@ -27,8 +27,8 @@ test("FIT-3: the lease shortens after ten minutes without long delays, and again
   assert.equal(fit(withDelay(delaysFrom(undefined, 0), hour, 1)).leaseMs, fittedLeaseMinMs);
 });
 
-test("FIT-1, FIT-4: within the lease's limits, a renewal may be late by four times the longest delay, and six times the last hour's longest, before the primary freezes", () => {
-  fc.assert(
+test("FIT-1, FIT-4: within the lease's limits, a renewal may be late by four times the longest delay, and six times the last hour's longest, before the primary freezes", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(900), { minLength: 1 }), (hours) => {
       const { leaseMs } = fit(after(...hours));
       const { freezeMs, renewMs } = profileForLease(leaseMs);
@@ -54,9 +54,9 @@ test("FIT-2: a delay lengthens the lease immediately, survives a restart, and is
   assert.equal(fit(delays).leaseMs, fittedLeaseMinMs);
 });
 
-test("LEASE-9: a change of lease length never moves the freeze or stop deadline earlier, or leaves the stop deadline past the lease's expiry", () => {
+test("LEASE-9: a change of lease length never moves the freeze or stop deadline earlier, or leaves the stop deadline past the lease's expiry", async () => {
   const span = fc.double({ min: 0, max: 10_000, noNaN: true });
-  fc.assert(
+  await fc.assert(
     fc.property(span, span, span, (beforeMs, wantedMs, sinceMs) => {
       const before = { leaseMs: profileForLease(beforeMs).leaseMs };
       const leaseMs = fittedLeaseMsToWrite(

@@ -1,7 +1,7 @@
 /** Lease deadlines of the holder and its observers, with drifting clocks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   expiresAt,
   holderDeadlines,
@@ -29,8 +29,8 @@ test("each profile renews before it freezes, freezes before it stops, and stops 
     assert.ok(renewMs < freezeMs && freezeMs < stopMs && stopMs < leaseMs);
 });
 
-test("LEASE-1: whatever the delay and the drift, the fence comes before the first observer may claim", () => {
-  fc.assert(
+test("LEASE-1: whatever the delay and the drift, the fence comes before the first observer may claim", async () => {
+  await fc.assert(
     fc.property(
       profile,
       fc.double({ min: 0, max: 1e7, noNaN: true }),
@@ -50,10 +50,10 @@ test("LEASE-1: whatever the delay and the drift, the fence comes before the firs
   );
 });
 
-test("LEASE-10: the estimated send time of a delayed renewal is never too early, and is late by at most the previous renewal's delay plus drift", () => {
+test("LEASE-10: the estimated send time of a delayed renewal is never too early, and is late by at most the previous renewal's delay plus drift", async () => {
   const span = fc.double({ min: 0, max: 60_000, noNaN: true });
   const drift = fc.double({ min: -1, max: 1, noNaN: true });
-  fc.assert(
+  await fc.assert(
     fc.property(
       profile,
       span,
@@ -110,8 +110,8 @@ test("LEASE-4: a vacant lease never counts as expired", () => {
   assert.equal(isExpired(seen({ phase: "vacant" }), leaseProfiles.fast, 1e9), false);
 });
 
-test("TRAP-5: a renewal never lowers the published position, and always differs from the previous record", () => {
-  fc.assert(
+test("TRAP-5: a renewal never lowers the published position, and always differs from the previous record", async () => {
+  await fc.assert(
     fc.property(fc.nat(2000), (position) => {
       const next = renewedLease(record, position);
       assert.equal(next.durable.position, Math.max(record.durable.position, position));

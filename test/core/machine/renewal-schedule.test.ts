@@ -1,7 +1,7 @@
 /** The renewals of several leases converge on one schedule. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { nextRenewalAt } from "../../../src/core/machine/lease-write.ts";
 import type { AgentState } from "../../../src/core/machine/state.ts";
 
@@ -13,7 +13,7 @@ function schedulesAfter(dueAt: readonly number[], lateMs: number, alignsRenewals
   const holderStates = dueAt.map((nextRenewAt) => ({ nextRenewAt }));
   const dataStores = Object.fromEntries(holderStates.map((holderState, index) => [index, { holderState }]));
   const state = { dataStores, alignsRenewals } as unknown as AgentState;
-  for (let at = 0; at < 10_000; ) {
+  for (let at = 0; at < 10_000;) {
     at = Math.min(...holderStates.map(({ nextRenewAt }) => nextRenewAt)) + lateMs;
     for (const holderState of holderStates) {
       if (at < holderState.nextRenewAt) continue;
@@ -24,8 +24,10 @@ function schedulesAfter(dueAt: readonly number[], lateMs: number, alignsRenewals
   return new Set(holderStates.map(({ nextRenewAt }) => nextRenewAt)).size;
 }
 
-test("the renewal schedules of an agent's leases converge without postponing any renewal", () => {
-  fc.assert(fc.property(phases, fc.nat(20), (dueAt, lateMs) => schedulesAfter(dueAt, lateMs, true) === 1));
+test("the renewal schedules of an agent's leases converge without postponing any renewal", async () => {
+  await fc.assert(
+    fc.property(phases, fc.nat(20), (dueAt, lateMs) => schedulesAfter(dueAt, lateMs, true) === 1),
+  );
 });
 
 test("in the recording of an older version each lease keeps its own schedule", () => {

@@ -43,7 +43,7 @@ function orderedBy(region: string, lease: LeaseRecord, seen: MemberInspection, r
       }),
     );
   settle(agent.dispatch({ kind: "store-loaded" }));
-  for (const until = agent.at + 4 * leaseMs; agent.at < until; ) settle(agent.inspect(`pg-${region}`, seen));
+  for (const until = agent.at + 4 * leaseMs; agent.at < until;) settle(agent.inspect(`pg-${region}`, seen));
   const written = <T>(room: string) =>
     ordered.flatMap((command) =>
       command.kind === "write" && command.key.startsWith(room) ? [command.record as T] : [],

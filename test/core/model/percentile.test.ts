@@ -1,12 +1,12 @@
 /** The percentile function that doctor, the lab and the benchmarks share. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { percentile } from "../../../src/core/model/primitives/percentile.ts";
 
-test("a percentile is the measured value at the nearest rank", () => {
+test("a percentile is the measured value at the nearest rank", async () => {
   assert.equal(percentile([], 0.99), null);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.integer(), { minLength: 1 }),
       fc.double({ min: 0.01, max: 1, noNaN: true }),

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   edgesManagedBy,
   isPromiseQuorum,
@@ -44,8 +44,8 @@ test("a majority is the smallest number above half", () => {
     assert.equal(majorityOf({ length: voters }), needed);
 });
 
-test("a promise quorum and a vote quorum share a region, even with different topologies", () => {
-  fc.assert(
+test("a promise quorum and a vote quorum share a region, even with different topologies", async () => {
+  await fc.assert(
     fc.property(some, some, some, some, (ofHolder, ofClaimer, promising, voting) => {
       // The holder uses the voters of its own file, and its renewals list them (VOTER-2).
       const record = { voters: votersOf(fileOf(ofHolder)) };
@@ -74,12 +74,12 @@ test("every agent manages the edges of a region without an agent, and otherwise 
   assert.deepEqual(tended("central"), ["edge-central", "edge-away"]);
 });
 
-test("VOTER-5: however the hosts are split, one side cannot promise while the other votes", () => {
+test("VOTER-5: however the hosts are split, one side cannot promise while the other votes", async () => {
   const sides = fc.array(fc.array(fc.boolean(), { minLength: 1, maxLength: 5 }), {
     minLength: 1,
     maxLength: 5,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(sides, (regions) => {
       const voters = regions.map((hosts) => hosts.map(String));
       assert.ok(
@@ -99,9 +99,9 @@ test("VOTER-5: a region has one vote however many hosts it has, and the survivor
 const twoRegions = topologyOf(twoRegionShape("ab"));
 const homeVoters = ["west", "west/west-2", "west/west-3"];
 
-test("VOTER-6: two of the three hosts in the voting region are a quorum, and the other region's hosts do not count", () => {
+test("VOTER-6: two of the three hosts in the voting region are a quorum, and the other region's hosts do not count", async () => {
   const voters = votersOn({}, twoRegions);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.subarray([...votersOf(twoRegions)]), (side) => {
       const isQuorum = 2 <= side.filter((host) => host.startsWith("west")).length;
       assert.equal(

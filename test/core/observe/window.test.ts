@@ -1,7 +1,7 @@
 /** Turning probe samples into one vantage point's observation. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { emptyWindow, observe, type Window } from "../../../src/core/observe/window.ts";
 
 function observationsOf(samples: string): string {
@@ -26,8 +26,8 @@ test("a target without samples counts as up", () => {
   assert.equal(emptyWindow.sight, "up");
 });
 
-test("WINDOW-1: a flapping target stays down until five consecutive samples succeed", () => {
-  fc.assert(
+test("WINDOW-1: a flapping target stays down until five consecutive samples succeed", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 1, maxLength: 50 }), (runs) => {
       let window: Window = [false, false, false].reduce(observe, emptyWindow);
       for (const run of runs) {

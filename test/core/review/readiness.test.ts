@@ -1,7 +1,7 @@
 /** Readiness forecasts: based on measurements where they exist, and graded by their weakest part. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { readinessResponse } from "../../../src/agent/api/review-routes.ts";
 import { estimatesFor, outlookWithout } from "../../../src/agent/status/outlook.ts";
 import { noUsers, type UsersRecord } from "../../../src/core/model/access/users.ts";
@@ -624,7 +624,7 @@ test("a missing backup, a missing pager and a spent error budget each lower the 
   assert.deepEqual([grade, ...keys], ["weak", `no-backup/${storeName}`, "no-pager", "budget-spent/web"]);
 });
 
-test("PAST-1: readiness does not change when old incidents leave the control store", () => {
+test("PAST-1: readiness does not change when old incidents leave the control store", async () => {
   const zones = topologyOf(shapeWith(["ab", "a", "a"], "zone"));
   const member = fc.constantFrom(...(zones.dataStores[0]?.members ?? []).map(({ name }) => name));
   const change = fc.record({
@@ -649,5 +649,5 @@ test("PAST-1: readiness does not change when old incidents leave the control sto
       readiness({ topology: zones, incidents: all }).forecasts,
     );
   });
-  fc.assert(property, { seed: 1, numRuns: 40, endOnFailure: true });
+  await fc.assert(property, { seed: 1, numRuns: 40, endOnFailure: true });
 });

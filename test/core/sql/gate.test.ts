@@ -1,7 +1,7 @@
 /** The gate's rules, without sockets. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   applyCommand,
   closedGate,
@@ -72,7 +72,7 @@ test("a drain survives the holder's renewals, and ends with open, closed or a ne
   assert.equal(forwardingModeAt(startDrain(closedGate), 0), "cut");
 });
 
-test("after any sequence of orders, the gate keeps the highest epoch, and forwards nothing after a deadline", () => {
+test("after any sequence of orders, the gate keeps the highest epoch, and forwards nothing after a deadline", async () => {
   const command = fc.record({
     epoch: fc.integer({ min: 0, max: 3 }),
     mode: fc.constantFrom("open" as const, "login" as const, "hold" as const, "closed" as const),
@@ -84,7 +84,7 @@ test("after any sequence of orders, the gate keeps the highest epoch, and forwar
     fc.integer({ min: 0, max: 3 }).map((epoch) => ({ kind: "epoch" as const, epoch })),
     fc.constant({ kind: "drain" as const }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(event), fc.integer({ min: 0, max: 20 }), (events, now) => {
       let state = closedGate;
       let highest = 0;

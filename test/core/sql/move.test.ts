@@ -1,7 +1,7 @@
 /** A session moves only if all of its state can be restored. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decideMove, type StateItem } from "../../../src/core/sql/move.ts";
 
 const holding = (what: string, name: string, value: string | null = null): StateItem => ({
@@ -26,10 +26,10 @@ const statement: fc.Arbitrary<StateItem> = fc.record({
 });
 const known = fc.array(fc.oneof(setting, statement), { maxLength: 20 });
 
-test("a session with unknown state never moves (MOVE-SQL-1)", () => {
+test("a session with unknown state never moves (MOVE-SQL-1)", async () => {
   const words = ["setting", "prepared", "unnamed", "sql-prepared", "user"];
   const unknown = fc.string().filter((word) => !words.includes(word));
-  fc.assert(
+  await fc.assert(
     fc.property(known, unknown, fc.nat(), (items, what, at) => {
       const all = items.toSpliced(at % (items.length + 1), 0, holding(what, "it"), who);
       assert.equal(decideMove(all, "app").kind, "stays");
@@ -37,8 +37,8 @@ test("a session with unknown state never moves (MOVE-SQL-1)", () => {
   );
 });
 
-test("all settings and statements are restored, the encoding first and the role last (MOVE-SQL-2)", () => {
-  fc.assert(
+test("all settings and statements are restored, the encoding first and the role last (MOVE-SQL-2)", async () => {
+  await fc.assert(
     fc.property(known, (items) => {
       const decision = decideMove([who, ...items], "app");
       const hides = items.some(

@@ -1,7 +1,7 @@
 /** Which routing tables a data plane accepts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { RoutingTable } from "../../../src/core/model/routing.ts";
 import { accept } from "../../../src/core/traffic/accept.ts";
 import { altered, compile, sha256 } from "./tables.ts";
@@ -76,12 +76,12 @@ test("a target that is outside `allow`, forbidden, fenced or unknown is refused 
   assert.equal(kindOf(next({ services: { orders: mars } })), "target");
 });
 
-test("the newest table wins, in whichever order tables arrive", () => {
+test("the newest table wins, in whichever order tables arrive", async () => {
   const step = fc.record({
     epoch: fc.integer({ min: 3, max: 5 }),
     generation: fc.integer({ min: 1, max: 4 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
       let held: RoutingTable | null = null;
       let greatest = [0, 0];

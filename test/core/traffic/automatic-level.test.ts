@@ -1,7 +1,7 @@
 /** An edge's automatic degradation level: it rises quickly, falls slowly, and rarely oscillates. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Level } from "../../../src/core/model/traffic/degradation.ts";
 import {
   type AutomaticLevel,
@@ -95,14 +95,14 @@ test("the level does not fall if the load would barely fit the level below", () 
   assert.equal(run(200, (second) => (second < 2 ? load(1000, 720) : load(640, 720))).at(-1), 0);
 });
 
-test("DEGRADE-1: the level stays within its limit, and falls one step at a time", () => {
+test("DEGRADE-1: the level stays within its limit, and falls one step at a time", async () => {
   const sampleArb = fc.record({
     offeredRps: fc.nat(2000),
     capacityShareRps: fc.option(fc.nat(2000)),
     requests: fc.nat(2000),
     rejected: fc.nat(200),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(sampleArb, { maxLength: 400 }), fc.nat(3), (observations, automatic) => {
       let before = 0;
       for (const level of run(
@@ -118,8 +118,8 @@ test("DEGRADE-1: the level stays within its limit, and falls one step at a time"
   );
 });
 
-test("DEGRADE-3: under steady load the level settles, even with wrong capacity estimates", () => {
-  fc.assert(
+test("DEGRADE-3: under steady load the level settles, even with wrong capacity estimates", async () => {
+  await fc.assert(
     // `helps`: the lowest level at which the capacity really suffices.
     fc.property(fc.integer({ min: 1, max: 3 }), fc.integer({ min: 20, max: 100 }), (helps, rejected) => {
       const taken = run(7200, (_second, level) => load(100, null, level < helps ? rejected : 0));

@@ -1,7 +1,7 @@
 /** Request classification: the first matching class wins, and path patterns match in bounded time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { TrafficClass } from "../../../src/core/model/traffic/degradation.ts";
 import { classOf, fitsPath } from "../../../src/core/traffic/classes.ts";
 
@@ -53,10 +53,10 @@ test("a star matches any characters of the path, but never the query", () => {
     assert.equal(fitsPath(pattern, path), expected, `${pattern} on ${path}`);
 });
 
-test("path patterns match like the equivalent regular expression, even with repeated letters", () => {
+test("path patterns match like the equivalent regular expression, even with repeated letters", async () => {
   const piece = fc.stringMatching(/^[ab/*]{0,6}$/);
   const pathArb = fc.stringMatching(/^[ab/]{0,8}(\?[ab]{0,3})?$/);
-  fc.assert(
+  await fc.assert(
     fc.property(piece, pathArb, (rest, tail) => {
       const [pattern, path] = [`/${rest}`, `/${tail}`];
       const expression = new RegExp(`^${pattern.split("*").join("[^?]*")}$`);

@@ -1,7 +1,7 @@
 /** Compiling a routing table from a topology and facts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { intactSinceOf, type RegionState } from "../../../src/core/model/routing.ts";
 import type { DataStore } from "../../../src/core/model/topology.ts";
 import { accept } from "../../../src/core/traffic/accept.ts";
@@ -82,7 +82,7 @@ test("facts older than the table leave the writer where it is (SAFE-5)", () => {
   assert.equal(compile({ previous: first, facts: { ...facts, stores: {} } }), first);
 });
 
-test("for any facts, the next table is accepted after the previous one", () => {
+test("for any facts, the next table is accepted after the previous one", async () => {
   const states: readonly RegionState[] = ["active", "standby", "draining", "drained", "forbidden", "fenced"];
   const verdict = fc.constantFrom("up" as const, "down" as const);
   const perRegion = <T>(values: fc.Arbitrary<T>) =>
@@ -101,7 +101,7 @@ test("for any facts, the next table is accepted after the previous one", () => {
     health: perRegion(verdict).map((orders) => ({ orders })),
     modes: fc.constantFrom({}, { orders: "ro" as const }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyFacts, { minLength: 1, maxLength: 6 }), (many) => {
       let previous = first;
       for (const each of many) {
@@ -113,7 +113,7 @@ test("for any facts, the next table is accepted after the previous one", () => {
   );
 });
 
-test("a table of a thousand services is the same whatever the previous table was", () => {
+test("a table of a thousand services is the same whatever the previous table was", async () => {
   const [service] = topology.services;
   assert.ok(service);
   const large = {
@@ -127,7 +127,7 @@ test("a table of a thousand services is the same whatever the previous table was
   const regions = fc.dictionary(fc.constant("west"), fc.constantFrom("drained", "fenced", "active"));
   const modes = fc.dictionary(fc.constant("s1"), fc.constantFrom("ro", "off"));
   const days = fc.array(fc.record({ health, regions, modes }), { minLength: 2, maxLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(days, (story) => {
       let before = null;
       for (const day of story) {

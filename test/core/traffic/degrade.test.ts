@@ -1,7 +1,7 @@
 /** Degradation levels in a routing table: how an order changes a route, and what each level allows. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Service, Topology } from "../../../src/core/model/topology.ts";
 import type { Levels } from "../../../src/core/model/traffic/degradation.ts";
 import { degradationActionOf, levelStateAt } from "../../../src/core/traffic/degrade.ts";
@@ -79,10 +79,10 @@ test("a service without an available region is off at every level", () => {
   assert.equal(table.services.orders?.mode, "off");
 });
 
-test("an edge applies the higher of the ordered level and its capped automatic level", () => {
+test("an edge applies the higher of the ordered level and its capped automatic level", async () => {
   const route = compile({ topology: degradable }).services.orders;
   assert.ok(route);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(4), fc.nat(4), fc.nat(2), (ordered, automatic, allowed) => {
       const stand = levelStateAt(
         { ...route, level: ordered, levels: { ...levels, automatic: allowed } },

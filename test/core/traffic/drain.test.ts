@@ -1,7 +1,7 @@
 /** Routing with drained regions: where requests go, and that every service keeps a region. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { RoutingTable } from "../../../src/core/model/routing.ts";
 import type { Drain } from "../../../src/core/model/traffic/drain.ts";
 import { accept } from "../../../src/core/traffic/accept.ts";
@@ -146,7 +146,7 @@ test("a partly drained region keeps its share of requests, and gets all of them 
   assert.equal(share(["west"]), 100);
 });
 
-test("for any drains and outages, the next table is accepted, 0.1.0 can read it, and every service has a region", () => {
+test("for any drains and outages, the next table is accepted, 0.1.0 can read it, and every service has a region", async () => {
   const region = fc.constantFrom("west", "central", "east");
   const drains = fc.uniqueArray(
     fc.record({
@@ -157,9 +157,9 @@ test("for any drains and outages, the next table is accepted, 0.1.0 can read it,
     }),
     { selector: ({ region: of, service }) => `${of} ${service}` },
   );
-  const health = fc.dictionary(region, fc.constant("down" as const)).map((orders) => ({ orders }));
+  const health = fc.dictionary<string, "down">(region, fc.constant("down")).map((orders) => ({ orders }));
   const days = fc.array(fc.record({ drains, health }), { minLength: 1, maxLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(days, (story) => {
       let before = compile();
       for (const day of story) {

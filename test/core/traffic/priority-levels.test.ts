@@ -1,7 +1,7 @@
 /** Load balancing: priority levels, spillover, selection by weight and latency, and consistent hashing. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { RegionState } from "../../../src/core/model/routing.ts";
 import {
   type Candidate,
@@ -66,11 +66,11 @@ test("a level spills the load that 1.4 times its healthy share does not cover, a
   assert.deepEqual(loads(25, 25), [100, 0], "both in panic: all are counted as healthy");
 });
 
-test("loads sum to 1, and panic mode applies only when every level is mostly unhealthy", () => {
+test("loads sum to 1, and panic mode applies only when every level is mostly unhealthy", async () => {
   const levelArb = fc
     .tuple(fc.integer({ min: 1, max: 100 }), fc.integer({ min: 0, max: 100 }))
     .map(([total, healthy]) => ({ total, healthy: Math.min(total, healthy) }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(levelArb, { minLength: 1, maxLength: 5 }), (levels) => {
       const loads = spread(levels, { overprovisioning: 1.4, panicBelow: 0.5 });
       const sum = loads.reduce((all, { load }) => all + load, 0);
@@ -104,12 +104,12 @@ test("the local region is preferred by weight, ejected upstreams get nothing, an
   assert.deepEqual(shares(returning, envoy), { w: 0.35, c: 0.65 }, "a slow start spills too");
 });
 
-test("latency-based selection keeps each upstream's share within the bounds of its weight", () => {
+test("latency-based selection keeps each upstream's share within the bounds of its weight", async () => {
   const weightsArb = fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 2, maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(
       weightsArb,
-      fc.infiniteStream(fc.double({ min: 0, max: 1, noNaN: true })),
+      fc.iterator(fc.double({ min: 0, max: 1, noNaN: true }), { minLength: Number.POSITIVE_INFINITY }),
       (weights, costs) => {
         const all = weights.map((weight, at) => candidate(`u${at}`, "west", { weight }));
         const cost = new Map(all.map(({ upstream }) => [upstream, costs.next().value as number]));
@@ -138,8 +138,8 @@ const fleetArb = fc
   );
 const anyone = () => true;
 
-test("when a region leaves, only its own keys move, and they return with it", () => {
-  fc.assert(
+test("when a region leaves, only its own keys move, and they return with it", async () => {
+  await fc.assert(
     fc.property(fleetArb, fc.nat(), fc.array(fc.string(), { minLength: 20 }), (fleet, at, keys) => {
       const gone = fleet[at % fleet.length] as Candidate<string>;
       const before = rankUpstreams(fleet, envoy);

@@ -1,7 +1,7 @@
 /** Table tests for the small rules of the data plane. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { RegionState } from "../../../src/core/model/routing.ts";
 import {
   afterFailure,
@@ -29,14 +29,14 @@ import { compile } from "./tables.ts";
 const table = compile();
 const orders = table.services.orders!;
 
-test("canonical JSON is identical for equal values, in any key order", () => {
+test("canonical JSON is identical for equal values, in any key order", async () => {
   assert.equal(
     canonicalJson({ b: [1, { d: null, c: "ü" }], a: undefined, A: 1.5 }),
     '{"A":1.5,"b":[1,{"c":"ü","d":null}]}',
   );
   for (const wrong of [{ a: Number.NaN }, { a: [() => 1] }, [undefined], undefined])
     assert.throws(() => canonicalJson(wrong));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.dictionary(fc.string(), fc.jsonValue()), (value) => {
       const reversed = Object.fromEntries(Object.entries(value).reverse());
       assert.equal(canonicalJson(reversed), canonicalJson(value));

@@ -1,7 +1,7 @@
 /** Sovereignty limits on where a request may be served: no client input or spelling can widen them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { inNetwork, parseNetwork } from "../../../src/core/model/traffic/network.ts";
 import type { RequestLimit, RequestSovereignty } from "../../../src/core/model/traffic/traffic.ts";
 import {
@@ -73,7 +73,7 @@ test("no spelling of a path bypasses its limit", () => {
   assert.equal(plainPath("/a/b/../c?d=/../..", true), "/a/c");
 });
 
-test("adding anything to a request never widens its allowed regions", () => {
+test("adding anything to a request never widens its allowed regions", async () => {
   const markArb = fc.constantFrom(...limits.map(({ when }) => when));
   const limitArb = fc.record({ when: markArb, regions: fc.subarray(["west", "central", "east"]) });
   const fieldArb = fc.tuple(
@@ -86,7 +86,7 @@ test("adding anything to a request never widens its allowed regions", () => {
     headers: fc.array(fieldArb).map((fields) => fields.flat()),
     client: fc.constantFrom("192.0.2.1", "10.2.3.4", "::1"),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(limitArb), requestArb, fc.array(fieldArb), (some, request, more) => {
       const limitOf = compileSovereignty({ limits: some, others: "allow" });
       const before = limitOf(request);

@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   afterFailure,
   afterSuccess,
@@ -44,11 +44,11 @@ test("each ejection lasts longer than the last, even after a successful probe, u
   assert.equal((calmer.openUntil as number) - calmer.stateChangedAt, 500);
 });
 
-test("ejections are limited to a share of the upstreams but at least one, earliest failures first", () => {
+test("ejections are limited to a share of the upstreams but at least one, earliest failures first", async () => {
   assert.deepEqual(boundEjections([null, 5, 3, null], 0.25), [false, false, true, false]);
   assert.deepEqual(boundEjections([null, 5, 3, null], 0.5), [false, true, true, false]);
   assert.deepEqual(boundEjections([7], 0), [true]);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.option(fc.nat()), { minLength: 1 }),
       fc.double({ min: 0, max: 1, noNaN: true }),
@@ -63,14 +63,14 @@ test("ejections are limited to a share of the upstreams but at least one, earlie
   );
 });
 
-test("retries never exceed a fifth of the requests plus the floor, in any order of events", () => {
+test("retries never exceed a fifth of the requests plus the floor, in any order of events", async () => {
   const budget = { ratio: 0.2, atLeast: 3 };
   const eventArb = fc.oneof(
     fc.record({ kind: fc.constant("request" as const), count: fc.integer({ min: 1, max: 2000 }) }),
     fc.record({ kind: fc.constant("ask" as const), count: fc.integer({ min: 1, max: 2000 }) }),
     fc.record({ kind: fc.constant("wait" as const), count: fc.integer({ min: 1, max: 20_000 }) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(eventArb, { maxLength: 60 }), (events) => {
       const ledger = new RetryCounter();
       let [now, requests, granted] = [1e6, 0, 0];

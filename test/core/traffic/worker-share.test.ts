@@ -1,14 +1,14 @@
 /** Dividing a limit among worker processes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { fullShare, shareOfLimit } from "../../../src/core/traffic/worker-share.ts";
 
-test("the shares of a limit sum to it, and differ by at most 1", () => {
+test("the shares of a limit sum to it, and differ by at most 1", async () => {
   const arb = fc
     .integer({ min: 1, max: 64 })
     .chain((of) => fc.record({ of: fc.constant(of), total: fc.integer({ min: of, max: 100_000 }) }));
-  fc.assert(
+  await fc.assert(
     fc.property(arb, ({ of, total }) => {
       const parts = Array.from({ length: of }, (_, index) => shareOfLimit(total, { index, of }));
       assert.equal(

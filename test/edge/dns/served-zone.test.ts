@@ -12,7 +12,6 @@ import type { ZoneConfig } from "../../../src/edge/dns/dns-config.ts";
 import { ServedZone } from "../../../src/edge/dns/served-zone.ts";
 import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
 import { writeLogTo } from "../../../src/edge/telemetry/process-log.ts";
-import { deferred } from "../../../src/host/deferred.ts";
 import { folder } from "../parts/edges.ts";
 import { dnsOf, tableOf, zoneConfig } from "./parts/zone.ts";
 
@@ -90,7 +89,7 @@ test("a zone file that becomes empty is ignored and reported, and an initially e
 
 test("a zone file error found during a reload is logged", { timeout: 20_000 }, async (t) => {
   writeFileSync(file, "mail A 192.0.2.1\n");
-  const output = deferred<string>();
+  const output = Promise.withResolvers<string>();
   const hear = (text: string, done: () => void) => {
     output.resolve(text);
     done();

@@ -116,7 +116,7 @@ for (const fault of ["fails uploads", "breaks off its responses"])
     const good = await world.origin((request, response) => request.resume().on("end", () => response.end()));
     await world.route([group("west", [bad, good])]);
     const options = isUpload ? { method: "POST", body: Buffer.alloc(1_100_000) } : {};
-    for (let inRow = 0; inRow < 20; ) {
+    for (let inRow = 0; inRow < 20;) {
       const before = responses.length;
       const response = await fetch(world.http, options);
       if (!isUpload) responses[before]?.destroy();

@@ -102,7 +102,7 @@ function broken(chance: Chance): string {
 
 function cut(bytes: Buffer, chance: Chance): readonly Buffer[] {
   const pieces: Buffer[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const size = 1 + chance.below(Math.max(2, bytes.length >> 1));
     pieces.push(bytes.subarray(at, at + size));
     at += size;

@@ -40,12 +40,15 @@ async function edgeFor(servers: readonly Server[], more: Partial<ServiceRoute> =
 
 async function startHttp2(onStream: (stream: ServerHttp2Stream, path: string) => void) {
   const settings = { maxConcurrentStreams: 2 };
-  const server = createServer({ settings }).on("stream", (stream, { ":path": path = "" }) => {
-    stream.on("error", () => undefined);
-    if (path === "/healthz") stream.respond({}, { endStream: true });
-    else if (path.startsWith("/grpc.health")) stream.respond({ "grpc-status": "12" }, { endStream: true });
-    else onStream(stream, path);
-  });
+  const server = createServer({ settings }).on(
+    "stream",
+    (stream: ServerHttp2Stream, { ":path": path = "" }) => {
+      stream.on("error", () => undefined);
+      if (path === "/healthz") stream.respond({}, { endStream: true });
+      else if (path.startsWith("/grpc.health")) stream.respond({ "grpc-status": "12" }, { endStream: true });
+      else onStream(stream, path);
+    },
+  );
   await once(server.listen(0, "127.0.0.1"), "listening");
   return { port: (server.address() as AddressInfo).port, [Symbol.dispose]: () => void server.close() };
 }

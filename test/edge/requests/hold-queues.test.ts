@@ -1,7 +1,7 @@
 /** The order, the cost and the bounds of the hold queues. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { HoldQueue, type Waiter } from "../../../src/edge/requests/hold-queue.ts";
 import { HoldQueues } from "../../../src/edge/requests/hold-queues.ts";
 import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
@@ -19,7 +19,7 @@ const plain: Waiter = {
   evict() {},
 };
 
-test("QUEUE-1: requests leave by priority and age, and a lane that must wait costs one examination", () => {
+test("QUEUE-1: requests leave by priority and age, and a lane that must wait costs one examination", async () => {
   const request = fc.record({
     priority: fc.constantFrom(...priorities),
     arrivedAt: fc.nat(20),
@@ -27,7 +27,7 @@ test("QUEUE-1: requests leave by priority and age, and a lane that must wait cos
   });
   const rankOf = (one: Pick<Waiter, "priority" | "arrivedAt">) =>
     100 * priorities.indexOf(one.priority) + one.arrivedAt;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(request, { size: "medium" }), (requests) => {
       const queue = new HoldQueue();
       const left: number[] = [];

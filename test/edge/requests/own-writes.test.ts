@@ -68,7 +68,7 @@ async function startRegion(
     stop: new AbortController(),
   };
   const serve = async () => {
-    for (let last: PositionReading | null = null; ; ) {
+    for (let last: PositionReading | null = null; ;) {
       const id: number | null = await control.nextPositionRequest(member, last, agent.stop.signal);
       last = id === null ? null : { id, position: agent.position };
     }

@@ -1,7 +1,7 @@
 /** The protocol state of a session follows from its bytes, however they are split into chunks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   isAuthRequest,
   isPasswordMessage,
@@ -106,13 +106,13 @@ const stories: Readonly<Record<string, readonly Step[]>> = {
 };
 
 for (const [name, steps] of Object.entries(stories)) {
-  test(name, () => {
-    fc.assert(
+  test(name, async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 7 }), { minLength: 1 }), (cuts) => {
         const follower = new ProtocolState();
         let cut = 0;
         for (const [from, bytes, busyAfter] of steps) {
-          for (let at = 0; at < bytes.length; ) {
+          for (let at = 0; at < bytes.length;) {
             const length = cuts[cut++ % cuts.length] as number;
             const chunk = bytes.subarray(at, at + length);
             if (from === "client") follower.fromClient(chunk);
@@ -144,8 +144,8 @@ test("each kind of first packet is recognized, and an invalid one is rejected at
   assert.equal(readFirstPacket(Buffer.from("GET / HTTP/1.1\r\n")).kind, "invalid");
 });
 
-test("no input makes protocol tracking throw or stall", () => {
-  fc.assert(
+test("no input makes protocol tracking throw or stall", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 64 })), (chunks) => {
       const follower = new ProtocolState();
       for (const chunk of chunks) {

@@ -5,7 +5,6 @@ import { createServer, type Server, type Socket } from "node:net";
 import { type TestContext, test } from "node:test";
 import type { RoutingTable } from "../../../src/core/model/routing.ts";
 import { PrimaryWatch } from "../../../src/edge/sql/primary-watch.ts";
-import { deferred } from "../../../src/host/deferred.ts";
 import { until } from "../parts/edges.ts";
 import { table } from "../parts/tables.ts";
 
@@ -99,7 +98,7 @@ test("the probe's timeout grows for a slow primary", { timeout: 60_000 }, async 
     questions++;
     client.resume();
   });
-  const recovered = deferred<string>();
+  const recovered = Promise.withResolvers<string>();
   const watch = new PrimaryWatch(
     () => named(gate),
     (store) => recovered.resolve(store),
@@ -133,7 +132,7 @@ test("a gate that has just responded is not probed again for each reported failu
   });
   let current = named(gate);
   const recovered: boolean[] = [];
-  const responded = deferred<number>();
+  const responded = Promise.withResolvers<number>();
   const watch = new PrimaryWatch(
     () => current,
     (_, wasShut) => responded.resolve(recovered.push(wasShut)),

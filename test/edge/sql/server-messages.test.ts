@@ -1,7 +1,7 @@
 /** What the gate finds in PostgreSQL's responses, however they are split into chunks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type ScanResult, ServerMessageScanner } from "../../../src/edge/sql/protocol/server-messages.ts";
 import { done, message, ready } from "../parts/wire-server.ts";
 
@@ -20,7 +20,7 @@ const alarming = {
 };
 
 for (const [kind, alarm] of Object.entries(alarming))
-  test(`${kind} is found wherever chunks end, and not in similar messages`, () => {
+  test(`${kind} is found wherever chunks end, and not in similar messages`, async () => {
     const others = Buffer.concat([
       fields("N", "01000", "RSyncRepWaitForLSN", "exec_stmt_raise"),
       fields("E", "42501", "permission denied for sequence", "lastval"),
@@ -31,7 +31,7 @@ for (const [kind, alarm] of Object.entries(alarming))
     const all = Buffer.concat([others, alarm, ready("I")]);
     const end = others.length + alarm.length;
     const cuts = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(cuts, (lengths) => {
         const scanner = new ServerMessageScanner();
         let received: string | null = null;

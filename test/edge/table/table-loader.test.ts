@@ -1,7 +1,7 @@
 /** A big table is read on a thread: the result is the same, unchanged services keep their objects, and the thread may exit. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { RoutingTable, ServiceRoute } from "../../../src/core/model/routing.ts";
 import { digestOf } from "../../../src/core/traffic/accept.ts";
 import { sha256 } from "../../../src/edge/table/signature.ts";
@@ -54,7 +54,7 @@ test("the reading thread and the main thread give the same result, whichever tab
   let before: RoutingTable["services"] = {};
   let generation = 1;
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.subarray(names, { maxLength: 5 }),
       fc.constantFrom<Partial<ServiceRoute>>(
         { mode: "rw" },

@@ -1,15 +1,15 @@
 /** Edges must accept the table of any topology, because one invalid service would reject it for all. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { compileTable } from "../../../src/core/traffic/compile.ts";
 import { sha256 } from "../../../src/edge/table/signature.ts";
 import { readRoute } from "../../../src/edge/table/table-schema.ts";
 import { topologyArb } from "../../core/config/arbitrary.ts";
 
-test("the table of any topology passes the edge's schema", () => {
+test("the table of any topology passes the edge's schema", async () => {
   let withRules = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(topologyArb, (some) => {
       const topology = { ...some, digest: "t" };
       const facts = { stores: {}, regions: {}, health: {}, modes: {} };

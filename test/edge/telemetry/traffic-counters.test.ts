@@ -1,7 +1,7 @@
 /** Request counters are complete, and their cardinality is bounded for any input. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
 import { TrafficCounters } from "../../../src/edge/telemetry/traffic-counters.ts";
 
@@ -13,8 +13,8 @@ const seriesOf = (metrics: Metrics, name: string): readonly (readonly [labels: s
 const sumOf = (series: readonly (readonly [string, number])[]) =>
   series.reduce((sum, [, value]) => sum + value, 0);
 
-test("COUNTER-1: no count is lost across generations, and only the newest have their own series", () => {
-  fc.assert(
+test("COUNTER-1: no count is lost across generations, and only the newest have their own series", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.record({ newer: fc.nat(3), status: fc.constantFrom(200, 404, 500, 503) }), {
         maxLength: 60,

@@ -232,7 +232,7 @@ test("after an agent restarts without the control store, its clients write in an
   const servedBy = async () => (await ask("eu-west", where).catch(() => []))[0]?.name;
   await eventually("eu-central serves eu-west", 30_000, async () => (await servedBy()) === "pg-central");
   // Only the control store can tell that the host was not replaced, so its primary stays fenced for several leases.
-  for (const until = performance.now() + 8000; performance.now() < until; )
+  for (const until = performance.now() + 8000; performance.now() < until;)
     assert.equal(await servedBy(), "pg-central");
   await add("eu-west", "restart");
   await store.end(AbortSignal.timeout(10_000));

@@ -158,7 +158,7 @@ test("a write that ends at a WAL page boundary is readable immediately", async (
   const near = await untilReadAt(central, "pg-central, a standby");
   let at = await positionNow();
   // A commit's overhead beside its message is constant, within a page.
-  for (let beside = 0; parseLsn(at) % pageBytes !== 24; ) {
+  for (let beside = 0; parseLsn(at) % pageBytes !== 24;) {
     const room = pageBytes - (parseLsn(at) % pageBytes);
     const length = 0 < beside && beside < room ? room - beside : 800;
     await writer.query("select pg_logical_emit_message(true, '', repeat('x', $1))", [length]);
@@ -215,7 +215,7 @@ test("before a standby is promoted, its readers move elsewhere without an error"
   );
   let isOver = false;
   const reading = readers.map(async (reader) => {
-    for (let last = 0; !isOver; ) {
+    for (let last = 0; !isOver;) {
       const { rows } = await reader.query("select count(*)::int as n from seen");
       assert.ok(last <= rows[0].n, "it sees less than before");
       last = rows[0].n;

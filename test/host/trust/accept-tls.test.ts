@@ -17,7 +17,7 @@ test("a client that leaves in the middle of its handshake keeps no connection op
   const texts = { leaf: key + certificate, authorities: authority.certificate, revoked: "" };
   const acceptor = new TlsAcceptor(new Credentials(texts), () => assert.fail("there is no handshake"));
   const server = createServer({ allowHalfOpen: true }, (socket) => {
-    socket.once("data", (first) => acceptor.accept(socket.pause(), first));
+    socket.once("data", (first: Buffer) => acceptor.accept(socket.pause(), first));
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   const client = connect((server.address() as AddressInfo).port, "127.0.0.1");

@@ -132,8 +132,8 @@ test("an eavesdropper can read nothing, and an impostor at the address learns no
   const between = createServer((client) => {
     const server = connect(address);
     for (const socket of [client, server]) sockets.add(socket.on("error", () => undefined));
-    client.on("data", (bytes) => received.push(bytes)).pipe(server);
-    server.on("data", (bytes) => received.push(bytes)).pipe(client);
+    client.on("data", (bytes: Buffer) => received.push(bytes)).pipe(server);
+    server.on("data", (bytes: Buffer) => received.push(bytes)).pipe(client);
   });
   const port = await new Promise<number>((resolve) => {
     between.listen(0, "127.0.0.1", () => resolve((between.address() as { port: number }).port));

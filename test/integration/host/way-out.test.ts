@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type Server } from "node:http";
+import { createSecureServer } from "node:http2";
 import { createServer as createTlsServer } from "node:https";
 import { type AddressInfo, connect } from "node:net";
 import { join } from "node:path";
@@ -119,6 +120,23 @@ async function startService(dir: string, host: string) {
   await once(server.listen(0, "127.0.0.1"), "listening");
   return { certFile, logins, at: url(server, host, "https"), [Symbol.dispose]: () => end(server) };
 }
+
+test("requests use HTTP/1.1, although the service prefers HTTP/2", async (t) => {
+  using dir = folder();
+  using proxy = await startProxy();
+  const { certFile, keyFile } = makeCertificate(dir.path, "service", ["localhost", "service.example"]);
+  const options = { cert: readFileSync(certFile), key: readFileSync(keyFile), allowHTTP1: true };
+  const server = createSecureServer(options, ({ httpVersion }, response) => response.end(httpVersion));
+  server.on("secureConnection", (socket) => t.after(() => socket.destroy())).unref();
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  process.env.NODE_EXTRA_CA_CERTS = certFile;
+  process.env.HTTPS_PROXY = url(proxy.server);
+  for (const host of ["localhost", "service.example"]) {
+    const response = await externalFetch(`https://${host}:${(server.address() as AddressInfo).port}`);
+    assert.equal(await response.text(), "1.1", host);
+  }
+  assert.equal(proxy.asked.length, 1);
+});
 
 test("notifications, DNS updates, logins and spans use the proxy, and trust the company's CA", async () => {
   using dir = folder();

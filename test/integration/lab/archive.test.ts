@@ -304,7 +304,7 @@ test("under load, a data store is restored in place in all regions, and the rest
     const written = write(url, rows, writing.signal);
     const acknowledged = () => rows.filter(({ done }) => done !== null).length;
     const more = async (count: number) => {
-      for (const goal = acknowledged() + count; acknowledged() < goal; )
+      for (const goal = acknowledged() + count; acknowledged() < goal;)
         await sleep(20, undefined, { signal });
     };
     const order = async (...args: readonly string[]) => {

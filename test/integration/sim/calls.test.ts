@@ -1,7 +1,7 @@
 /** Holds and retries in systems of several services, over random call graphs and faults. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type CallWorld, errorKinds, faultKinds, runCalls } from "../../sim/traffic/calls/world.ts";
 import { isThorough } from "../../thorough.ts";
 
@@ -80,7 +80,7 @@ function chain(
 
 test("BUDGET-5: no service gets more than twice the work that users cause, and every request ends", async (context) => {
   let highest = 0;
-  const property = fc.asyncProperty(worlds(faultKinds, 30_000), async (world) => {
+  const property = fc.property(worlds(faultKinds, 30_000), async (world) => {
     const amplification = await amplificationOf(world);
     highest = Math.max(highest, amplification);
     assert.ok(amplification <= 2, `${amplification} times`);
@@ -97,7 +97,7 @@ test("BUDGET-5: retries multiply along a chain only if its calls are not declare
 });
 
 test("HOLD-6: holds do not wait for each other, so service resumes after the last failover without any timeout", async () => {
-  const property = fc.asyncProperty(worlds(["failover"], 4000), async (world) => {
+  const property = fc.property(worlds(["failover"], 4000), async (world) => {
     const endedAt = Math.max(...world.faults.map(({ fromMs, forMs }) => fromMs + forMs));
     const { results } = await runCalls(world);
     const late = results.filter(

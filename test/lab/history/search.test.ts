@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { checkBank, searchBank } from "../../../src/lab/history/banks.ts";
 import { linearize, type Model } from "../../../src/lab/history/linearize.ts";
 import { checkList } from "../../../src/lab/history/lists.ts";
@@ -75,8 +75,8 @@ const objects = {
 };
 
 for (const [name, { ask, check }] of Object.entries(objects))
-  test(`a correct ${name} history is always accepted, whichever responses were lost`, () => {
-    fc.assert(
+  test(`a correct ${name} history is always accepted, whichever responses were lost`, async () => {
+    await fc.assert(
       fc.property(wishesOf(ask, 60), (wishes) => {
         const operations = simulate(wishes);
         const checked = check(operations);
@@ -86,9 +86,9 @@ for (const [name, { ask, check }] of Object.entries(objects))
     );
   });
 
-test("a register history with unique values is rejected when one read is changed to an already overwritten value", () => {
+test("a register history with unique values is rejected when one read is changed to an already overwritten value", async () => {
   let mutated = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(wishesOf(registerAsk, 40), fc.nat(), (wishes, choice) => {
       const unique = wishes.map((one, i) =>
         one.ask.kind === "write"
@@ -123,9 +123,9 @@ function staleReads(operations: readonly Operation[]): readonly (readonly Operat
   });
 }
 
-test("a list is rejected when a read omits an acknowledged element, or swaps two", () => {
+test("a list is rejected when a read omits an acknowledged element, or swaps two", async () => {
   let mutated = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(wishesOf(listAsk, 40), fc.nat(), fc.boolean(), (wishes, choice, isSwap) => {
       const operations = simulate(wishes);
       const reads = operations.filter((one) => 2 <= (resultOf(one)?.values?.length ?? 0));
@@ -159,9 +159,9 @@ test("a list is rejected when a read omits an acknowledged element, or swaps two
   assert.ok(100 < mutated, `only ${mutated} histories could be mutated`);
 });
 
-test("a bank is rejected when an acknowledged transfer left no trace", () => {
+test("a bank is rejected when an acknowledged transfer left no trace", async () => {
   let mutated = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(wishesOf(bankAsk, 30), (wishes) => {
       const operations = simulate(wishes.map((one) => ({ ...one, fate: "ok" as const })));
       const last = Math.max(...operations.map(dueBy));
@@ -185,14 +185,14 @@ function look(waitsMs: number): Wish {
 }
 
 /** The search must agree with an exhaustive one. Responses are random, so many histories are invalid. */
-function agrees<State>(
+async function agrees<State>(
   model: Model<State>,
   search: (some: readonly Operation[]) => string,
   ask: fc.Arbitrary<Invocation>,
   told: fc.Arbitrary<number>,
-): void {
+): Promise<void> {
   const seen = { valid: 0, invalid: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(
       wishesOf(ask, 6),
       fc.array(told, { minLength: 6, maxLength: 6 }),
@@ -245,20 +245,20 @@ function explains<State>(model: Model<State>, state: State, left: readonly Opera
   });
 }
 
-test("the register search agrees with exhaustive enumeration", () => {
+test("the register search agrees with exhaustive enumeration", async () => {
   const told = fc.integer({ min: -1, max: 3 });
-  agrees(registerModel, (some) => searchRegister(some, stepsMax).kind, registerAsk, told);
-  agrees(registerModel, (some) => linearize(registerModel, some, stepsMax).kind, registerAsk, told);
+  await agrees(registerModel, (some) => searchRegister(some, stepsMax).kind, registerAsk, told);
+  await agrees(registerModel, (some) => linearize(registerModel, some, stepsMax).kind, registerAsk, told);
 });
 
-test("the bank search agrees with exhaustive enumeration", () => {
+test("the bank search agrees with exhaustive enumeration", async () => {
   const model = bankModel(rules);
-  agrees(model, (some) => searchBank(some, rules, stepsMax).kind, bankAsk, fc.nat(3));
+  await agrees(model, (some) => searchBank(some, rules, stepsMax).kind, bankAsk, fc.nat(3));
 });
 
-test("a reported counterexample is invalid by itself, and minimal", () => {
+test("a reported counterexample is invalid by itself, and minimal", async () => {
   let shrunk = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(
       wishesOf(registerAsk, 25),
       fc.array(fc.integer({ min: -1, max: 3 }), { minLength: 25, maxLength: 25 }),

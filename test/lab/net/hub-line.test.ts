@@ -4,14 +4,14 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { bufferMaxBytes, enter, leave, newLine } from "../../../src/lab/net/hub-line.ts";
 
 const plain = { delayMs: 0, jitterMs: 0, lossPercent: 0, rateMbit: 0 };
 const never = { loss: 0.999, jitter: 0.5 };
 
-test("packets leave in arrival order, and never before their delay has passed", () => {
-  fc.assert(
+test("packets leave in arrival order, and never before their delay has passed", async () => {
+  await fc.assert(
     fc.property(
       fc.record({ delayMs: fc.nat(200), jitterMs: fc.nat(50), rateMbit: fc.constantFrom(0, 1, 100) }),
       fc.array(

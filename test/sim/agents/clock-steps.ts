@@ -57,7 +57,7 @@ export function clockSteps(stage: Stage, { hosts, errorsMs, restarts }: ClockSte
   const views = () => agents.map(({ running }) => running.view());
   const requestBackup = () => void agents[0]?.running.archiving.requestBackup({}, signal);
   function* wait(span: number) {
-    for (const until = stage.world.kernel.now + seconds(span); stage.world.kernel.now < until; ) yield;
+    for (const until = stage.world.kernel.now + seconds(span); stage.world.kernel.now < until;) yield;
   }
   function* script() {
     const { kernel, siteList } = stage.world;

@@ -37,7 +37,7 @@ export function simulate(world: World): {
   for (const [phase, { seconds, requests }] of Object.entries(phases)) {
     store.log.push(`${now / 1000} s: ${phase}`);
     for (const run of runs) run.beginPhase(phase !== "healthy");
-    for (const end = now + 1000 * Math.max(seconds, requests / world.rate); now < end; ) {
+    for (const end = now + 1000 * Math.max(seconds, requests / world.rate); now < end;) {
       let next = end;
       for (const run of runs) next = Math.min(next, run.tick(now));
       now += tickMs * Math.max(1, Math.floor((next - now) / tickMs));

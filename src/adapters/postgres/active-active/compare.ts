@@ -8,7 +8,6 @@
  */
 import { mergeRows, type Row, type Values } from "../../../core/active-active/row.ts";
 import { defaultPart, partOf } from "../../../core/active-active/rule.ts";
-import { groupBy } from "../../../core/model/primitives/group-by.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { quoteIdentifier } from "../server/quote.ts";
 import { type FoundRow, rowsWithKeys, type SentRow, sentRows } from "./changes.ts";
@@ -127,7 +126,7 @@ function replacedBy({ rule }: SharedTable, { key, row: theirs }: SentRow, own: R
   const entry = { key, version: own?.seen[0] ?? winner, winner };
   if (row === null || instead === null)
     return row === instead ? [] : [{ ...entry, part: defaultPart, row, instead }];
-  const parts = groupBy(Object.keys(row), (column) => partOf(rule, column));
+  const parts = Map.groupBy(Object.keys(row), (column) => partOf(rule, column));
   return [...parts].flatMap(([part, columns]) => {
     const of = (values: Values) =>
       Object.fromEntries(columns.map((column) => [column, values[column] ?? null]));

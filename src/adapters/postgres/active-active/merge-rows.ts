@@ -14,7 +14,6 @@ import { createHash } from "node:crypto";
 import { type Client, DatabaseError } from "pg";
 import { type LosingVersion, mergeAllRows, type Row } from "../../../core/active-active/row.ts";
 import { withOwnShares } from "../../../core/active-active/write.ts";
-import { groupBy } from "../../../core/model/primitives/group-by.ts";
 import { quoteIdentifier, quoteText } from "../server/quote.ts";
 import { type FoundRow, rowOf, type SentRow } from "./changes.ts";
 import { enqueueStatement } from "./event-outbox.ts";
@@ -267,7 +266,7 @@ async function readLocalRows(client: Client, table: SharedTable, rows: readonly 
       select g.key, true, g.state::text, g.state, g.row from ${schema}.gone g where g.tab = ${quoteText(table.name)} and g.key = any ($1)`),
     values: [rows.map(({ key }) => key)],
   });
-  return groupBy(found, ({ key }) => key);
+  return Map.groupBy(found, ({ key }) => key);
 }
 
 /** Computes the necessary writes, skipping rows that are already up to date. */

@@ -27,7 +27,7 @@ const timeBudgetMs: SpanMs = 2000;
 export async function pruneHistory(query: Query, regions: readonly RegionName[]): Promise<void> {
   const deadline = performance.now() + timeBudgetMs;
   const deleteInBatches = async (table: string, condition: string, values: readonly unknown[]) => {
-    for (let count = batchRows; count === batchRows && performance.now() < deadline; ) {
+    for (let count = batchRows; count === batchRows && performance.now() < deadline;) {
       const [result] = await query<{ readonly count: number }>(
         `with done as (
           delete from ${schema}.${table} where ctid = any (array(select ctid from ${schema}.${table} where ${condition} limit ${batchRows})) returning 1

@@ -2,7 +2,6 @@
 import { createHash } from "node:crypto";
 import { isWholeRow, partOf } from "../../../core/active-active/rule.ts";
 import type { TableRule } from "../../../core/model/database/active-active.ts";
-import { groupBy } from "../../../core/model/primitives/group-by.ts";
 import { quoteIdentifier, quoteText } from "../server/quote.ts";
 
 export interface SharedTable {
@@ -63,7 +62,7 @@ export const columnsOfKind = (table: SharedTable, kind: "counter" | "set" | "lar
 /** Part -> its columns, without those that have a rule of their own. */
 export function registersOf(table: SharedTable): ReadonlyMap<string, readonly SharedColumn[]> {
   const plain = table.columns.filter((column) => kindOf(table, column) === undefined);
-  return groupBy(plain, ({ name }) => partOf(table.rule, name));
+  return Map.groupBy(plain, ({ name }) => partOf(table.rule, name));
 }
 
 /** The name of a function of this table: PostgreSQL cuts names at 63 bytes. */

@@ -51,7 +51,7 @@ export class SharedTables {
     thread.on("message", (view: SharingView) => {
       if (this.#thread === thread) this.#view = view;
     });
-    thread.on("error", (error) =>
+    thread.on("error", (error: Error) =>
       this.#server.log(`the tables of ${this.#member.name} are not replicated: ${error.message}`),
     );
     thread.on("exit", () => {

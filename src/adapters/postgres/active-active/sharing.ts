@@ -16,7 +16,6 @@ import { checkEligibility } from "../../../core/active-active/table-eligibility.
 import type { TableRule } from "../../../core/model/database/active-active.ts";
 import type { RegionName, StoreName } from "../../../core/model/id.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
-import { anySignal } from "../../../host/any-signal.ts";
 import { TaskQueue } from "../../../host/task-queue.ts";
 import { privilegedClient } from "../server/client.ts";
 import { verifierOf } from "../server/passwords.ts";
@@ -195,7 +194,7 @@ export class Sharing {
       try {
         this.#changed = new AbortController();
         await this.#reconcile();
-        const early = anySignal([signal, this.#changed.signal]);
+        const early = AbortSignal.any([signal, this.#changed.signal]);
         await sleep(reconcileEveryMs, undefined, { signal: early }).catch(() => undefined);
       } catch (error) {
         if (signal.aborted) break;

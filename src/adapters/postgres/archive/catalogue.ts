@@ -131,7 +131,7 @@ export async function readTimelinesSince(
   signal: AbortSignal,
 ): Promise<Catalogue["timelines"]> {
   const found = new Map<string, ArchivedTimeline>();
-  for (let at: string | null = id; at !== null && !found.has(at); ) {
+  for (let at: string | null = id; at !== null && !found.has(at);) {
     const record: ArchivedTimeline | null = await readRecord(place, recordName("timelines", at), signal);
     if (record === null) break;
     found.set(at, record);

@@ -12,7 +12,6 @@ import { readWalName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { messageOf } from "../../../core/model/error-code.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
-import { anySignal } from "../../../host/any-signal.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import type { MissingWalSource } from "../changes/rejoin.ts";
@@ -151,7 +150,10 @@ export class ArchiveCatchUp implements MissingWalSource {
     if (wanted !== null && oldest.slice(8) <= wanted.slice(8)) return [];
     const open = async (place: Objects): Promise<readonly Source[]> => {
       if ((await place.keys?.())?.canDecrypt === false) return [];
-      const catalogue = await readCatalogue(place, anySignal([signal, AbortSignal.timeout(lookUpWithinMs)]));
+      const catalogue = await readCatalogue(
+        place,
+        AbortSignal.any([signal, AbortSignal.timeout(lookUpWithinMs)]),
+      );
       const found = [...catalogue.timelines].findLast(
         ([, one]) => one.systemId === systemId && one.timeline === timeline && one.epoch === upstream.epoch,
       );

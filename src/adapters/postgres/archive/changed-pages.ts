@@ -9,7 +9,7 @@ const pageSignature = pageBytes | 4;
 /** The bytes of the pages that were last changed before `since`. `piece` begins at a block of a tar archive. */
 export function unchangedBytesIn(piece: Buffer, since: Lsn): number {
   let bytes = 0;
-  for (let at = 0; at < piece.length - 20; ) {
+  for (let at = 0; at < piece.length - 20;) {
     const isPage = piece.readUInt16LE(at + 18) === pageSignature;
     if (isPage && piece.readUInt32LE(at) * 2 ** 32 + piece.readUInt32LE(at + 4) < since) bytes += pageBytes;
     at += isPage ? pageBytes : tarBlockBytes;

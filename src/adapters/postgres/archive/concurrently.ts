@@ -1,5 +1,4 @@
 /** Works through a list with a bounded number of requests in flight. */
-import { setMaxListeners } from "node:events";
 
 /** Starts nothing more after the first rejection, or once the signal has aborted, and rejects at once. */
 export async function forEachConcurrently<T>(
@@ -8,8 +7,6 @@ export async function forEachConcurrently<T>(
   signal: AbortSignal,
   handle: (one: T) => Promise<void>,
 ): Promise<void> {
-  // Node 20 warns of a leak from the eleventh listener on.
-  setMaxListeners(0, signal);
   let next = 0;
   const work = async () => {
     try {

@@ -54,7 +54,7 @@ export async function findRecoveryStop(
   const late = segments.findIndex(({ storedAt }) => wanted - clockErrorMs <= storedAt);
   let early = late < 0 ? segments.length : late;
   // Ten minutes of a busy database are gigabytes.
-  for (let other = segments.length; early + 2 < other; ) {
+  for (let other = segments.length; early + 2 < other;) {
     const middle = Math.floor((early + other) / 2);
     if (await isBefore(place, segments[middle] as Segment, wanted, segmentBytes, signal)) early = middle;
     else other = middle;

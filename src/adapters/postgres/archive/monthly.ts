@@ -4,7 +4,6 @@ import type { History } from "../../../core/archive/history.ts";
 import { recordName } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup } from "../../../core/model/archive.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
-import { groupBy } from "../../../core/model/primitives/group-by.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { type Segment, segmentsFrom } from "./segments.ts";
@@ -32,7 +31,7 @@ export async function chooseMonthly(
 ): Promise<ReadonlyMap<string, readonly string[]>> {
   const chosen = new Map<string, readonly string[]>();
   const full = history.backups.filter(({ base }) => base === undefined);
-  for (const [month, backups] of groupBy(full, ({ takenAt }) => monthOf(takenAt))) {
+  for (const [month, backups] of Map.groupBy(full, ({ takenAt }) => monthOf(takenAt))) {
     if (month < monthOf(now) - months) continue;
     for (const backup of backups) {
       const wal = await walToKeep(place, history, backup, signal);

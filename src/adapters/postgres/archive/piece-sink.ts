@@ -45,7 +45,7 @@ export class PieceSink implements BackupSink {
   }
 
   async write(bytes: Buffer): Promise<void> {
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const part = bytes.subarray(done, done + pieceBytes - this.#bytes);
       this.#buffer ??= this.#free.pop() ?? Buffer.allocUnsafe(pieceBytes);
       this.#buffer.set(part, this.#bytes);

@@ -16,7 +16,6 @@ import { formatLsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { DataStore } from "../../../core/model/topology.ts";
-import { anySignal } from "../../../host/any-signal.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { requireFreeSpace } from "../backup/files.ts";
@@ -132,7 +131,12 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
   const feeding = new AbortController();
   let failure: unknown = null;
   const fed = feed
-    .run(place, left, reporter({ ...request, plan: left }, "recovery"), anySignal([signal, feeding.signal]))
+    .run(
+      place,
+      left,
+      reporter({ ...request, plan: left }, "recovery"),
+      AbortSignal.any([signal, feeding.signal]),
+    )
     .catch((error: unknown) => {
       if (!feeding.signal.aborted) failure = error;
     });

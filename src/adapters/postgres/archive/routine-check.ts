@@ -7,7 +7,6 @@ import { recordName, withoutCovered } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup, ArchivedUpTo } from "../../../core/model/archive.ts";
 import { formatLsn } from "../../../core/model/database/lsn.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
-import { anySignal } from "../../../host/any-signal.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { lineageOf, readRecord, readTimelinesSince } from "./catalogue.ts";
 import { forEachConcurrently } from "./concurrently.ts";
@@ -74,7 +73,7 @@ async function removeReplaced(
     const needed = new Set(withoutCovered(settled));
     return settled.filter((one) => !needed.has(one));
   });
-  const within = anySignal([signal, AbortSignal.timeout(removeWithinMs)]);
+  const within = AbortSignal.any([signal, AbortSignal.timeout(removeWithinMs)]);
   await forEachConcurrently(replaced, removalsAtATime, within, async ({ stored }) => {
     if (!(await place.remove(stored, within))) throw new Error(`${place.title} does not remove ${stored}`);
   }).catch(() => signal.throwIfAborted());

@@ -4,7 +4,6 @@ import type { BranchRange } from "../../../core/archive/history.ts";
 import { segmentName, withoutCovered, withoutGap } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
-import { groupBy } from "../../../core/model/primitives/group-by.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { forEachConcurrently } from "./concurrently.ts";
@@ -67,7 +66,7 @@ export async function segmentsFrom(
     const listed = await listStoredWal(place, folder, segmentBytes, signal, first);
     listings.push(listed);
     const longest = withoutCovered(listed);
-    const parts = groupBy(longest, (one) => startOf(one.from));
+    const parts = Map.groupBy(longest, (one) => startOf(one.from));
     for (; at < until; at += segmentBytes) {
       const segment =
         segmentOf(parts.get(at) ?? [], at, segmentBytes) ??

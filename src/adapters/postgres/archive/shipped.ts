@@ -34,7 +34,7 @@ export async function abandonTimeline(
   segmentBytes: number,
   signal: AbortSignal,
 ): Promise<WalShipResult | null> {
-  for (let at = upTo; ; ) {
+  for (let at = upTo; ;) {
     const { begin, parent } = await originOf(place, at, signal);
     if (!parent || timelineOf(at.timeline) <= timelineOf(parent)) return null;
     const shared = history.find((one) => one.timeline === timelineOf(parent));

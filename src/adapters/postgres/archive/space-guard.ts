@@ -2,7 +2,6 @@
 import { statfs } from "node:fs/promises";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import { describeSize } from "../../../core/model/primitives/describe.ts";
-import { anySignal } from "../../../host/any-signal.ts";
 
 const checkEveryMs = 200;
 
@@ -33,7 +32,7 @@ export async function withReservedSpace<T>(
     requireFree(reserve / 2, "to continue").catch((error: unknown) => full.abort(error));
   }, checkEveryMs);
   try {
-    return await work(anySignal([signal, full.signal]));
+    return await work(AbortSignal.any([signal, full.signal]));
   } finally {
     clearInterval(timer);
     // Whatever the aborted work reports is no evidence of a damaged archive.

@@ -145,7 +145,7 @@ export async function verifyArchive(
         (monthly.has(one.name) ? retainingBranchOf(history, one) === branch : live.includes(branch)),
     );
     // Behind a gap, the next backup begins again.
-    for (let [from] = onWay; from; ) {
+    for (let [from] = onWay; from;) {
       const { name, begin, end } = from;
       const list = () =>
         settledSegmentsFrom(place, branch.lineage, begin, branch.record.segmentBytes, signal);

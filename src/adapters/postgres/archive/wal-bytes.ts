@@ -4,7 +4,6 @@ import { join } from "node:path";
 import { segmentName } from "../../../core/archive/layout.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import type { MemberName } from "../../../core/model/id.ts";
-import { anySignal } from "../../../host/any-signal.ts";
 import { noFollow } from "../../../host/files/no-follow.ts";
 import { ReplicationConnection } from "../replication/replication.ts";
 import type { Server } from "../server/server.ts";
@@ -28,7 +27,7 @@ export async function readWal(
   const failures: unknown[] = [];
   for (const { name, address } of conf.store.members) {
     if (name === conf.member.name) continue;
-    const within = anySignal([signal, AbortSignal.timeout(readWithinMs)]);
+    const within = AbortSignal.any([signal, AbortSignal.timeout(readWithinMs)]);
     const target = {
       address,
       password: server.files.replicatorPassword,

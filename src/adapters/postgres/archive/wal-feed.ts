@@ -9,7 +9,6 @@ import { existsSync } from "node:fs";
 import { readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { anySignal } from "../../../host/any-signal.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import type { WalEdit } from "../backup/wal-tablespaces.ts";
 import type { OsUser } from "../server/os-user.ts";
@@ -88,7 +87,7 @@ export class WalFeed {
     this.edits = wal.edits;
     let wanted = 0;
     const over = new AbortController();
-    const both = anySignal([signal, over.signal]);
+    const both = AbortSignal.any([signal, over.signal]);
     const follow = async () => {
       for (; ; await pause(lookEveryMs, undefined, { signal: both })) {
         // A request to the destination has its own, much longer deadline.

@@ -130,7 +130,7 @@ async function readWhole(
   };
   const file = await open(path, "r").catch(unreadable);
   try {
-    for (let bytes = 0; ; ) {
+    for (let bytes = 0; ;) {
       signal.throwIfAborted();
       const { bytesRead } = await file.read(buffer, 0, chunkBytes).catch(unreadable);
       if (bytesRead === 0) return { bytes, checksum: sum.hex() };

@@ -54,7 +54,7 @@ export async function checkPages(
     const handle = await open(join(dataDir, file), "r");
     try {
       const buffer = Buffer.alloc(128 * pageBytes);
-      for (let block = segment * pagesPerFile, bad = false; !bad; ) {
+      for (let block = segment * pagesPerFile, bad = false; !bad;) {
         signal.throwIfAborted();
         const { bytesRead } = await handle.read(buffer, 0, buffer.length);
         if (bytesRead === 0) break;

@@ -5,7 +5,6 @@ import type { SourceFacts } from "../../../core/archive/incremental.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
 import { hostOf } from "../../../core/model/hosts.ts";
 import type { Member } from "../../../core/model/topology.ts";
-import { anySignal } from "../../../host/any-signal.ts";
 import type { Credentials } from "../../../host/trust/credentials.ts";
 import { DatabaseError } from "../database-error.ts";
 import { ReplicationConnection, type ReplicationTarget } from "../replication/replication.ts";
@@ -170,7 +169,7 @@ async function ask(
   [database = "", ...others]: readonly string[] = loginDatabases(request.database),
 ): Promise<Source | string> {
   const { password } = request;
-  const within = anySignal([signal, AbortSignal.timeout(timeoutMs)]);
+  const within = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
   let connection: ReplicationConnection | null = null;
   try {
     const wanted = { address: member.address, password, database, timeoutMs };

@@ -62,7 +62,7 @@ function candidatesIn(page: Buffer): readonly number[] {
   if (page.length < walPageBytes) return [];
   const continuedBytes = page.readUInt16LE(2) & 1 ? page.readUInt32LE(16) : 0;
   const found: number[] = [];
-  for (let at = headerBytesOf(page) + align(continuedBytes); at < walPageBytes; ) {
+  for (let at = headerBytesOf(page) + align(continuedBytes); at < walPageBytes;) {
     const length = page.readUInt32LE(at);
     if (length < recordHeaderBytes) break;
     // The header itself may continue on the next page.

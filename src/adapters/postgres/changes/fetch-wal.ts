@@ -189,7 +189,7 @@ class SegmentWriter {
   }
 
   async write(timeline: number, lsn: Lsn, bytes: Buffer): Promise<void> {
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const offset = (lsn + done) % this.#segmentBytes;
       const part = bytes.subarray(done, done + this.#segmentBytes - offset);
       const file = await this.#fileOf(segmentName(timeline, lsn + done, this.#segmentBytes));

@@ -3,7 +3,6 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Address } from "../../../core/model/topology.ts";
-import { anySignal } from "../../../host/any-signal.ts";
 import { syncTree } from "../../../host/files/durable.ts";
 import { watchProgress } from "../../../host/stall.ts";
 import type { Upstream } from "../../../ports/database.ts";
@@ -128,7 +127,7 @@ export async function rewindMember(
       onSpawned: (spawned) => {
         pid = spawned;
       },
-      signal: anySignal([signal, stall.signal]),
+      signal: AbortSignal.any([signal, stall.signal]),
     });
   } catch (error) {
     signal.throwIfAborted();

@@ -67,7 +67,7 @@ function readWalFiles(walDir: string, lastPosition: Lsn): WalFiles {
       .filter((name) => name.startsWith(timeline))
       .map((name) => startOf(name.slice(8), segmentBytes));
     let end = 0;
-    for (let [low, high] = [0, starts.length]; low < high; ) {
+    for (let [low, high] = [0, starts.length]; low < high;) {
       const middle = Math.floor((low + high) / 2);
       const start = starts[middle] as Lsn;
       const header = readSegment(walDir, Number.parseInt(timeline, 16), start, 16, segmentBytes);

@@ -3,7 +3,6 @@ import { existsSync } from "node:fs";
 import { chmod, chown, type FileHandle, mkdir, open, readFile, rm } from "node:fs/promises";
 import { dirname, join, normalize } from "node:path";
 import { type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
-import { anySignal } from "../../../host/any-signal.ts";
 import { makeSymlink, syncPath, syncTree } from "../../../host/files/durable.ts";
 import { textNoFollow } from "../../../host/files/no-follow.ts";
 import { DatabaseError } from "../database-error.ts";
@@ -120,7 +119,7 @@ export async function streamBaseBackup(
   signal: AbortSignal,
 ): Promise<BackupWalRange> {
   const stall = new AbortController();
-  const combined = anySignal([signal, stall.signal]);
+  const combined = AbortSignal.any([signal, stall.signal]);
   const connection = await ReplicationConnection.open(from, "physical", combined);
   let isWriting = false;
   let checkpointUntil = 0;
@@ -403,5 +402,5 @@ export class DirectorySink implements BackupSink {
 }
 
 async function writeAll(file: FileHandle, bytes: Buffer): Promise<void> {
-  for (let done = 0; done < bytes.length; ) done += (await file.write(bytes, done)).bytesWritten;
+  for (let done = 0; done < bytes.length;) done += (await file.write(bytes, done)).bytesWritten;
 }

@@ -1,7 +1,6 @@
 /** Controls what a primary's commits wait for: nothing, a quorum of standbys, or a name that no standby has, which freezes writes. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { anySignal } from "../../../host/any-signal.ts";
 import { isAsleep } from "../server/process/process-tree.ts";
 import type { Server } from "../server/server.ts";
 import type { PreparedQuery, Session } from "../server/session.ts";
@@ -123,7 +122,7 @@ export class Commits {
    */
   async releaseWaiting(operationSignal: AbortSignal): Promise<void> {
     clearTimeout(this.#bridgeTimer);
-    const signal = anySignal([operationSignal, AbortSignal.timeout(releaseTimeoutMs)]);
+    const signal = AbortSignal.any([operationSignal, AbortSignal.timeout(releaseTimeoutMs)]);
     try {
       if (!this.#needsNoStandby() || !(await this.#doCommitsWait(signal))) return this.#closeBridge();
       await this.#bridge.open(signal);
@@ -268,7 +267,7 @@ export class Commits {
   async confirmAfterRestart(quorum: Quorum, signal: AbortSignal): Promise<void> {
     if (quorum.acknowledgements === 0) return;
     try {
-      await this.#confirmSyncRepDefined(anySignal([signal, AbortSignal.timeout(confirmTimeoutMs)]));
+      await this.#confirmSyncRepDefined(AbortSignal.any([signal, AbortSignal.timeout(confirmTimeoutMs)]));
     } catch {
       signal.throwIfAborted();
       await this.blockCommits(signal);

@@ -16,7 +16,6 @@ import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import { segmentName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
-import { anySignal } from "../../../host/any-signal.ts";
 import { move, syncPath } from "../../../host/files/durable.ts";
 import type { Upstream } from "../../../ports/database.ts";
 import { quoteText } from "../server/quote.ts";
@@ -152,7 +151,7 @@ async function queryPrimarySlots(
   upstream: Upstream,
   signal: AbortSignal,
 ): Promise<readonly LogicalSlot[]> {
-  const combined = anySignal([signal, AbortSignal.timeout(queryTimeoutMs)]);
+  const combined = AbortSignal.any([signal, AbortSignal.timeout(queryTimeoutMs)]);
   const connection = await openUpstream(server, upstream, combined);
   try {
     const rows = await connection.sql(`select ${columns} from pg_replication_slots as s where not temporary`);

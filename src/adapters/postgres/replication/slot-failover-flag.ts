@@ -1,7 +1,6 @@
 /** Enables `failover` on logical slots that were created without it, because PostgreSQL 17 and later synchronize only such slots. */
 
 import { setTimeout as pause } from "node:timers/promises";
-import { anySignal } from "../../../host/any-signal.ts";
 import { BoundedSet } from "../../../host/bounded.ts";
 import type { Server } from "../server/server.ts";
 import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
@@ -53,7 +52,7 @@ export class SlotFailoverFlags {
       database: maintenanceDatabase,
       timeoutMs: alterTimeoutMs,
     };
-    const signal = anySignal([this.#closing, AbortSignal.timeout(alterTimeoutMs)]);
+    const signal = AbortSignal.any([this.#closing, AbortSignal.timeout(alterTimeoutMs)]);
     const connection = await ReplicationConnection.open(target, "database", signal);
     try {
       const altered = connection.sql(`ALTER_REPLICATION_SLOT "${name}" (FAILOVER)`);

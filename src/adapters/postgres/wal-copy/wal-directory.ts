@@ -52,7 +52,7 @@ export class WalDirectory {
 
   /** Resolves when the bytes are durable. */
   async append(bytes: Buffer): Promise<void> {
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const offset = this.end % this.segmentBytes;
       const part = bytes.subarray(done, done + this.segmentBytes - offset);
       const file = await this.#fileAt(this.end - offset);

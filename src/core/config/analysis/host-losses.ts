@@ -3,7 +3,6 @@
 import type { Diagnostic } from "../../model/diagnostic.ts";
 import { failureScopes, hostOf } from "../../model/hosts.ts";
 import type { HostName, MemberName } from "../../model/id.ts";
-import { groupBy } from "../../model/primitives/group-by.ts";
 import { costText, hasMultiHostRegion, standbyRole } from "../../model/survival.ts";
 import type { DataStore, HostLocation, Member, Topology } from "../../model/topology.ts";
 import { membersAndWalCopy } from "../../model/topology.ts";
@@ -24,7 +23,7 @@ export function hostLossFindings(
       const { scope, hosts } = failureScopes(topology, primary)[level];
       return { scope, primary, ...outcomeOf(topology, store, primary, hosts) };
     });
-    const alike = groupBy(outcomes, ({ heir, lossMaxMs }) => `${heir} ${lossMaxMs}`);
+    const alike = Map.groupBy(outcomes, ({ heir, lossMaxMs }) => `${heir} ${lossMaxMs}`);
     return [...alike.values()].flatMap((group) => {
       if (!group[0]) return [];
       const { scope, heir, lossMaxMs } = group[0];

@@ -1,6 +1,5 @@
 /** The endpoints of a `Service` and the protocol that they speak: the fields, and what they compile to. */
 
-import { groupBy } from "../../model/primitives/group-by.ts";
 import type { Edge, Endpoint, Service } from "../../model/topology.ts";
 import type { InstanceGroup, InstanceSource } from "../../model/traffic/instances.ts";
 import { byDefault, choice, list, object, optional, required, type ValueOf } from "../decoding/shape.ts";
@@ -98,7 +97,7 @@ export function assembleEndpoints(
   spec: Spec,
   edges: readonly Pick<Edge, "region" | "admin">[],
 ): Pick<Service, "endpoints" | "versions" | "grpc"> {
-  const groups = groupBy(spec.endpoints, ({ region, version }) => `${region} ${version ?? ""}`);
+  const groups = Map.groupBy(spec.endpoints, ({ region, version }) => `${region} ${version ?? ""}`);
   const all = [...groups.values()].map((entries) => endpointOf(entries, spec, edges));
   const isFirst = ({ region }: Endpoint, at: number) => all.findIndex((one) => one.region === region) === at;
   const others = all.filter((one, at) => !isFirst(one, at));

@@ -1,5 +1,4 @@
 /** Finds certificates that a CA would not issue. */
-import { groupBy } from "../../model/primitives/group-by.ts";
 import type { Draft, Drafts, DraftWarning } from "../draft.ts";
 
 export function certificateWarnings(drafts: Drafts): readonly DraftWarning[] {
@@ -37,7 +36,7 @@ function tooManyAlike(drafts: Drafts): readonly DraftWarning[] {
     const [first, second] = wishes.map(({ acme }) => JSON.stringify(acme));
     return first === second ? wishes.slice(0, 1) : wishes;
   }).filter(({ acme }) => letsEncrypt.test(acme.directory ?? ""));
-  const alike = groupBy(orders, ({ acme }) =>
+  const alike = Map.groupBy(orders, ({ acme }) =>
     (acme.names ?? [])
       .map((name) => name?.toLowerCase())
       .sort()

@@ -1,6 +1,5 @@
 /** Finds TCP routes that would not follow the primary inside a region. */
 import { describeNames } from "../../model/primitives/describe.ts";
-import { groupBy } from "../../model/primitives/group-by.ts";
 import type { Draft, DraftWarning } from "../draft.ts";
 
 /** Without a hook, one server may well serve a whole region. With one, each member's host has its own. */
@@ -13,7 +12,7 @@ export function tcpRouteWarnings(draft: Draft<"DataStore">): readonly DraftWarni
         ? [{ name: member.name, region: member.region ?? "" }]
         : [],
     );
-    return [...groupBy(unlisted, ({ region }) => region)].flatMap(([region, sharing]): DraftWarning[] => {
+    return [...Map.groupBy(unlisted, ({ region }) => region)].flatMap(([region, sharing]): DraftWarning[] => {
       if (sharing.length < 2) return [];
       const names = describeNames(sharing.map(({ name }) => name));
       const message = `${names} share the target of ${region}, so the route would not follow a failover between them`;

@@ -1,7 +1,6 @@
 /** The types of traffic failover: its thresholds, what edges measure, and what agents conclude (ADR 0062). */
 
 import type { RegionName, ServiceName, StoreName } from "../id.ts";
-import { groupBy } from "../primitives/group-by.ts";
 import type { SpanMs } from "../time.ts";
 import { type OverloadRates, type OverloadReport, sumOverloads } from "./overload.ts";
 import { type Share, sumShares } from "./significance.ts";
@@ -189,14 +188,14 @@ export function sumTotals(all: readonly ResponseTotals[]): ResponseTotals {
 
 /** Merges the reports of several processes or edges into one for each service. */
 export function mergeTraffic(all: readonly ServiceTraffic[]): readonly ServiceTraffic[] {
-  return [...groupBy(all, ({ service }) => service)].map(([service, reports]) => {
+  return [...Map.groupBy(all, ({ service }) => service)].map(([service, reports]) => {
     const successes = reports.flatMap(({ succeededMsAgo }) => succeededMsAgo ?? []);
     const unreachable = [...new Set(reports.flatMap((report) => report.unreached ?? []))];
     const busy = [...new Set(reports.flatMap((report) => report.busy ?? []))];
     const queued = [...new Set(reports.flatMap((report) => report.queued ?? []))];
     const overloads = reports.flatMap(({ overload }) => overload ?? []);
     const relayed = [...new Set(reports.flatMap((report) => report.detoured ?? []))];
-    const regions = groupBy(
+    const regions = Map.groupBy(
       reports.flatMap((report) => report.regions),
       ({ region }) => region,
     );

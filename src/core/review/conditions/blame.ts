@@ -8,7 +8,6 @@
 import { bySeverity, compareSeverity, type Diagnostic, diagnostic, worstOf } from "../../model/diagnostic.ts";
 import type { ServiceName } from "../../model/id.ts";
 import { describeNames } from "../../model/primitives/describe.ts";
-import { groupBy } from "../../model/primitives/group-by.ts";
 import { errorsIn } from "../../model/review/outcomes.ts";
 import type { StatusView } from "../../model/status.ts";
 import { type CallGraph, callGraphOf } from "../../model/traffic/call-graph.ts";
@@ -44,7 +43,7 @@ export function withBlame(view: StatusView, conditions: readonly Diagnostic[]): 
     return blame ? { symptom, ...blame } : [];
   });
   const explained = new Set(blamed.map(({ symptom }) => symptom));
-  const byCause = groupBy(blamed, ({ cause }) => cause);
+  const byCause = Map.groupBy(blamed, ({ cause }) => cause);
   const raised = new Map(
     [...byCause].map(([cause, all]) => [
       cause,
@@ -54,17 +53,19 @@ export function withBlame(view: StatusView, conditions: readonly Diagnostic[]): 
       ),
     ]),
   );
-  const affected = [...groupBy(blamed, ({ symptom }) => serviceOf(symptom))].flatMap(([service, [worst]]) => {
-    if (!worst) return [];
-    const { callee, cause, symptom } = worst;
-    const text = `${service} is affected, because it requires ${callee} (${symptom.text.split(": ")[0]})`;
-    const causeKey = raised.get(cause)?.key ?? cause.key;
-    return diagnostic("service-affected", service, "warning", text, "", {
-      callee,
-      causeKey,
-      isPassing: symptom.params.isPassing === true,
-    });
-  });
+  const affected = [...Map.groupBy(blamed, ({ symptom }) => serviceOf(symptom))].flatMap(
+    ([service, [worst]]) => {
+      if (!worst) return [];
+      const { callee, cause, symptom } = worst;
+      const text = `${service} is affected, because it requires ${callee} (${symptom.text.split(": ")[0]})`;
+      const causeKey = raised.get(cause)?.key ?? cause.key;
+      return diagnostic("service-affected", service, "warning", text, "", {
+        callee,
+        causeKey,
+        isPassing: symptom.params.isPassing === true,
+      });
+    },
+  );
   return [
     ...conditions.filter((one) => !explained.has(one)).map((one) => raised.get(one) ?? one),
     ...affected,

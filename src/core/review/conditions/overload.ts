@@ -1,7 +1,6 @@
 /** Diagnoses services whose edges refuse requests, because clients ask for more than the instances can serve. */
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { describeNames } from "../../model/primitives/describe.ts";
-import { groupBy } from "../../model/primitives/group-by.ts";
 import type { StatusView } from "../../model/status.ts";
 import { sumOverloads } from "../../model/traffic/overload.ts";
 
@@ -9,7 +8,7 @@ import { sumOverloads } from "../../model/traffic/overload.ts";
 const pagesFromShare = 0.05;
 
 export function overloadConditions({ traffic, services }: StatusView): readonly Diagnostic[] {
-  return [...groupBy(traffic?.overloaded ?? [], ({ service }) => service)].map(([service, reports]) => {
+  return [...Map.groupBy(traffic?.overloaded ?? [], ({ service }) => service)].map(([service, reports]) => {
     const { demand, refused, served } = sumOverloads(reports);
     const capacity = Object.values(served).reduce((sum, rate) => sum + rate, 0);
     const refusedShare = refused / Math.max(refused, demand, 1);

@@ -3,7 +3,6 @@
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import type { RegionName } from "../../model/id.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
-import { groupBy } from "../../model/primitives/group-by.ts";
 import { healthProblemOf, type ServiceView, type StatusView } from "../../model/status.ts";
 import { isTimeout, wrongStatusIn } from "../../model/synthetic-check.ts";
 import { isSilent, unlessPlanned } from "./condition.ts";
@@ -116,7 +115,7 @@ export function syntheticCheckConditions(view: StatusView): readonly Diagnostic[
   const active = checks.filter(
     ({ service, region }) => !isPaused(view, service) && unlessPlanned(view, region, "warning") === "warning",
   );
-  return [...groupBy(active, ({ service, name }) => `${service}/${name}`)].flatMap(([subject, runs]) => {
+  return [...Map.groupBy(active, ({ service, name }) => `${service}/${name}`)].flatMap(([subject, runs]) => {
     const failing = [
       ...new Map(runs.filter(({ failingMs }) => 0 < failingMs).map((one) => [one.region, one])).values(),
     ];

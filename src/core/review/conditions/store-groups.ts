@@ -1,7 +1,6 @@
 /** Diagnoses primaries that belong together, but are in different regions. */
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { describeNames } from "../../model/primitives/describe.ts";
-import { groupBy } from "../../model/primitives/group-by.ts";
 import type { StatusView } from "../../model/status.ts";
 
 export function storeGroupConditions({
@@ -14,7 +13,7 @@ export function storeGroupConditions({
     const isMoving = stores.some(
       ({ name, primary }) => !primary || requests.some(({ dataStore }) => dataStore === name),
     );
-    const byRegion = [...groupBy(stores, ({ primary }) => primary?.region)];
+    const byRegion = [...Map.groupBy(stores, ({ primary }) => primary?.region)];
     if (isMoving || byRegion.length < 2) return [];
     const [first = ""] = names;
     const where = byRegion.map(

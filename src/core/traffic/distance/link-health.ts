@@ -6,7 +6,6 @@
  * against a link.
  */
 import type { RegionName } from "../../model/id.ts";
-import { groupBy } from "../../model/primitives/group-by.ts";
 import type { SpanMs } from "../../model/time.ts";
 import type { Address } from "../../model/topology.ts";
 
@@ -160,14 +159,14 @@ export const directPaths: PathsView = { silent: [], cut: [], detours: {} };
 
 export function choosePaths(links: readonly PeerLink[]): PathsView {
   const measuredLinks = links.filter(({ health }) => health.roundTripsMs.length > 0);
-  const byRegion = [...groupBy(measuredLinks, ({ region }) => region)];
+  const byRegion = [...Map.groupBy(measuredLinks, ({ region }) => region)];
   const regionsWhere = (predicate: (health: LinkHealth) => boolean) =>
     byRegion.filter(([, all]) => all.every(({ health }) => predicate(health))).map(([region]) => region);
   const cut = regionsWhere(({ unanswered }) => disconnectAfterProbes <= unanswered);
   const detours = regionsWhere(({ holdDownProbes }) => 0 < holdDownProbes)
     .map((region) => [region, relaysTo(region, measuredLinks, cut.includes(region))] as const)
     .filter(([, relays]) => relays.length > 0);
-  const unstable = [...groupBy(links, ({ region }) => region)]
+  const unstable = [...Map.groupBy(links, ({ region }) => region)]
     .filter(([, all]) => all.every(({ health }) => health.interruption?.isSerious))
     .map(([region]) => region)
     .filter((region) => !detours.some(([relayed]) => relayed === region));

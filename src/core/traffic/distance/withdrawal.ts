@@ -10,7 +10,6 @@
  */
 
 import type { RegionName, ServiceName } from "../../model/id.ts";
-import { groupBy } from "../../model/primitives/group-by.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import { disconnectAfterProbes, type PeerLink, probeEveryMs } from "./link-health.ts";
 
@@ -119,7 +118,7 @@ export function hasLostMajority(
 ): boolean {
   // Nothing is known about a witness, or a region whose edge is stopped.
   const measuredLinks = links.filter(({ health }) => health.roundTripsMs.length > 0);
-  const unansweredByRegion = [...groupBy(measuredLinks, ({ region }) => region).values()].map((all) =>
+  const unansweredByRegion = [...Map.groupBy(measuredLinks, ({ region }) => region).values()].map((all) =>
     Math.min(...all.map(({ health }) => health.unanswered)),
   );
   const fewestUnanswered = Math.min(...unansweredByRegion);
@@ -172,7 +171,7 @@ function withEvidence(outage: Outage, check: ServiceCheck, now: InstantMs): Outa
 
 /** Combines the checks of an edge's workers. */
 export function mergeChecks(checks: readonly ServiceCheck[]): readonly ServiceCheck[] {
-  return [...groupBy(checks, ({ service }) => service).values()].map((group) =>
+  return [...Map.groupBy(checks, ({ service }) => service).values()].map((group) =>
     group.reduce((sum, check) => ({
       service: check.service,
       staleMaxMs: check.staleMaxMs,

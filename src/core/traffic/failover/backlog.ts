@@ -3,7 +3,6 @@
  * the one that finishes last looks worse although it has no fault.
  */
 import type { RegionName } from "../../model/id.ts";
-import { groupBy } from "../../model/primitives/group-by.ts";
 import type { SpanMs } from "../../model/time.ts";
 import type { RequestSample } from "../../model/traffic/traffic-failover.ts";
 import { hangsAfterMs, samplesKeptMs } from "./compare.ts";
@@ -22,7 +21,7 @@ export function mayHaveBacklog(
   slowdown: number,
 ): boolean {
   const randomized = samples.filter(({ isRandomized, ageMs }) => isRandomized && ageMs <= samplesKeptMs);
-  const periods = [...groupBy(randomized, ({ ageMs }) => Math.floor(ageMs / periodMs))]
+  const periods = [...Map.groupBy(randomized, ({ ageMs }) => Math.floor(ageMs / periodMs))]
     .sort(([a], [b]) => a - b)
     .map(([, periodSamples]) => ({
       hereMs: latencyOf(periodSamples.filter((sample) => sample.region === region)),

@@ -13,7 +13,6 @@
 
 import type { RegionName } from "../../model/id.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
-import { groupBy } from "../../model/primitives/group-by.ts";
 import type { SpanMs } from "../../model/time.ts";
 import { logLikelihoodRatio, type Share, shareOf } from "../../model/traffic/significance.ts";
 import type { RequestSample, TrafficFailoverRules } from "../../model/traffic/traffic-failover.ts";
@@ -234,7 +233,7 @@ function count(samples: readonly RequestSample[], isBad: Measure["isBadHere"]): 
 
 /** COMPARE-4 */
 function isOnlySource(all: readonly RequestSample[], key: "client" | "route", measure: Measure): boolean {
-  const groups = [...groupBy(all.filter(measure.isBadHere), (sample) => sample[key]).values()];
+  const groups = [...Map.groupBy(all.filter(measure.isBadHere), (sample) => sample[key]).values()];
   const topSource = groups.sort((a, b) => b.length - a.length)[0]?.[0]?.[key];
   const rest = all.filter((sample) => sample[key] !== topSource);
   if (key === "client" && new Set(rest.map(({ client }) => client)).size < othersMin) return false;
@@ -248,7 +247,7 @@ function withoutRoutesFailingEverywhere(samples: readonly RequestSample[]): read
   for (const { route, outcome } of samples) if (outcome === "ok" || outcome === "rejected") served.add(route);
   const failed = samples.filter(({ route, outcome }) => outcome === "failed" && !served.has(route));
   const failingEverywhere = new Set<number>();
-  for (const [route, failures] of groupBy(failed, (sample) => sample.route))
+  for (const [route, failures] of Map.groupBy(failed, (sample) => sample.route))
     if (failures.some(({ region }) => region !== failures[0]?.region)) failingEverywhere.add(route);
   return failingEverywhere.size === 0
     ? samples

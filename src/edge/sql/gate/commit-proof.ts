@@ -265,7 +265,7 @@ export class CommitProof {
 
   async #prove(): Promise<"proven" | "not-permitted" | "failed"> {
     const { query } = this.#session;
-    for (let retries = 0; retries <= retriesMax; ) {
+    for (let retries = 0; retries <= retriesMax;) {
       const [proof] = this.#proofTransactions;
       if (proof === undefined) return "not-permitted";
       const { error, messages } = await query.run(proof, 0);

@@ -5,7 +5,6 @@
 import { randomInt } from "node:crypto";
 import type { MemberPosition } from "../../../core/model/database/lsn.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
-import { type Deferred, deferred } from "../../../host/deferred.ts";
 import { monotonicNow } from "../../../host/monotonic.ts";
 
 /** Longer than the agent's timeout for its query. An agent that has not called for this long counts as absent. */
@@ -13,7 +12,7 @@ const agentTimeoutMs: SpanMs = 500;
 /** Shorter than the agent's timeout for its request. */
 const idleMs: SpanMs = 5000;
 
-interface Query extends Deferred<MemberPosition | null> {
+interface Query extends PromiseWithResolvers<MemberPosition | null> {
   readonly id: number;
 }
 
@@ -61,7 +60,7 @@ export class PositionFeed {
   }
 
   #createQuery(): Query {
-    const query = { id: ++this.#lastId, ...deferred<MemberPosition | null>() };
+    const query = { id: ++this.#lastId, ...Promise.withResolvers<MemberPosition | null>() };
     const timer = setTimeout(() => {
       if (this.#next === query) this.#next = null;
       query.resolve(null);

@@ -61,7 +61,7 @@ class Lexer {
   constructor(sql: string, hasEscapes: boolean) {
     this.#sql = sql;
     this.#hasEscapes = hasEscapes;
-    for (let at = 0; at < sql.length; ) at = this.#token(at);
+    for (let at = 0; at < sql.length;) at = this.#token(at);
     this.#endStatement(sql.length);
   }
 

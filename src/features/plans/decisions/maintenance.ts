@@ -26,8 +26,7 @@ export interface MaintenanceRequest extends MaintenanceOptions {
 }
 
 export type MaintenanceAction =
-  | DrainAction
-  | Extract<StepAction, { readonly kind: "switchover" | "failback" }>;
+  DrainAction | Extract<StepAction, { readonly kind: "switchover" | "failback" }>;
 export type MaintenanceStep = PlanStep & { readonly act: MaintenanceAction };
 
 /** A table is published and applied in milliseconds; a control store that elects a leader takes a second or two. */

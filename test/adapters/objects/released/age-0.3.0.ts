@@ -148,7 +148,7 @@ function regroup(values: Iterable<number>, from: number, to: number): readonly n
   let [bits, count] = [0, 0];
   for (const value of values) {
     bits = ((bits << from) | value) & 0xfffff;
-    for (count += from; count >= to; ) {
+    for (count += from; count >= to;) {
       count -= to;
       found.push((bits >> count) & ((1 << to) - 1));
     }

@@ -31,7 +31,7 @@ export async function deploy(t: TestContext, keepMonths = 12, startsAt?: number)
     const files = readdirSync(walDir).filter((name) => name.length === 24);
     for (const name of files.sort().slice(0, -3)) rmSync(join(walDir, name));
     const shipper = new WalShipper(server, now);
-    for (let isComplete = false; !isComplete && !isDone(); )
+    for (let isComplete = false; !isComplete && !isDone();)
       ({ upTo, isComplete } = await shipper.ship({ place, upTo, end, timeline, writer }, signal));
   };
   const store = {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { open, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { IncrementalFile } from "../../../../src/adapters/postgres/replication/incremental-file.ts";
 import { temporaryDirectory } from "../../../temporary-directory.ts";
 
@@ -32,7 +32,7 @@ test("each page comes from the incremental file, else from the valid part of the
     interruptedAt: fc.nat(10 * page),
   });
   await fc.assert(
-    fc.asyncProperty(cases, async ({ baseHalfPages, validPages, pages, chunkBytes, interruptedAt }) => {
+    fc.property(cases, async ({ baseHalfPages, validPages, pages, chunkBytes, interruptedAt }) => {
       await writeFile(path, Buffer.alloc((baseHalfPages * page) / 2, 1));
       const bytes = incrementalOf(validPages, pages);
       await apply(bytes.subarray(0, interruptedAt), chunkBytes, bytes.length);

@@ -4,7 +4,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { TarReader } from "../../../../src/adapters/postgres/replication/tar-reader.ts";
 import { temporaryDirectory } from "../../../temporary-directory.ts";
 
@@ -19,9 +19,9 @@ function archive(): Buffer {
   });
 }
 
-void test("an archive yields the same files however it is split into chunks", () => {
+void test("an archive yields the same files however it is split into chunks", async () => {
   const bytes = archive();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 0, max: bytes.length }), { maxLength: 12 }), (cuts) => {
       const reader = new TarReader();
       const files: [string, number, boolean][] = [];

@@ -3,7 +3,6 @@ import { once } from "node:events";
 import { createServer, type IncomingMessage } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
-import { type Deferred, deferred } from "../../../../src/host/deferred.ts";
 
 export interface Received {
   readonly method: string;
@@ -38,7 +37,10 @@ export interface ProviderModel {
 
 export async function startProvider(model: ProviderModel): Promise<ProviderServer> {
   const refusals: string[] = [];
-  let held: { readonly arrived: Deferred<void>; readonly released: Deferred<void> } | null = null;
+  let held: {
+    readonly arrived: PromiseWithResolvers<void>;
+    readonly released: PromiseWithResolvers<void>;
+  } | null = null;
   const answer = async (request: IncomingMessage): Promise<Reply> => {
     const { method = "", headers } = request;
     const url = new URL(request.url ?? "", "http://provider");
@@ -66,7 +68,7 @@ export async function startProvider(model: ProviderModel): Promise<ProviderServe
     records: () => model.records(),
     seen: (name) => model.steps.map((step) => addressesOf(step, name)),
     hold: () => {
-      const [arrived, released] = [deferred<void>(), deferred<void>()];
+      const [arrived, released] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
       held = { arrived, released };
       return { arrived: arrived.promise, release: () => released.resolve() };
     },

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { CallGraph } from "../../../../src/edge/sql/catalog/call-graph.ts";
 import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
 import { CrashEvidence } from "../../../../src/edge/sql/continuity/crash-evidence.ts";
@@ -315,7 +315,7 @@ test("transaction journals stay within the memory budget, and release their memo
   assert.equal(budget.freeBytes, 5000);
 });
 
-test("the framer passes on every byte once, wherever the chunks end", () => {
+test("the framer passes on every byte once, wherever the chunks end", async () => {
   const message = fc.tuple(fc.constantFrom("D", "C"), fc.constantFrom(0, 1, 300, analyzedMaxBytes + 9000));
   const property = fc.property(
     fc.array(message),
@@ -340,7 +340,7 @@ test("the framer passes on every byte once, wherever the chunks end", () => {
       assert.ok(passed === text && !framer.isInMessage);
     },
   );
-  fc.assert(property, { seed: 55, numRuns: 50 });
+  await fc.assert(property, { seed: 55, numRuns: 50 });
 });
 
 test("CONTINUITY-6: a rollback says whether a response differed, and names the statement without its values", () => {

@@ -1,7 +1,7 @@
 /** The shortcuts for reads give the same results as the general code. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { identifiersWithoutCatalog } from "../../../../src/edge/sql/catalog/catalog.ts";
 import { clientMessage } from "../../../../src/edge/sql/continuity/client-message.ts";
 import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
@@ -72,10 +72,10 @@ function play(events: readonly Event[], onShortcut: (() => void) | null): unknow
   return seen;
 }
 
-test("CONTINUITY-9: the fast path gives the same result wherever responses are split or the session is lost", () => {
+test("CONTINUITY-9: the fast path gives the same result wherever responses are split or the session is lost", async () => {
   let shortcuts = 0;
   const chosen = fc.array(fc.constantFrom(...scripts), { minLength: 1, maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(chosen, fc.integer({ min: 1, max: 70 }), fc.nat(8), (some, chunkBytes, lost) => {
       const events = some
         .flat()
@@ -110,10 +110,10 @@ test("CONTINUITY-9: a result that is too large to keep, or has a long row, is ha
   }
 });
 
-test("queries that share a classification are classified as they would be alone", () => {
+test("queries that share a classification are classified as they would be alone", async () => {
   const first = fc.constantFrom("select ", "update t set ", "set a.b = ", "deallocate ", "set local ");
   const part = fc.constantFrom(...'1|25| |,|-|=|(|)|"|"x 1"|"x 2"|t1|e|$|$1|$a1$|;|lastval()|\n'.split("|"));
-  fc.assert(
+  await fc.assert(
     fc.property(first, fc.array(part), (begin, parts) => {
       const sql = (begin + parts.join("")).padEnd(20);
       assert.deepEqual(clientMessage(query(sql)).statements, classify(sql));

@@ -1,6 +1,6 @@
 /** Generates and shrinks the scripts of SQL sessions. A script goes on after every error, like a driver that ignores responses. */
 import { hash } from "node:crypto";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { basics, copyIn, dateConstants, groups, migrations, probes } from "./statements.ts";
 
 export type ClientMessage =
@@ -47,7 +47,7 @@ const ending = [
   ...["s", "u"].map((name) => [...run(name), sync]),
 ];
 
-export function generateScripts(seed: number, count: number): Script[] {
+export function generateScripts(seed: number, count: number): Promise<Script[]> {
   const rank = (group: readonly string[]) => hash("sha1", `${seed} ${group[0]}`);
   const drawn = groups.toSorted((a, b) => rank(a).localeCompare(rank(b))).slice(0, 5);
   // A new temporary schema makes all other sessions analyze their statements again, at a moment that no direct run can repeat.
@@ -55,7 +55,7 @@ export function generateScripts(seed: number, count: number): Script[] {
   const ofBatch = drawn.map((group) => group.filter((sql) => !hasTemporary || sql !== dateConstants));
   const chosen = fc.subarray(ofBatch, { minLength: 1, maxLength: 3 });
   const script = fc.tuple(chosen, fc.nat(2)).chain(([some, style]) => scriptOf(some.flat(), style === 0));
-  return fc.sample(script, { seed, numRuns: count, unbiased: true });
+  return fc.sample<Script>(script, { seed, numRuns: count, plugins: [fc.unbiased()] });
 }
 
 function weighted<T>(...choices: [number, fc.Arbitrary<T>][]): fc.Arbitrary<T> {

@@ -111,7 +111,7 @@ function valuesOf(row: Buffer): string[] {
 /** Names and types. The OIDs of tables differ between runs. */
 function columnsOf(description: Buffer): string[] {
   const columns: string[] = [];
-  for (let at = 2; at < description.length; ) {
+  for (let at = 2; at < description.length;) {
     const end = description.indexOf(0, at);
     columns.push(`${description.toString("utf8", at, end)}:${description.readUInt32BE(end + 7)}`);
     at = end + 19;

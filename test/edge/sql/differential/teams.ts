@@ -1,6 +1,6 @@
 /** Sessions that depend on each other through something that PostgreSQL does not replicate, or resets at a promotion. */
 import { setTimeout as sleep } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parse, query, run, sync } from "./script.ts";
 import type { Session } from "./session.ts";
 import type { Violation } from "./transcript.ts";
@@ -88,7 +88,7 @@ const dependencies: readonly Dependency[] = [
   ),
 ];
 
-export function generateTeams(seed: number, count: number): Team[] {
+export function generateTeams(seed: number, count: number): Promise<Team[]> {
   const team = fc
     .tuple(fc.constantFrom(...dependencies), fc.constantFrom("early", "before"), fc.boolean(), fc.boolean())
     .map(
@@ -99,7 +99,7 @@ export function generateTeams(seed: number, count: number): Team[] {
         pings,
       }),
     );
-  return fc.sample(team, { seed, numRuns: count, unbiased: true });
+  return fc.sample<Team>(team, { seed, numRuns: count, plugins: [fc.unbiased()] });
 }
 
 export async function createDependency({ create, isExtended }: Team, owner: Session): Promise<void> {

@@ -1,7 +1,7 @@
 /** No SQL text crashes or stalls its analysis, or hides a statement from it. `npm run bench -- fuzz` runs many more cases. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { classify } from "../../../../src/edge/sql/continuity/statement.ts";
 import { StatementHistory } from "../../../../src/edge/sql/gate/statement-history.ts";
 import { PreparedStatements } from "../../../../src/edge/sql/handover/prepared-statements.ts";
@@ -24,8 +24,8 @@ const piece = fc.constantFrom(
 const text = (maxLength: number) =>
   fc.array(piece, { maxLength, size: "max" }).map((pieces) => pieces.join(""));
 
-test("any text is analyzed without an exception, and with the same result from the cache", () => {
-  fc.assert(
+test("any text is analyzed without an exception, and with the same result from the cache", async () => {
+  await fc.assert(
     fc.property(text(20), (sql) => {
       classify(sql);
       effectsOfBody(sql, true);
@@ -35,7 +35,7 @@ test("any text is analyzed without an exception, and with the same result from t
   );
 });
 
-test("no content of a string, an identifier or a comment hides the statement after it", () => {
+test("no content of a string, an identifier or a comment hides the statement after it", async () => {
   const quoted = fc.constantFrom<(content: string) => string>(
     (content) => `'${content.replaceAll("'", "''")}'`,
     (content) => `'${content.replaceAll("\\", "\\\\").replaceAll("'", "\\'")}'`,
@@ -45,7 +45,7 @@ test("no content of a string, an identifier or a comment hides the statement aft
     (content) => `1 /* /* ${content.replaceAll("*", "")} */ */`,
     (content) => `1 --${content.replaceAll("\n", "")}\n`,
   );
-  fc.assert(
+  await fc.assert(
     fc.property(quoted, text(8), (quote, content) => {
       const sql = `select ${quote(content)}; commit`;
       const statements = tokenize(sql);
@@ -63,7 +63,7 @@ test("no content of a string, an identifier or a comment hides the statement aft
   );
 });
 
-test("the longest text that is analyzed takes linear time, whatever it repeats", (t) => {
+test("the longest text that is analyzed takes linear time, whatever it repeats", async (t) => {
   // Linear analysis needs some tens of milliseconds at this length, and quadratic analysis many seconds.
   const cpuMaxMs = 1500;
   const frame = fc.constantFrom<string>(
@@ -74,7 +74,7 @@ test("the longest text that is analyzed takes linear time, whatever it repeats",
     "do $x$ begin execute $y$ % $y$; end $x$",
   );
   let slowest = { ms: 0, sample: "" };
-  fc.assert(
+  await fc.assert(
     fc.property(frame, text(4), text(2), (around, opening, closing) => {
       const count = analyzedMaxBytes / Math.max(1, opening.length + closing.length);
       const sql = around.split("%").join(opening.repeat(count) + closing.repeat(count));
@@ -100,12 +100,12 @@ test("the longest text that is analyzed takes linear time, whatever it repeats",
   t.diagnostic(`slowest: ${Math.round(slowest.ms)} ms of CPU for ${slowest.sample}`);
 });
 
-test("malformed and unexpected messages raise no exception, wherever chunks end", () => {
+test("malformed and unexpected messages raise no exception, wherever chunks end", async () => {
   const messages = (types: string) =>
     fc
       .array(fc.tuple(fc.constantFrom(...types), text(6)))
       .map((all) => Buffer.concat(all.map(([type, body]) => message(type, body))));
-  fc.assert(
+  await fc.assert(
     fc.property(
       messages("QPBDECSFHd"),
       messages("123tTnCEZSD"),

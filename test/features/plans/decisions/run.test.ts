@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { PlanStep, StepAction } from "../../../../src/core/model/plan.ts";
 import type { Run, RunResponse } from "../../../../src/core/model/run.ts";
 import { allowedResponses, applyResponse } from "../../../../src/features/plans/decisions/answers.ts";
@@ -228,9 +228,9 @@ const event = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("fail" as const), at: fc.nat(6) }) },
 );
 
-test("under random crashes every run can finish, and a non-idempotent step is retried only on an operator's request", () => {
+test("under random crashes every run can finish, and a non-idempotent step is retried only on an operator's request", async () => {
   const regions = ["west", "central", "east"];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(event, { maxLength: 80 }), (events) => {
       const world = new World();
       for (const one of events) {

@@ -62,7 +62,7 @@ inCluster("an unused member is detected as absent, and as present when it return
     assert.deepEqual(found, [[], [], [other.url]]);
   } finally {
     other.start();
-    for (const signal = deadline(); 0 < endpoints.absent.length && !signal.aborted; ) await setTimeout(50);
+    for (const signal = deadline(); 0 < endpoints.absent.length && !signal.aborted;) await setTimeout(50);
     endpoints.close();
   }
   assert.deepEqual(endpoints.absent, []);

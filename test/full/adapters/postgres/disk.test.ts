@@ -127,7 +127,7 @@ test("a standby with a failing disk is not reseeded, and streams again once the 
       if (n > 0) assert.match(outcome.because, /disk of pg-b has failed.* accepts no writes/);
     }
     await broken.end(within(60_000));
-    for (const until = performance.now() + 30_000; (await rejoin(standby, lab)).kind !== "succeeded"; )
+    for (const until = performance.now() + 30_000; (await rejoin(standby, lab)).kind !== "succeeded";)
       assert.ok(performance.now() < until, "it does not come back");
     assert.equal((await standby.inspect(1000)).streaming, true);
   } finally {

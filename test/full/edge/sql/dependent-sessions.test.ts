@@ -10,6 +10,6 @@ hearLog();
 test("no session silently continues after a failover or switchover has lost locks or rows that it depends on", async () => {
   await using differential = new Differential();
   await differential.start();
-  assert.deepEqual(await differential.runTeams(generateTeams(1, 20), "failover"), []);
-  assert.deepEqual(await differential.runTeams(generateTeams(2, 20), "switchover"), []);
+  assert.deepEqual(await differential.runTeams(await generateTeams(1, 20), "failover"), []);
+  assert.deepEqual(await differential.runTeams(await generateTeams(2, 20), "switchover"), []);
 });

@@ -312,7 +312,8 @@ test("a host with a short name greets a mail server with its address", async (t)
 test("a temporarily refused recipient gets the mail later, and the others only once", async () => {
   await using server = await relay(["b@example.com", "b@example.com"]);
   const recipients = ["a@example.com", "On call <b@example.com>"];
-  const from = "Holdfast <holdfast@example.com>";
+  // A name may look like an address.
+  const from = "holdfast@db-1.example.com <holdfast@example.com>";
   const opened = openChannel({ kind: "mail", server: server.url, from, recipients });
   assert.ok(opened.kind === "messenger");
   const outcomes: SendOutcome[] = [];

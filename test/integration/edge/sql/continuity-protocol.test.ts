@@ -6,7 +6,7 @@ import assert from "node:assert/strict";
 import { connect, type Socket } from "node:net";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Client } from "pg";
 import { identifiersWithoutCatalog as effects } from "../../../../src/edge/sql/catalog/catalog.ts";
 import { Continuity } from "../../../../src/edge/sql/continuity/continuity.ts";
@@ -197,7 +197,7 @@ const continuity = (calledFunction: "currval" | null = null, isBesidePrimary = f
 
 test("a conversation is the same through Continuity, with and without the loss of its connection", async () => {
   let survived = 0;
-  const property = fc.asyncProperty(
+  const property = fc.property(
     conversation,
     fc.array(fc.nat(80), { minLength: 3, maxLength: 3 }),
     fc.constantFrom(null, null, "currval" as const),

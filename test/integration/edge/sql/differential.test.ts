@@ -5,6 +5,7 @@ import { hearLog } from "../../../edge/parts/hear-log.ts";
 import { batchSize, Differential, describeFailure } from "../../../edge/sql/differential/differential.ts";
 import { generateScripts, parse, query, run, sync } from "../../../edge/sql/differential/script.ts";
 
+const sample = (await generateScripts(1, 1))[0]!;
 const differential = new Differential();
 hearLog();
 before(() => differential.start());
@@ -18,7 +19,7 @@ for (const [seed, fault] of [
   [4, "two-failovers"],
 ] as const)
   test(`generated sessions get the results of a direct connection or an error that matches the real outcome (fault: ${fault})`, async () => {
-    const results = await differential.run(generateScripts(seed, batchSize), fault);
+    const results = await differential.run(await generateScripts(seed, batchSize), fault);
     assert.deepEqual(results.filter(({ violation }) => violation !== null).map(describeFailure), []);
     const unaffected = results.filter(({ outcome }) => outcome === "unaffected").length;
     assert.ok(batchSize / 4 <= unaffected, `only ${unaffected} sessions were unaffected`);
@@ -33,7 +34,7 @@ test("after a switchover, a session has the unnamed statement that PostgreSQL la
     [last, { kind: "close", name: "" } as const],
     [last, parse("", "invalid")],
   ].map((messages) => ({
-    ...generateScripts(1, 1)[0]!,
+    ...sample,
     early: [{ kind: "send", requests: [[...messages, sync]] } as const],
     before: [],
     during: [],
@@ -48,7 +49,7 @@ test("after a switchover, a session has the unnamed statement that PostgreSQL la
 
 test("a transaction that cannot be replayed repeats no part of a response", async () => {
   const script = {
-    ...generateScripts(1, 1)[0]!,
+    ...sample,
     early: [],
     before: [{ kind: "send", requests: [query("begin"), [...run("u"), ...run("s"), sync]] }],
     during: [{ kind: "send", requests: [[parse("", "commit"), { kind: "describe", name: "" }, sync]] }],
@@ -61,7 +62,7 @@ test("a transaction that cannot be replayed repeats no part of a response", asyn
 test("a failover does not silently lose a setting made by a function that is newer than the gate's cached catalog", async () => {
   const send = (sql: string) => [{ kind: "send", requests: [query(sql)] } as const];
   const idle = {
-    ...generateScripts(1, 1)[0]!,
+    ...sample,
     role: "app",
     early: [],
     before: send("select 1"),

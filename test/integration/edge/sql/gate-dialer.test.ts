@@ -42,7 +42,7 @@ async function startGate(trust: LiveTrust) {
   const edges = new EdgeTls(trust, (client) => void open.push(client.on("error", () => undefined).resume()));
   const server = createServer((socket) => {
     open.push(socket);
-    socket.once("data", (first) => edges.tryAccept(socket, first));
+    socket.once("data", (first: Buffer) => edges.tryAccept(socket, first));
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
   open.push({ destroy: () => server.close() });
@@ -89,7 +89,7 @@ test("GATELINK-1: a session waits for the handshake of a busy gate, and does not
   let handshakes = 0;
   const server = createServer((socket) => {
     open.push(socket.on("error", () => undefined));
-    socket.once("data", (first) => {
+    socket.once("data", (first: Buffer) => {
       // The edge's heartbeats use plain connections.
       if (handshakeIn(first) === null) return;
       if (++handshakes > 1) return outcome.resolve("dialed again");

@@ -42,7 +42,7 @@ test("a gate limits concurrent handshakes, and completed ones do not count", asy
   using server = await listenFor((socket) => {
     socket
       .on("error", () => undefined)
-      .once("data", (first) => {
+      .once("data", (first: Buffer) => {
         carriers.push(socket);
         assert.ok(tls.tryAccept(socket, first));
       });

@@ -120,7 +120,7 @@ export function usersOf(world: OverloadWorld): User[] {
   const calmPerMs = (world.utilization * world.workers * world.instances * world.regions) / meanMs;
   const exponential = () => -Math.log(1 - random.fraction());
   const users: User[] = [];
-  for (let at = -calmMs; at < world.afterMs; ) {
+  for (let at = -calmMs; at < world.afterMs;) {
     const isRaised = 0 <= at && (event === "surge" || (event === "spike" && at < world.eventMs));
     at += exponential() / (calmPerMs * (isRaised ? world.factor : 1));
     const isSlow = (routes === "mixed" || routes === "hidden") && random.chance(0.05);

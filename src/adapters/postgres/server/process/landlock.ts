@@ -5,7 +5,6 @@
 import { closeSync, constants, type Dirent, openSync, readdirSync, realpathSync, statSync } from "node:fs";
 import { createRequire } from "node:module";
 import { basename, dirname, join } from "node:path";
-import { execve } from "../../../../host/exec.ts";
 import type { OsUser } from "../os-user.ts";
 
 /** Denies all that its rules do not allow, including access to the memory and open files of processes outside it. */
@@ -74,7 +73,7 @@ function loadSyscalls() {
  * missing.
  */
 function landlockVersion(): number {
-  if (process.platform !== "linux" || !execve) return 0;
+  if (process.platform !== "linux") return 0;
   try {
     const { create } = loadSyscalls();
     const reported = create(syscallNumbers.createRuleset, null, 0, versionQueryFlag);

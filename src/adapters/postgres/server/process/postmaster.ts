@@ -47,7 +47,7 @@ function commandFor(program: string, args: readonly string[], request: Confineme
   return {
     file: process.execPath,
     // The launcher switches the account itself: PostgreSQL's account may be unable to read Node or Holdfast.
-    args: [...noInspector, launcher, JSON.stringify({ sandbox, account }), program, ...args],
+    args: [noInspector, launcher, JSON.stringify({ sandbox, account }), program, ...args],
     // Fencing finds a starting server by this name.
     options: { argv0: program },
   };

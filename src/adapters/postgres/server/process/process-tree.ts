@@ -314,7 +314,7 @@ function findWithPs(paths: TreePaths): readonly TreeProcess[] {
         row.command.endsWith(`-D ${paths.dataDir}`)),
   );
   const postgresPids = new Map(roots.map((row) => [row.pid, row]));
-  for (let size = -1; size !== postgresPids.size; ) {
+  for (let size = -1; size !== postgresPids.size;) {
     size = postgresPids.size;
     for (const row of rows) if (postgresPids.has(row.parent)) postgresPids.set(row.pid, row);
   }

@@ -15,7 +15,6 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { Client, DatabaseError } from "pg";
-import { groupBy } from "../../../../../src/core/model/primitives/group-by.ts";
 import { Random } from "../../../../../src/core/model/primitives/random.ts";
 import { SharingWorld } from "../../../../adapters/postgres/active-active/sharing-world.ts";
 import { SoakRegion, waitMaxMs } from "../../../../adapters/postgres/active-active/soak-region.ts";
@@ -157,7 +156,7 @@ test(`after ${minutes} minutes of load with cut connections and killed servers, 
     await Promise.all(load);
     tookMs.sort((a, b) => a - b);
     const took = [0.5, 0.99, 1].map((share) => tookMs[Math.ceil(share * tookMs.length) - 1]?.toFixed(0));
-    const waits = groupBy(
+    const waits = Map.groupBy(
       regions.flatMap((region) => region.waits),
       ({ holder }) => holder,
     );

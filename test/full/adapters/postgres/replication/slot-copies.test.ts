@@ -55,7 +55,7 @@ for (const { name, binDir } of old) {
     await using lab = await Lab.make(binDir, ["pg-a", "pg-b"]);
     const { a, b } = await withCopy(lab);
     // Long enough for a check of its slots, with inspections in between.
-    for (const end = performance.now() + 3500; performance.now() < end; )
+    for (const end = performance.now() + 3500; performance.now() < end;)
       assert.equal((await b.inspect(1000)).slots, undefined);
     ok(await a.stopGracefully(within(20_000)));
     let isPromoted = false;

@@ -27,7 +27,7 @@ for (const { name, binDir } of await installations())
     const client = await lab.client("pg-a");
     await client.query("begin; create unlogged table carts (n int primary key)");
     // Its files exist, but no other session can see its name yet.
-    for (const end = performance.now() + 1500; performance.now() < end; ) await named(undefined);
+    for (const end = performance.now() + 1500; performance.now() < end;) await named(undefined);
     await client.query("commit");
     await named(["orders.public.carts"]);
     const admin = await lab.admin("pg-a");
