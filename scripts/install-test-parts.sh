@@ -117,7 +117,7 @@ from_conda() {
   echo "PostgreSQL of Debian 13 could not be installed, so the tests of incremental backups are skipped" >&2 &
 # Not a devDependency: it has 235 MB, and its own versions of Microsoft's libraries.
 [ -d /opt/holdfast-azurite/node_modules/azurite ] ||
-  npm install --prefix /opt/holdfast-azurite --ignore-scripts --no-audit --no-fund --loglevel=error azurite@3.37.0 ||
+  npm install --prefix /opt/holdfast-azurite --ignore-scripts --no-audit --no-fund --loglevel=error azurite@3.38.0 ||
   echo "Azurite could not be installed, so the tests of Azure are skipped" >&2 &
 
 from_conda /opt/holdfast-parts seaweedfs age kubernetes-helm grpcurl

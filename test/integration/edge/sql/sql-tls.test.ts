@@ -3,8 +3,9 @@ import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
-import { connect as connectTcp, type Socket } from "node:net";
+import { type AddressInfo, connect as connectTcp, createServer, type Socket } from "node:net";
 import { dirname, join } from "node:path";
+import { pipeline } from "node:stream";
 import { after, before, test } from "node:test";
 import { connect, type TLSSocket } from "node:tls";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
@@ -103,14 +104,22 @@ test("a client of PostgreSQL 17 may begin with TLS at once", { skip: skip || lib
 
 test("no TLS record has more than the 8 KB that an asynchronous libpq client is sure to read", async () => {
   for (const port of [edgePort(), gatePort()]) {
-    const client = clientOf(port, { ssl: { rejectUnauthorized: false } });
+    const received: Buffer[] = [];
+    await using relay = createServer((near) => {
+      const far = connectTcp({ port, host: "127.0.0.1" }).on("data", (bytes: Buffer) => received.push(bytes));
+      pipeline(near, far, near, () => undefined);
+    }).listen(0, "127.0.0.1");
+    await once(relay, "listening");
+    const client = clientOf((relay.address() as AddressInfo).port, { ssl: { rejectUnauthorized: false } });
     await client.connect();
-    // Node emits each record separately.
-    const sizes: number[] = [];
-    client.connection.stream.on("data", ({ length }: Buffer) => sizes.push(length));
     await client.query("select repeat('x', 200000)");
     await client.end();
-    assert.equal(Math.max(...sizes), 8192);
+    // The records follow the response to the SSLRequest. Each has a header of five bytes, which ends with its length.
+    const wire = Buffer.concat(received);
+    const sizes: number[] = [];
+    for (let at = 1; at + 5 <= wire.length; at += 5 + sizes.at(-1)!) sizes.push(wire.readUInt16BE(at + 3));
+    // TLS 1.3 adds the content type and a tag.
+    assert.equal(Math.max(...sizes), 8192 + 17);
   }
 });
 
