@@ -72,7 +72,10 @@ const httpClient: IHttpClient = {
     for (const name of headers.headerNames()) headers.remove(name);
     for (const [name, value] of Object.entries(response.headers)) headers.set(name, String(value));
     const status = response.statusCode;
-    const content = asked.streamResponseStatusCodes?.has(status)
+    // Infinity stands for every status.
+    const content = [status, Number.POSITIVE_INFINITY].some((code) =>
+      asked.streamResponseStatusCodes?.has(code),
+    )
       ? { readableStreamBody: Readable.from([body], { objectMode: false }) }
       : { bodyAsText: body.toString("utf8") };
     return { request: asked, status, headers, ...content };
