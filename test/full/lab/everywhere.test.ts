@@ -60,6 +60,15 @@ async function sameEverywhere(expected: readonly object[]): Promise<void> {
     });
 }
 
+/** Waits for each region's own member, because another region accepts its writes meanwhile. */
+async function untilServedLocally(): Promise<void> {
+  for (const { name } of layout.regions)
+    await eventually(`${name} takes writes`, 60_000, async () => {
+      const rows = await ask(name, where).catch(() => []);
+      return rows[0]?.name === world.region(name).member?.name;
+    });
+}
+
 async function askAgent(region: string, path: string): Promise<string> {
   const { token } = loadOrMakeSecrets(layout.secretsDir);
   const response = await fetch(`http://127.0.0.1:${world.region(region).ports.agent}${path}`, {
@@ -86,13 +95,7 @@ before(
     });
     world = newWorld(layout);
     await world.start(AbortSignal.timeout(120_000));
-    for (const { name } of layout.regions) {
-      // Wait for the region's own member, because another region accepts its writes meanwhile.
-      await eventually(`${name} takes writes`, 60_000, async () => {
-        const rows = await ask(name, where).catch(() => []);
-        return rows[0]?.name === world.region(name).member?.name;
-      });
-    }
+    await untilServedLocally();
     await ask(
       "eu-west",
       "create table carts (product text primary key, quantity integer not null, note text)",
@@ -225,6 +228,8 @@ test("an isolated region without the control store keeps accepting writes, which
 test("after an agent restarts without the control store, its clients write in another region, and return with the store", {
   timeout: 120_000,
 }, async () => {
+  // The other regions have just restarted, and need the control store until they serve again.
+  await untilServedLocally();
   const store = await inject(world, "store-loss", "eu-west", 100_000);
   await add("eu-west", "restart");
   const rows = await ask("eu-west", cart);
