@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import type { IncomingMessage } from "node:http";
 import { test } from "node:test";
+import { gzipSync } from "node:zlib";
 import { BucketObjects } from "../../../src/adapters/objects/bucket.ts";
 import { longJobOutagePolicy } from "../../../src/adapters/objects/open.ts";
 import { PackedObjects } from "../../../src/adapters/objects/packed.ts";
@@ -134,4 +135,14 @@ test("the destination in memory keeps the contract", () =>
 test("a prefix such as ./holdfast lists what it has stored", async () => {
   using s3 = await startFakeS3({});
   await keepsItsPromises(new PackedObjects(new BucketObjects({ ...s3.bucket, prefix: "./holdfast" }, "db")));
+});
+
+test("small and large objects that an earlier release compressed with gzip are still read", async () => {
+  using s3 = await startFakeS3({});
+  const place = new BucketObjects(s3.bucket, "db");
+  for (const bytes of [content, Buffer.alloc(2 ** 20, "row")]) {
+    const name = `wal/${bytes.length}.gz`;
+    await place.put(name, gzipSync(bytes), signal);
+    assert.deepEqual(await new PackedObjects(place).get(name, signal), bytes);
+  }
 });
