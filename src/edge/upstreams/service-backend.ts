@@ -10,6 +10,7 @@ import { Demand } from "../../core/traffic/admission/demand.ts";
 import { LongPolls } from "../../core/traffic/admission/long-polls.ts";
 import { Overload } from "../../core/traffic/admission/overload.ts";
 import { RegionWatch } from "../../core/traffic/admission/region-watch.ts";
+import { SlowdownCheck } from "../../core/traffic/admission/slowdown-check.ts";
 import { BusyInstances } from "../../core/traffic/busy-instances.ts";
 import { OptionalBreaker } from "../../core/traffic/calls/optional-breaker.ts";
 import { canonicalJson } from "../../core/traffic/canonical.ts";
@@ -76,6 +77,7 @@ export class ServiceBackend {
   readonly release = new Release();
   readonly overload = new Overload();
   readonly demand = new Demand();
+  readonly #slowdown = new SlowdownCheck(this.demand);
   readonly longPolls = new LongPolls();
   /** Null until a request has reached no instance. */
   downTargets: DownTargets | null = null;
@@ -202,6 +204,7 @@ export class ServiceBackend {
 
   primaryChanged(now: InstantMs): void {
     this.release.begin("new-primary", now);
+    this.#slowdown.reset();
     this.writes.primaryChanged();
     if (0 < this.requests) for (const upstream of this.upstreams) upstream.concurrency.primaryChanged();
     this.#sampler?.primaryChanged(now);
@@ -306,7 +309,10 @@ export class ServiceBackend {
     for (const instances of Map.groupBy(this.upstreams, ({ region }) => region).values()) {
       const known = instances.find(({ concurrency }) => concurrency.region !== null)?.concurrency.region;
       const region = 1 < instances.length ? Object.assign(known ?? new RegionWatch(), { instances }) : null;
-      for (const { concurrency } of instances) concurrency.region = region;
+      for (const { concurrency } of instances) {
+        concurrency.region = region;
+        concurrency.slowdown = this.#slowdown;
+      }
     }
     const instances = this.route.traffic?.outliers
       ? []

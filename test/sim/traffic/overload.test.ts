@@ -92,6 +92,8 @@ const formerlyWrong = {
   "POLL-1: long polls are recognized although their own responses are late": 1206936,
   "keystrokes are no measure of the users' patience": 1001964,
   "SAMPLE-4: two regions near their capacity do not overload each other": 701434,
+  "SLOW-1: a service without a queue takes as long as its users wait": 605059,
+  "SLOW-1: the same, and most of its users give up": 801023,
 };
 for (const [name, seed] of Object.entries(formerlyWrong))
   test(`world ${seed} neither stays collapsed, nor is served worse than without a limit: ${name}`, async () => {
@@ -109,11 +111,6 @@ test("POLL-1: pages that a few prompt ones overtake on a shared processor are no
 
 test("LIMIT-3: with a path for each slow page, and static files, the limit leaves no worker idle", async () => {
   assert.ok(0.98 <= (await compareWithNoLimit(overloadWorldOf(1108720))).lastShare);
-});
-
-test("OVERLOAD-5: a service without a queue that takes as long as its users wait is not limited for good", async () => {
-  const { share, lastShare } = await judgeWorld(overloadWorldOf(605059));
-  assert.ok(0.7 <= Math.min(share, lastShare), `${share}, in the end ${lastShare}`);
 });
 
 test("OUTLIER-1, OUTLIER-4: queues in which users give up, or tries time out, eject no instance", async (t) => {

@@ -27,6 +27,7 @@ import { gaveUpAfterMs, Patience } from "./patience.ts";
 import { type QueueVerdict, QueueWatch } from "./queue-watch.ts";
 import type { RegionWatch } from "./region-watch.ts";
 import { RouteLatencies, type RouteLatency } from "./route-latency.ts";
+import type { SlowdownCheck } from "./slowdown-check.ts";
 
 export interface ConcurrencyRules {
   /** The minimum limit. `least` and `most` are named after the fields of an edge's `concurrency` setting. */
@@ -91,6 +92,8 @@ export class ConcurrencyLimit {
   protects = true;
   /** Null if it is the only instance in its region. */
   region: RegionWatch | null = null;
+  /** Shared with the other instances of its service. */
+  slowdown: SlowdownCheck | null = null;
   /** A moving average of the requests that a new one finds in the instance while none queues. */
   calmLoad = 0;
   readonly #rules: ConcurrencyRules;
@@ -189,6 +192,7 @@ export class ConcurrencyLimit {
   enforce(load: number, now: InstantMs, patienceMs: SpanMs = 0): void {
     if (this.#enforcement.isPaused(now) || !this.protects) return;
     if (!this.#enforcement.isActive(now)) {
+      if (this.slowdown?.verdict(now) === "proven") return;
       const tested = Math.max(
         this.#rules.least,
         tolerance * limitFor(this.calmLoad + 1.5),
@@ -199,6 +203,7 @@ export class ConcurrencyLimit {
     }
     this.#patience.assume(patienceMs);
     this.#enforcement.extend(now);
+    this.slowdown?.limited(now);
     this.routes.extendExemptions(now);
   }
 
@@ -265,12 +270,13 @@ export class ConcurrencyLimit {
     const outcome = isWanted ? (isLate ? "late" : "prompt") : "unwanted";
     this.#watch.responded(tookMs, usualMs, outcome);
     this.region?.watch.responded(tookMs, usualMs, outcome);
+    const isNegligible = !isLate && usualMs < negligibleShare * this.#meanUsualMs;
+    if (isWanted && !isNegligible) this.slowdown?.responded(tookMs, now);
     this.#review(sample);
     const targetMs =
       isEnforced && this.#shedsUntil <= now
         ? this.#enforcedTargetMs(usualMs)
         : ordinaryTolerance * usualMs + (isInBacklog ? slackMs : ordinarySlackMs);
-    const isNegligible = !isLate && usualMs < negligibleShare * this.#meanUsualMs;
     if (!isNegligible) this.#recordOutcome(isWanted, load, now);
     if (isEnforced && isNegligible) return;
     this.#adjust(load, tookMs, targetMs, now);
@@ -331,7 +337,12 @@ export class ConcurrencyLimit {
   }
 
   #review({ inFlight, demand, now }: Sample): void {
-    const { region } = this;
+    const { region, slowdown } = this;
+    // SLOW-2
+    if (this.isEnforced(now) && slowdown?.verdict(now) === "proven") {
+      this.#endEnforcement(now);
+      slowdown.released();
+    }
     const hasDemandRisen = demand.hasRisen(now);
     this.#patience.trustsUsualLatency = demand.explainsLatency(now);
     if (this.#watch.isDue(now)) {
@@ -350,6 +361,8 @@ export class ConcurrencyLimit {
     if (verdict === "slower") {
       if (this.#meanUsualMs < this.#meanMs) this.#rescale(this.#meanMs / this.#meanUsualMs);
     } else if (this.protects && (verdict === "queue" || !this.#enforcement.isPaused(now))) {
+      // SLOW-1
+      if ((this.slowdown?.verdict(now) ?? "none") !== "none") return;
       this.#enforcement.prove(now);
       this.enforce(load, now);
     }

@@ -8,8 +8,8 @@
  *   sooner the more are refused.
  * - OVERLOAD-4. Refusals keep clients from giving up, and a batch job that would wait is refused for as long as it runs. So once no
  *   client has left for a while, one request a second waits longer. If those clients stay too, the overload ends.
- * - OVERLOAD-5. The overload also ends if far fewer clients are served than before the refusals, and no faster. The service then has no
- *   queue, but takes about as long as its clients wait.
+ * - OVERLOAD-5. The overload also ends if far fewer clients are served than before the refusals, and no faster, or hardly any for a
+ *   long time. The service then has no queue, but takes about as long as its clients wait.
  * - OVERLOAD-6. OVERLOAD-3 does not apply in the first seconds of an overload, or after a data store's outage. A backlog may clear by then, and
  *   many clients retry a timeout but no 503. A request that waits at the edge costs the service nothing.
  */

@@ -1,0 +1,55 @@
+/** A service without a queue becomes about as slow as its users' timeout of 2 s. This file replaces the timers: @own-process */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { type Result, Stage } from "./overload/stage.ts";
+
+const slowFromMs = 30_000;
+
+interface Slowdown {
+  readonly perSecond: number;
+  readonly medianMs: number;
+  /** The standard deviation of the latency's logarithm. */
+  readonly spread: number;
+  readonly untilMs: number;
+}
+
+/** Returns the last result of each user whose request can be served in time. A user tries three times, and each try needs the same work. */
+async function play({ perSecond, medianMs, spread, untilMs }: Slowdown): Promise<Result[]> {
+  using stage = new Stage({ server: "unbounded" });
+  const { random, time } = stage;
+  const exponential = () => -Math.log(1 - random.fraction());
+  const results: Result[] = [];
+  const attempt = (factor: number, triesLeft: number): void => {
+    const workMs = factor * (time.now < slowFromMs ? 60 : medianMs);
+    stage.send({ workMs }, (result) => {
+      if (result.status !== 200 && 0 < triesLeft)
+        time.after(result.status === 0 ? 0 : 1000, () => attempt(factor, triesLeft - 1));
+      else if (workMs < 1990) results.push(result);
+    });
+  };
+  for (let at = 0; at < untilMs; at += (1000 * exponential()) / perSecond) {
+    const normal = Math.sqrt(2 * exponential()) * Math.cos(2 * Math.PI * random.fraction());
+    time.after(at, () => attempt(Math.exp(spread * normal), 2));
+  }
+  await stage.runUntil(untilMs + 10_000);
+  return results;
+}
+
+const servedShare = (results: readonly Result[]) =>
+  results.filter(({ status }) => status === 200).length / results.length;
+
+for (const [name, slowdown] of Object.entries({
+  "SLOW-1: few requests": { perSecond: 5, medianMs: 2000, spread: 0.5, untilMs: 100_000 },
+  "SLOW-1: widely spread latencies": { perSecond: 5, medianMs: 1500, spread: 0.9, untilMs: 100_000 },
+  "STEP-2: many requests, mostly retries": { perSecond: 300, medianMs: 2600, spread: 0.5, untilMs: 50_000 },
+  "SLOW-3: for five minutes": { perSecond: 40, medianMs: 2600, spread: 0.5, untilMs: 330_000 },
+}))
+  test(`every request that is quick enough is served: ${name}`, async () => {
+    assert.equal(servedShare(await play(slowdown)), 1);
+  });
+
+test("OVERLOAD-5: a slowdown that passes for a queue is not limited to nothing for good", async () => {
+  const results = await play({ perSecond: 40, medianMs: 2600, spread: 0.9, untilMs: 300_000 });
+  const share = servedShare(results.filter(({ sentAt }) => slowFromMs <= sentAt));
+  assert.ok(0.4 <= share, `${share}`);
+});
