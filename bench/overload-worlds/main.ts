@@ -1,10 +1,12 @@
 /**
  * `npm run bench -- overload-worlds`: edges against a balancer without a limit, in random simulated worlds with an overload.
  *
- *     npm run bench -- overload-worlds [--worlds 10000] [--from 1] [--json FILE]
+ *     npm run bench -- overload-worlds [--worlds 10000] [--from 1] [--exact] [--json FILE]
  *
  * Prints each world that stays collapsed, or is served worse than without a limit, and exits 1 if there is one.
+ * `--exact` replaces the edges with a reference: one balancer that knows the number of workers, and all unfinished work.
  */
+import { startExactLimit } from "../../test/sim/traffic/overload/exact-limit.ts";
 import { judgeWorld, type WorldResult } from "../../test/sim/traffic/overload/simulation.ts";
 import { overloadWorldOf } from "../../test/sim/traffic/overload/world.ts";
 import { benchFlags, numberFlag } from "../shared/flags.ts";
@@ -13,6 +15,7 @@ import { writeResults } from "../shared/results.ts";
 const values = benchFlags(import.meta.url, {
   worlds: { type: "string", default: "10000" },
   from: { type: "string", default: "1" },
+  exact: { type: "boolean", default: false },
   json: { type: "string" },
 });
 const worlds = numberFlag("worlds", values.worlds);
@@ -21,7 +24,7 @@ const from = numberFlag("from", values.from);
 const results: (WorldResult & { readonly seed: number; readonly hasEnd: boolean })[] = [];
 for (let seed = from; seed < from + worlds; seed++) {
   const world = overloadWorldOf(seed);
-  const result = await judgeWorld(world);
+  const result = await judgeWorld(world, values.exact ? startExactLimit : undefined);
   results.push({ ...result, seed, hasEnd: world.event === "stall" || world.event === "spike" });
   if (result.isCollapsed || result.isWorse) console.log(JSON.stringify({ ...result, ...world }));
 }

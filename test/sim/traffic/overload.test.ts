@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Upstream } from "../../../src/edge/upstreams/upstream.ts";
+import { startExactLimit } from "./overload/exact-limit.ts";
 import { compareWithNoLimit, judgeWorld, play } from "./overload/simulation.ts";
 import { type OverloadWorld, overloadWorldOf, type User, usersOf } from "./overload/world.ts";
 
@@ -118,6 +119,10 @@ test("OUTLIER-1, OUTLIER-4: queues in which users give up, or tries time out, ej
   for (const world of [701093, 701457, 1106503, 1350331].map(overloadWorldOf))
     await play(world, usersOf(world));
   assert.equal(ejections.mock.callCount(), 0);
+});
+
+test("the reference limit keeps every worker busy with requests that are served", async () => {
+  assert.ok(0.99 <= (await compareWithNoLimit({ ...small, factor: 5 }, startExactLimit)).share);
 });
 
 test("with overloadProtection off, the service collapses", async () => {

@@ -14,6 +14,9 @@ export class Server {
   readonly region: number;
   readonly url: string;
   isListening = true;
+  /** The unfinished jobs, including those whose clients have left. */
+  jobs = 0;
+  onFinished = (): void => undefined;
   readonly #world: OverloadWorld;
   readonly #time: VirtualTime;
   readonly #queue: Job[] = [];
@@ -45,6 +48,7 @@ export class Server {
     const workMs =
       user === null ? 0.1 : user.workMs * (calmMs <= this.#time.now ? slowdownOf(this.#world) : 1);
     const job: Job = { workMs, respond, state: "queued", completeAt: 0 };
+    this.jobs++;
     if (server !== "cpu") {
       this.#queue.push(job);
       this.#startJobs();
@@ -82,8 +86,11 @@ export class Server {
   }
 
   #finish(job: Job): void {
+    if (job.state === "done") return;
     const wasRunning = job.state === "running";
     job.state = "done";
+    this.jobs--;
+    this.onFinished();
     if (!wasRunning) return;
     if (this.#world.server === "cpu") this.#reschedule(() => this.#queue.splice(this.#queue.indexOf(job), 1));
     else {

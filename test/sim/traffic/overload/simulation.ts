@@ -15,7 +15,7 @@ import { calmMs, type OverloadWorld, slowdownOf, type User, usersOf } from "./wo
 
 /** Returns the function with which the client closes its connection. */
 type Balancer = (region: number, user: User, respond: (status: number) => void) => () => void;
-type Start = (world: OverloadWorld, servers: readonly Server[], time: VirtualTime) => Balancer;
+export type Start = (world: OverloadWorld, servers: readonly Server[], time: VirtualTime) => Balancer;
 
 const names = ["west", "central", "east"];
 const settledAfterMs = 20_000;
@@ -38,10 +38,10 @@ interface Shares {
 export type WorldResult = Shares & { readonly isCollapsed: boolean; readonly isWorse: boolean };
 
 /** The shares of the result are means, and at most 1. */
-export async function judgeWorld(world: OverloadWorld): Promise<WorldResult> {
+export async function judgeWorld(world: OverloadWorld, start?: Start): Promise<WorldResult> {
   const runs: Shares[] = [];
   for (;;) {
-    runs.push(await compareWithNoLimit({ ...world, seed: world.seed + runs.length * 2 ** 32 }));
+    runs.push(await compareWithNoLimit({ ...world, seed: world.seed + runs.length * 2 ** 32 }, start));
     const names = Object.keys(runs[0]!) as (keyof Shares)[];
     const means = names.map((name) => [name, Math.min(1, mean(runs.map((run) => run[name])))]);
     const shares: Shares = Object.fromEntries(means);
@@ -70,10 +70,10 @@ function standardError(values: readonly number[]): number {
   return Math.sqrt(mean(values.map((value) => (value - centre) ** 2)) / (values.length - 1));
 }
 
-export async function compareWithNoLimit(world: OverloadWorld): Promise<Shares> {
+export async function compareWithNoLimit(world: OverloadWorld, start?: Start): Promise<Shares> {
   const users = usersOf(world);
   const { afterMs, eventMs } = world;
-  const edges = await play(world, users, startEdges);
+  const edges = await play(world, users, start);
   const plain = await play(world, users, startWithoutLimit);
   const shareOf = ({ servedAt }: typeof edges, fromMs: number, untilMs: number) =>
     servedAt.filter((at) => fromMs <= at && at < untilMs).length / possible(world, users, fromMs, untilMs);
