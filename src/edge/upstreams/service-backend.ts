@@ -204,7 +204,6 @@ export class ServiceBackend {
 
   primaryChanged(now: InstantMs): void {
     this.release.begin("new-primary", now);
-    this.#slowdown.reset();
     this.writes.primaryChanged();
     if (0 < this.requests) for (const upstream of this.upstreams) upstream.concurrency.primaryChanged();
     this.#sampler?.primaryChanged(now);

@@ -58,18 +58,30 @@ for (const [name, laterMs] of Object.entries({
     assert.deepEqual([12_000, 120_000, 140_000].map(verdictAt), ["proven", "proven", "none"]);
   });
 
-test("OVERLOAD-5: a lasting loss of responses ends an overload, and a stall does not", () => {
-  const endsOverload = (isServed: (now: number) => boolean) => {
+for (const [name, laterMs] of Object.entries({
+  "the newest responses are slower": (at: number) => 500 + (at - 20_000) / 2,
+  "the responses stop": () => null,
+}))
+  for (const [age, askedAt] of Object.entries({ "first examined": [], lasting: [15_000] }))
+    test(`SLOW-4: a ${age} step does not hide a later queue: ${name}`, () => {
+      const { verdictAt } = service((at) => (at < 20_000 ? 500 : laterMs(at)));
+      for (const at of askedAt) assert.equal(verdictAt(at), "proven");
+      assert.equal(verdictAt(22_500), "none");
+    });
+
+test("OVERLOAD-5: a limit ends if its few clients keep giving up, but not for a stall or a lower capacity", () => {
+  const endsOverload = (outcomeAt: (now: number) => "served" | "left" | "refused") => {
     const check = new BenefitCheck(0);
-    const times = Array.from({ length: 1000 }, (_, index) => 100 * index).filter(isServed);
-    return times.some((now) => check.responded(now < 2000 ? 1500 : 700, 2000, now) !== null);
+    return Array.from({ length: 1000 }, (_, index) => 100 * index).some((now) => {
+      const outcome = now < 2000 ? "served" : outcomeAt(now);
+      if (outcome === "left") check.gaveUp();
+      return outcome === "served" && check.responded(now < 2000 ? 1500 : 700, 2000, now) !== null;
+    });
   };
-  assert.equal(
-    endsOverload((now) => now < 2000 || now % 2000 === 0),
-    true,
-  );
-  assert.equal(
-    endsOverload((now) => now < 40_000 || 60_000 < now),
-    false,
-  );
+  const outcomes = {
+    futile: endsOverload((now) => (now % 2000 === 0 ? "served" : "left")),
+    stall: endsOverload((now) => (now < 40_000 || 70_000 < now ? "served" : "left")),
+    lowerCapacity: endsOverload((now) => (now % 2000 === 0 ? "served" : "refused")),
+  };
+  assert.deepEqual(outcomes, { futile: true, stall: false, lowerCapacity: false });
 });

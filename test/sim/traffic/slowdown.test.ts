@@ -53,3 +53,14 @@ test("OVERLOAD-5: a slowdown that passes for a queue is not limited to nothing f
   const share = servedShare(results.filter(({ sentAt }) => slowFromMs <= sentAt));
   assert.ok(0.4 <= share, `${share}`);
 });
+
+test("SLOW-4: a harmless slowdown does not hide an overload a minute later", async () => {
+  using stage = new Stage({ server: "cpu", workers: 2 });
+  const workOf = (meanMs: number) => () => ({ workMs: meanMs * (0.6 + 0.8 * stage.random.fraction()) });
+  stage.users(4, 0, 20_000, workOf(40));
+  stage.users(4, 20_000, 80_000, workOf(200));
+  const results = stage.users(30, 80_000, 140_000, workOf(200));
+  await stage.runUntil(145_000);
+  // The capacity is 600.
+  assert.ok(500 <= results.filter(({ status }) => status === 200).length);
+});

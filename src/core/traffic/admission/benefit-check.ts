@@ -10,21 +10,23 @@ const periodMin = { ms: 3000, responses: 3 };
 const rateShareMin = 0.6;
 /** A queue would change the latency by more, and would serve fewer than this many clients for each one that leaves. */
 const same = { latencyMin: 0.85, latencyMax: 1.2, servedPerLeft: 0.25 };
-/** Once the service has finished its abandoned requests, a limit that helps never serves this few, whatever their latency. */
-const idle = { rateShare: 0.3, margin: 3, afterMs: 30_000, patienceFactor: 5 };
+/**
+ * A limit is futile if few are served, and most of the admitted clients give up all the same. Behind a queue, that ends when the
+ * service has finished its abandoned requests.
+ */
+const futile = { rateShare: 0.3, margin: 3, forMs: 25_000, patienceFactor: 5 };
 
 export class BenefitCheck {
   #first: { readonly perMs: number; readonly meanMs: SpanMs } | null = null;
-  readonly #overloadedAt: InstantMs;
   #beganAt: InstantMs;
   #responses = 0;
   #sumMs: SpanMs = 0;
   #left = 0;
-  /** Of the previous period. A stall spoils only one. */
-  #wasIdle = false;
+  /** The end of the first futile period in a row. A stall spoils only one. */
+  #futileSince: InstantMs = Number.POSITIVE_INFINITY;
 
   constructor(now: InstantMs) {
-    this.#overloadedAt = this.#beganAt = now;
+    this.#beganAt = now;
   }
 
   gaveUp(): void {
@@ -34,9 +36,12 @@ export class BenefitCheck {
   /** Records a response that its client waited for. Returns the service's own latency if the refusals do harm. */
   responded(tookMs: SpanMs, patienceMs: SpanMs, now: InstantMs): SpanMs | null {
     const [first, spanMs] = [this.#first, now - this.#beganAt];
-    const isIdle = first !== null && this.#responses + idle.margin < idle.rateShare * first.perMs * spanMs;
-    const isDrained = this.#overloadedAt + Math.max(idle.afterMs, idle.patienceFactor * patienceMs) < now;
-    if (isIdle && this.#wasIdle && isDrained) return first.meanMs;
+    const isFutile =
+      first !== null &&
+      this.#responses < this.#left &&
+      this.#responses + futile.margin < futile.rateShare * first.perMs * spanMs;
+    if (isFutile && this.#futileSince + Math.max(futile.forMs, futile.patienceFactor * patienceMs) < now)
+      return first.meanMs;
     const isComplete =
       first === null
         ? firstShare * patienceMs <= spanMs
@@ -53,7 +58,7 @@ export class BenefitCheck {
     ];
     this.#beganAt = now;
     this.#responses = this.#sumMs = this.#left = 0;
-    this.#wasIdle = isIdle;
+    this.#futileSince = isFutile ? Math.min(this.#futileSince, now) : Number.POSITIVE_INFINITY;
     if (first === null) {
       this.#first = { perMs: responses / spanMs, meanMs };
       return null;

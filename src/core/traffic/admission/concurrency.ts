@@ -216,6 +216,7 @@ export class ConcurrencyLimit {
 
   /** Requests that waited for the lost primary may have shrunk the limit just when a backlog must be served. */
   primaryChanged(): void {
+    this.slowdown?.reset();
     this.#limit = Math.max(this.#limit, Math.min(this.#rules.most, limitMinAfterFailover));
   }
 

@@ -17,12 +17,13 @@ export interface TimelyResponse {
 export interface LatencyStep {
   /** The latency as a multiple of the earlier one. */
   readonly factor: number;
-  /** The same in standard deviations of the later latencies. */
-  readonly sharpness: number;
   /** The recorded responses after the step, the time in which their requests were sent, and their median latency. */
   readonly samples: number;
   readonly spanMs: SpanMs;
   readonly medianMs: SpanMs;
+  /** The mean and the standard deviation of the logarithms of their latencies. */
+  readonly logMean: number;
+  readonly logSpread: number;
   /** The rates of timely responses. */
   readonly earlierPerMs: number;
   readonly laterPerMs: number;
@@ -43,7 +44,7 @@ export function findLatencyStep(
   now: InstantMs,
 ): LatencyStep | null {
   const sorted = responses.toSorted((a, b) => a.sentAt - b.sentAt);
-  const logs = sorted.map(({ tookMs }) => Math.log(Math.max(1, tookMs)));
+  const logs = sorted.map(logLatency);
   const { at, rise } = largestRise(logs);
   if (at < earlierSamplesMin || rise < Math.log(stepFactorMin)) return null;
   const [earlier, later] = [sorted.slice(0, at), sorted.slice(at)];
@@ -54,17 +55,27 @@ export function findLatencyStep(
   const spanMs = Math.max(1, lastSentAt(medianMs) - stepAt);
   return {
     factor: Math.exp(rise),
-    sharpness: rise / standardDeviation(logs.slice(at)),
     samples: later.length,
     spanMs,
     medianMs,
+    logMean: mean(logs.slice(at)),
+    logSpread: standardDeviation(logs.slice(at)),
     earlierPerMs: countOf(earlier) / (stepAt - (earlier[0] as TimelyResponse).sentAt),
     laterPerMs: countOf(later) / spanMs,
     trends: [latencyTrend(later.slice(0, comparedMax), lastSentAt), lossTrend(later, stepAt, lastSentAt)],
   };
 }
 
-export function medianLatency(responses: readonly TimelyResponse[]): SpanMs {
+/** How much slower than after the step these responses are on average, as the logarithm of a factor. */
+export function driftOf(responses: readonly TimelyResponse[], { logMean }: LatencyStep): number {
+  return mean(responses.map(logLatency)) - logMean;
+}
+
+function logLatency({ tookMs }: TimelyResponse): number {
+  return Math.log(Math.max(1, tookMs));
+}
+
+function medianLatency(responses: readonly TimelyResponse[]): SpanMs {
   return responses.map(({ tookMs }) => tookMs).sort((a, b) => a - b)[responses.length >> 1] ?? 0;
 }
 
@@ -111,8 +122,12 @@ function lossTrend(
 }
 
 function standardDeviation(values: readonly number[]): number {
-  const mean = sum(values) / values.length;
-  return Math.sqrt(sum(values.map((value) => (value - mean) ** 2)) / Math.max(1, values.length - 1));
+  const centre = mean(values);
+  return Math.sqrt(sum(values.map((value) => (value - centre) ** 2)) / Math.max(1, values.length - 1));
+}
+
+function mean(values: readonly number[]): number {
+  return sum(values) / values.length;
 }
 
 function sum(values: readonly number[]): number {

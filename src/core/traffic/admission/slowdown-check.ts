@@ -6,16 +6,12 @@
  * - SLOW-2. A limit changes the latency behind a queue, so the requests that were sent under one are no evidence. The earlier ones still
  *   get their responses, and end the limit if they prove a step.
  * - SLOW-3. A proven step holds for as long as the latency and the rate of responses stay about the same.
+ * - SLOW-4. A queue may form at any time after a step. So a step counts only while the demand has not risen (DEMAND-1), and the
+ *   newest responses arrive, and are no slower.
  */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import { enforcedForMs } from "./enforcement.ts";
-import {
-  countOf,
-  findLatencyStep,
-  type LatencyStep,
-  medianLatency,
-  type TimelyResponse,
-} from "./latency-step.ts";
+import { countOf, driftOf, findLatencyStep, type LatencyStep, type TimelyResponse } from "./latency-step.ts";
 
 export type Slowdown = "none" | "likely" | "proven";
 
@@ -33,12 +29,14 @@ const blurred = { factor: 5, samples: 24, rateShare: 0.45, trendMax: 2 };
 const proof = { samples: 5, trendMax: 1 };
 /** Below this trend, a stall has ended. */
 const trendMin = -3.3;
-/** Responses have stopped if this many are missing in a row, at no less than a share of the earlier rate. Each one allows more. */
+/** SLOW-4. Responses have stopped if this many are missing in a row, at no less than a share of the earlier rate. Each one allows more. */
 const missing = { min: 2, perSample: 0.5, max: 9, rateShareMin: 0.25 };
+/** SLOW-4. How much slower the newest responses may be. */
+const drift = { samples: 6, min: Math.log(1.3), deviations: 3 };
 /** SLOW-3. By chance, the rate of this many responses varies by 13 %. */
-const lasting = { samples: 60, latencies: 3, rateShareMin: 0.55, latencyFactorMax: 1.55 };
+const lasting = { samples: 60, latencies: 3, rateShareMin: 0.55, driftMax: Math.log(1.55) };
 
-/** All instances of a service contribute, because an edge may get only a few responses from each. */
+/** All instances of a service contribute. An edge may get few responses from each, and none from another region before the step. */
 export class SlowdownCheck {
   #responses: TimelyResponse[] = [];
   #recordedAt: InstantMs = Number.NEGATIVE_INFINITY;
@@ -105,7 +103,7 @@ export class SlowdownCheck {
     const sentUntil = Math.min(this.#limitedSince(now), now);
     const step = findLatencyStep(this.#responses, sentUntil, now);
     if (step === null) return "none";
-    const isSharp = sharp.sharpness < step.sharpness;
+    const isSharp = sharp.sharpness * step.logSpread < Math.log(step.factor);
     const needed = isSharp ? sharp : blurred;
     const trend = Math.max(...step.trends);
     const isStep =
@@ -114,9 +112,8 @@ export class SlowdownCheck {
       needed.rateShare * step.earlierPerMs <= step.laterPerMs &&
       trend <= needed.trendMax &&
       trendMin <= Math.min(...step.trends) &&
-      !this.#hasStopped(step, Math.min(sentUntil + step.medianMs, now));
-    // DEMAND-1
-    if (!isStep || (!isSharp && this.#demand.hasRisen(now))) return "none";
+      this.#isCurrent(step, now);
+    if (!isStep) return "none";
     const isLimited = sentUntil < now;
     if (!isLimited && lasting.samples <= step.samples && lasting.latencies * step.medianMs < step.spanMs) {
       this.#lasting = step;
@@ -125,22 +122,28 @@ export class SlowdownCheck {
     return isSharp && proof.samples <= step.samples && trend <= proof.trendMax ? "proven" : "likely";
   }
 
-  #hasStopped({ samples, medianMs, earlierPerMs, laterPerMs }: LatencyStep, until: InstantMs): boolean {
-    const silentMs = until - this.#recordedAt - Math.max(recordEvery.ms, recordEvery.ofLatency * medianMs);
-    const expected = silentMs * Math.max(laterPerMs, missing.rateShareMin * earlierPerMs);
-    return Math.min(missing.max, missing.min + missing.perSample * samples) < expected;
+  /** SLOW-4 */
+  #isCurrent(step: LatencyStep, now: InstantMs): boolean {
+    const { samples, medianMs, earlierPerMs, laterPerMs, logSpread } = step;
+    const dueUntil = Math.min(this.#limitedSince(now) + medianMs, now);
+    const silentMs = dueUntil - this.#recordedAt - Math.max(recordEvery.ms, recordEvery.ofLatency * medianMs);
+    const missed = silentMs * Math.max(laterPerMs, missing.rateShareMin * earlierPerMs);
+    const driftMax = Math.max(drift.min, (drift.deviations * logSpread) / Math.sqrt(drift.samples));
+    return (
+      !this.#demand.hasRisen(now) &&
+      missed <= Math.min(missing.max, missing.min + missing.perSample * samples) &&
+      driftOf(this.#responses.slice(-drift.samples), step) <= driftMax
+    );
   }
 
   /** SLOW-3 */
-  #checkLasting({ laterPerMs, medianMs }: LatencyStep, now: InstantMs): Slowdown {
+  #checkLasting(step: LatencyStep, now: InstantMs): Slowdown {
     const latest = this.#responses.slice(-lasting.samples);
     const { sentAt, tookMs } = latest[0] as TimelyResponse;
-    const factor = medianLatency(latest) / medianMs;
     const isAlike =
-      lasting.rateShareMin * laterPerMs * (now - sentAt - tookMs) < countOf(latest) &&
-      Math.max(factor, 1 / factor) < lasting.latencyFactorMax;
-    if (isAlike) return "proven";
-    this.reset();
-    return "none";
+      lasting.rateShareMin * step.laterPerMs * (now - sentAt - tookMs) < countOf(latest) &&
+      Math.abs(driftOf(latest, step)) < lasting.driftMax;
+    if (!isAlike) this.reset();
+    return isAlike && this.#isCurrent(step, now) ? "proven" : "none";
   }
 }
