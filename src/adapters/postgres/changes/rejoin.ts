@@ -12,7 +12,7 @@ import { openUpstream } from "../replication/open-upstream.ts";
 import { RecoveryStuck } from "../server/process/starting.ts";
 import type { Server } from "../server/server.ts";
 import { indicatesCorruption } from "../server/storage/corruption.ts";
-import { moveToRetainedDirectory } from "../server/storage/data-directory.ts";
+import { moveToRetainedDirectory, requireUsableDirectory } from "../server/storage/data-directory.ts";
 import { retainedDirectoryIn } from "../server/storage/directory-checks.ts";
 import { isIoError } from "../server/storage/disk-health.ts";
 import { makePrivateDirectory } from "../server/storage/durable-file.ts";
@@ -296,6 +296,8 @@ async function seed(
     // An operator who requests a reseed is assumed to have fixed the cause of earlier failures.
     if (request.replace || existsSync(discardConsentFile(server))) deps.backoff.reset();
     const { archive, backoff } = deps;
+    // The archive and a nearby standby get one attempt each, which a problem of this host must not use up.
+    await requireUsableDirectory(file, server.dataDir);
     // A base backup that includes its WAL fails at the very end if the source has removed some of it.
     const withoutWal = !archive.isOutdated && (await deps.missingWal.isAvailable(upstream, signal));
     const isSeededFromStandby = await seedFromNearbyStandby(

@@ -1,7 +1,7 @@
 /** WAL archiving has no gaps across changes of primary, from whichever member is available. */
 
 import assert from "node:assert/strict";
-import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -330,8 +330,13 @@ test("a new member is seeded from a local archive, and streams the rest from its
   const b = await lab.open("pg-b", { store: { ...lab.store, archive }, openDestination: () => place });
   const output: string[] = [];
   const upstream = lab.upstream("pg-a", 1);
-  const joined = ok(await b.rejoin({ upstream, onProgress: (text) => output.push(text) }, within(60_000)));
-  assert.equal(joined.how, "seeded");
+  const rejoin = () => b.rejoin({ upstream, onProgress: (text) => output.push(text) }, within(60_000));
+  // An operator is still deleting the old data, which says nothing about the archive.
+  const leftover = join(lab.member("pg-b").dataDir, "base");
+  mkdirSync(leftover, { recursive: true });
+  assert.equal((await rejoin()).kind, "failed");
+  rmSync(leftover, { recursive: true });
+  assert.equal(ok(await rejoin()).how, "seeded");
   assert.match(output.join("\n"), /seeded .* from folder /);
   const reader = await lab.admin("pg-b");
   const { rows } = await reader.query(

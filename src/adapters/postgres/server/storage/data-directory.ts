@@ -58,8 +58,8 @@ export function saveAllEdits({ state, stateDir, account }: MemberFile, dataDir: 
   return saveEdits({ member: state.member, dataDir, stateDir, account });
 }
 
-/** Prepares the data directory for new data, and removes what an earlier attempt has left. */
-export async function prepareStaging(file: MemberFile, dataDir: string, account: OsUser): Promise<Staging> {
+/** Throws if an operator must change the data directory before it can take new data. */
+export async function requireUsableDirectory(file: MemberFile, dataDir: string): Promise<void> {
   const { member, unfinished } = file.state;
   if (unfinished === "" && !(await file.hasData())) await requireNoForeignFiles(dataDir, member);
   await requireNoLinks(dataDir, member);
@@ -69,6 +69,12 @@ export async function prepareStaging(file: MemberFile, dataDir: string, account:
       `no disk is mounted at ${dataDir}, but there was one when the data of ${member} was created: mount it, or remove "isMounted" from ${join(file.stateDir, "member.json")} to clone the primary without it`,
       { retryable: true },
     );
+}
+
+/** Prepares the data directory for new data, and removes what an earlier attempt has left. */
+export async function prepareStaging(file: MemberFile, dataDir: string, account: OsUser): Promise<Staging> {
+  const { member } = file.state;
+  await requireUsableDirectory(file, dataDir);
   await ensureOwnerAndMode(dataDir, member, account);
   await saveAllEdits(file, dataDir);
   const staging = await stagingIn(dataDir);
