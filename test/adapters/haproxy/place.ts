@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { type AddressInfo, createServer } from "node:net";
 import { type HaproxyLayout, socketPathOf } from "../../../src/adapters/haproxy/layout.ts";
 import { configPathOf } from "../../../src/adapters/haproxy/prepare.ts";
 import { RuntimeSocket } from "../../../src/adapters/haproxy/runtime-socket.ts";
+import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import { until } from "../../edge/parts/edges.ts";
 
 /** The skip reason for the test report, or false to run the tests. */
@@ -39,9 +39,6 @@ export async function startHaproxy(layout: HaproxyLayout): Promise<AsyncDisposab
 }
 
 export async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
+  const [port] = await findFreePorts(1);
+  return port!;
 }
