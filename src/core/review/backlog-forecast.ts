@@ -2,8 +2,10 @@
  * Forecasts what a write pause does to a busy site. At a rate r, a pause g leaves r × g requests waiting, and with a capacity c
  * they take g × r / (c − r) to clear. All of them may enter at one edge, so the smallest edge sets the limit.
  */
+
 import type { RegionName, StoreName } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
+import { sum } from "../model/primitives/sum.ts";
 import type { Backlog } from "../model/review/readiness.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import type { Service, Topology } from "../model/topology.ts";
@@ -118,8 +120,4 @@ function capacityWithout(
       Math.max(isCapacityMeasured(demand, name) ? 0 : capacityRps, peakServed(demand, name)),
     ),
   );
-}
-
-function sum(values: readonly number[]): number {
-  return values.reduce((total, value) => total + value, 0);
 }

@@ -7,6 +7,7 @@
  * - PLACE-3. With a choice by latency, the weights still count: an upstream with share p gets between p^2 and 1 - (1 - p)^2 of its level.
  */
 
+import { sum } from "../model/primitives/sum.ts";
 import type { RegionState, Target } from "../model/routing.ts";
 import type { BalanceRules } from "../model/traffic/traffic.ts";
 import { shareWithCanaries } from "./canary.ts";
@@ -132,10 +133,6 @@ function weightOf({ target, ramp }: Candidate<unknown>): number {
 
 function healthyWeightOf(candidate: Candidate<unknown>): number {
   return candidate.isEjected ? 0 : weightOf(candidate);
-}
-
-function sum(values: readonly number[]): number {
-  return values.reduce((all, value) => all + value, 0);
 }
 
 /** Random numbers in [0, 1). Called only if there is a choice. */

@@ -8,6 +8,7 @@
  *   service serves about as many clients as before.
  * - DEMAND-4. Until it has served fewer than that, its usual latency probably still holds, and the target stays close to it.
  */
+import { mean } from "../../model/primitives/sum.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 
 const keptSeconds = 120;
@@ -117,8 +118,4 @@ export class Demand {
   #rate(name: "arrived" | "served" | "failed", seconds: number): number {
     return mean(this.#seconds.slice(-seconds).map((second) => second[name]));
   }
-}
-
-function mean(values: readonly number[]): number {
-  return values.reduce((sum, value) => sum + value, 0) / values.length;
 }

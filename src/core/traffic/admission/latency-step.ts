@@ -5,6 +5,7 @@
  *   After a step without a queue, neither happens.
  * - STEP-2. Only the responses that clients waited for count. Retries add slow requests, so the share that is served falls without any queue.
  */
+import { mean, sum } from "../../model/primitives/sum.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 
 export interface TimelyResponse {
@@ -124,12 +125,4 @@ function lossTrend(
 function standardDeviation(values: readonly number[]): number {
   const centre = mean(values);
   return Math.sqrt(sum(values.map((value) => (value - centre) ** 2)) / Math.max(1, values.length - 1));
-}
-
-function mean(values: readonly number[]): number {
-  return sum(values) / values.length;
-}
-
-function sum(values: readonly number[]): number {
-  return values.reduce((total, value) => total + value, 0);
 }
