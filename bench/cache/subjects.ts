@@ -1,9 +1,10 @@
 /** The caches under test, and the test suite's own origin behind them. */
 import { spawn } from "node:child_process";
 import { join } from "node:path";
+import { freePort } from "../../src/adapters/system/free-port.ts";
 import { benchTable, startEdge } from "../shared/edge.ts";
 import { startNginx } from "../shared/nginx.ts";
-import { end, freePort, untilAnswers } from "../shared/server.ts";
+import { end, untilAnswers } from "../shared/server.ts";
 
 export interface Subject {
   readonly name: string;

@@ -5,9 +5,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import { freePort } from "../../src/adapters/system/free-port.ts";
 import { benchTable, startEdge } from "../shared/edge.ts";
 import { startNginx } from "../shared/nginx.ts";
-import { end, freePort, untilAnswers } from "../shared/server.ts";
+import { end, untilAnswers } from "../shared/server.ts";
 
 /** Only the proxy is pinned to this core. */
 const proxyCore = "0";

@@ -4,9 +4,10 @@ import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { get } from "node:http";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
+import { freePort } from "../../src/adapters/system/free-port.ts";
 import { percentile } from "../../src/core/model/primitives/percentile.ts";
 import { benchTable, startEdge } from "../shared/edge.ts";
-import { end, freePort, untilAnswers } from "../shared/server.ts";
+import { end, untilAnswers } from "../shared/server.ts";
 
 export const fronts = ["edge", "edge, protection off", "HAProxy, maxconn 8", "HAProxy, no limit"] as const;
 /** The users per second, by the seconds since the event began. */

@@ -2,7 +2,8 @@
 import { spawn } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { end, freePort, untilListens } from "./server.ts";
+import { freePort } from "../../src/adapters/system/free-port.ts";
+import { end, untilListens } from "./server.ts";
 
 export interface Nginx {
   readonly pid: number;

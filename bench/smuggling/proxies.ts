@@ -5,9 +5,10 @@
 import { spawn } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { freePort } from "../../src/adapters/system/free-port.ts";
 import { benchTable, startEdge } from "../shared/edge.ts";
 import { startNginx } from "../shared/nginx.ts";
-import { end, freePort, untilListens } from "../shared/server.ts";
+import { end, untilListens } from "../shared/server.ts";
 
 interface Proxy {
   readonly port: number;

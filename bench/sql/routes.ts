@@ -7,12 +7,13 @@ import { chmodSync, chownSync, writeFileSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
 import { join } from "node:path";
 import { findOsUser } from "../../src/adapters/postgres/server/os-user.ts";
+import { freePort } from "../../src/adapters/system/free-port.ts";
 import type { Address } from "../../src/core/model/topology.ts";
 import { makeCertificate } from "../../test/edge/parts/certificates.ts";
 import { edgeConfig, folder, startProcess } from "../../test/edge/parts/edges.ts";
 import { clientOf, password, startPostgres } from "../../test/edge/parts/postgres.ts";
 import { service, signed, table, target } from "../../test/edge/parts/tables.ts";
-import { end, freePort, untilListens } from "../shared/server.ts";
+import { end, untilListens } from "../shared/server.ts";
 import { type Route, run } from "./load.ts";
 
 export const routeNames = [

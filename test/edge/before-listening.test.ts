@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { test } from "node:test";
+import { freePort } from "../../src/adapters/system/free-port.ts";
 import type { EdgeConfig } from "../../src/edge/config.ts";
 import { Serving } from "../../src/edge/processes/serving.ts";
 import { Metrics } from "../../src/edge/telemetry/metrics.ts";
-import { freePort } from "../adapters/haproxy/place.ts";
 import { edgeConfig, folder, until } from "./parts/edges.ts";
 
 const at = (port: number) => ({ host: "127.0.0.1", port });

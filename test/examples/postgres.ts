@@ -2,12 +2,12 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, chownSync, existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
 import { terminateServer } from "../../src/adapters/postgres/server/process/terminate.ts";
+import { freePort } from "../../src/adapters/system/free-port.ts";
 
 const binaries =
   process.env.HOLDFAST_TEST_PG_BIN ??
@@ -151,12 +151,4 @@ function endQuietly(pid: number): void {
   } catch {
     // The process has just exited.
   }
-}
-
-export async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const address = server.address();
-  await new Promise((resolve) => server.close(resolve));
-  return typeof address === "object" && address !== null ? address.port : 0;
 }

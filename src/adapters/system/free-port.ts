@@ -31,6 +31,11 @@ export async function findFreePorts(count: number, host = "127.0.0.1"): Promise<
   }
 }
 
+export async function freePort(): Promise<number> {
+  const [port] = await findFreePorts(1);
+  return port as number;
+}
+
 function firstEphemeral(): number {
   const port = Number.parseInt(textIn("/proc/sys/net/ipv4/ip_local_port_range"), 10);
   // If the range begins lower, too few ports are left below it, and any port will do.

@@ -5,7 +5,6 @@ import { once } from "node:events";
 import { type HaproxyLayout, socketPathOf } from "../../../src/adapters/haproxy/layout.ts";
 import { configPathOf } from "../../../src/adapters/haproxy/prepare.ts";
 import { RuntimeSocket } from "../../../src/adapters/haproxy/runtime-socket.ts";
-import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import { until } from "../../edge/parts/edges.ts";
 
 /** The skip reason for the test report, or false to run the tests. */
@@ -36,9 +35,4 @@ export async function startHaproxy(layout: HaproxyLayout): Promise<AsyncDisposab
     throw error;
   }
   return { [Symbol.asyncDispose]: stop };
-}
-
-export async function freePort(): Promise<number> {
-  const [port] = await findFreePorts(1);
-  return port!;
 }

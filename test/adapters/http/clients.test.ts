@@ -10,7 +10,7 @@ import { AgentClient } from "../../../src/adapters/http/agent-client.ts";
 import { PeersClient } from "../../../src/adapters/http/peers-client.ts";
 import { HttpProber } from "../../../src/adapters/http/prober.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
-import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
+import { freePort } from "../../../src/adapters/system/free-port.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import { fakeHandlers, statusView } from "../../agent/api/fake-handlers.ts";
 
@@ -116,7 +116,7 @@ test("a probe passes only with a complete, timely response of status 200 to 399,
   assert.ok(149 <= half.tookMs && half.tookMs < 2000, `${half.tookMs}`);
   const mute = await check(`http://${host}:${await silent(t)}/`, 150, /no answer within 150 ms/);
   assert.ok(mute.tookMs < 2000, `${mute.tookMs}`);
-  const [free] = await findFreePorts(1);
+  const free = await freePort();
   await check(`http://${host}:${free}/`, 2000, /no process listens there/);
 });
 
@@ -201,7 +201,7 @@ test("notices to peers use a persistent connection, and do not wait for an absen
   const api = createApi({ clock: systemClock, handlers, token: "t0", logger: () => {} });
   const { port } = await api.listen({ host, port: 0 });
   t.after(() => api.close());
-  const [free] = await findFreePorts(1);
+  const free = await freePort();
   const agents = { "eu-west": { host, port }, "eu-north": { host, port: free as number } };
   const peers = new PeersClient({ agents, token: "t0" });
   t.after(() => peers.close());
@@ -242,7 +242,7 @@ test("an agent's problem response becomes an error with the attempt, the known o
   const api = createApi({ clock: systemClock, handlers: fakeHandlers(), token: "t0", logger: () => {} });
   const { port } = await api.listen({ host, port: 0 });
   const client = new AgentClient({ address: { host, port }, token: "t0", timeoutMs: 2000 });
-  const [free] = await findFreePorts(1);
+  const free = await freePort();
   const nobody = new AgentClient({ address: { host, port: free as number }, token: "t0" });
   const mute = new AgentClient({ address: { host, port: await silent(t) }, token: "t0", timeoutMs: 150 });
   const stranger = new AgentClient({ address: { host, port }, token: "t1" });

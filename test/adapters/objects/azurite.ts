@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { ContainerSASPermissions } from "@azure/storage-blob";
 import { azureClient } from "../../../src/adapters/objects/azure-client.ts";
-import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
+import { freePort } from "../../../src/adapters/system/free-port.ts";
 import type { ArchiveContainer } from "../../../src/core/model/topology.ts";
 
 const program = "/opt/holdfast-azurite/node_modules/azurite/dist/src/blob/main.js";
@@ -17,7 +17,7 @@ export const whyNoAzurite = !existsSync(program) && "Azurite is not installed: s
 /** With `tls`, it also accepts bearer tokens. The caller must trust the certificate. */
 export async function startAzurite(tls?: { readonly cert: string; readonly key: string }) {
   const root = mkdtempSync(join(tmpdir(), "holdfast-azurite-"));
-  const [port] = await findFreePorts(1);
+  const port = await freePort();
   const [account, key] = ["holdfast", randomBytes(64).toString("base64")];
   const args = [
     "--blobHost",

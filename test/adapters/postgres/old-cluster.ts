@@ -20,7 +20,7 @@ import { connectToFormer } from "../../../src/adapters/postgres/adopt/original-s
 import { findOsUser, type OsUser } from "../../../src/adapters/postgres/server/os-user.ts";
 import { type Binaries, findBinaries } from "../../../src/adapters/postgres/server/process/binaries.ts";
 import { killTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
-import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
+import { freePort } from "../../../src/adapters/system/free-port.ts";
 
 export class OldCluster implements AsyncDisposable {
   readonly root: string;
@@ -48,7 +48,7 @@ export class OldCluster implements AsyncDisposable {
     const binaries = await findBinaries({ account, ...(binDir !== undefined && { binDir }) });
     const root = realpathSync(mkdtempSync(join(tmpdir(), "holdfast-old-")));
     chmodSync(root, 0o755);
-    const [port = 0] = await findFreePorts(1);
+    const port = await freePort();
     const isDebian =
       binDir === undefined && process.getuid?.() === 0 && existsSync("/usr/bin/pg_createcluster");
     const name = isDebian ? `hf${process.pid}x${port}` : null;

@@ -2,13 +2,12 @@
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { chownSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import type { AddressInfo } from "node:net";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Client, type ClientConfig } from "pg";
 import { findOsUser } from "../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../src/adapters/postgres/server/process/binaries.ts";
+import { freePort } from "../../../src/adapters/system/free-port.ts";
 import { until } from "./edges.ts";
 
 export interface Postgres extends AsyncDisposable {
@@ -97,12 +96,4 @@ async function answers(port: number): Promise<boolean> {
   } catch {
     return false;
   }
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
 }

@@ -8,8 +8,9 @@ import { type AddressInfo, connect, createServer } from "node:net";
 import { after, before, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { openDatabase, withRest } from "../../../examples/orders/database.ts";
+import { freePort } from "../../../src/adapters/system/free-port.ts";
 import { eventually } from "../../eventually.ts";
-import { freePort, startPostgres, type TestPostgres } from "../../examples/postgres.ts";
+import { startPostgres, type TestPostgres } from "../../examples/postgres.ts";
 import { startService, type TestService } from "../../examples/service.ts";
 
 interface Receipt {

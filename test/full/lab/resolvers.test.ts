@@ -9,9 +9,10 @@ import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import { resolveName } from "../../../src/adapters/adapters.ts";
+import { freePort } from "../../../src/adapters/system/free-port.ts";
 import type { ReadinessView } from "../../../src/core/model/review/readiness.ts";
 import { layOut } from "../../../src/lab/layout.ts";
-import { freePort, missing, startUnbound } from "../../edge/dns/parts/peers.ts";
+import { missing, startUnbound } from "../../edge/dns/parts/peers.ts";
 import { eventually } from "../../eventually.ts";
 import { newWorld } from "../../lab/world.ts";
 

@@ -13,7 +13,8 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { captureSetupSql } from "../../../src/adapters/postgres/active-active/capture.ts";
 import { makeRole } from "../../../src/adapters/postgres/active-active/privileges.ts";
-import { freePort, startPostgres, type TestPostgres } from "../../examples/postgres.ts";
+import { freePort } from "../../../src/adapters/system/free-port.ts";
+import { startPostgres, type TestPostgres } from "../../examples/postgres.ts";
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL("../../..", import.meta.url));

@@ -17,7 +17,7 @@ import { delimiter, join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { freePort } from "../../adapters/haproxy/place.ts";
+import { freePort } from "../../../src/adapters/system/free-port.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 
 const run = promisify(execFile);

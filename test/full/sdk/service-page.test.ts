@@ -10,7 +10,8 @@ import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import pg from "pg";
-import { freePort, startPostgres, type TestPostgres } from "../../examples/postgres.ts";
+import { freePort } from "../../../src/adapters/system/free-port.ts";
+import { startPostgres, type TestPostgres } from "../../examples/postgres.ts";
 
 const run = promisify(execFile);
 const root = fileURLToPath(new URL("../../..", import.meta.url));

@@ -10,6 +10,7 @@ import { type HaproxyLayout, socketPathOf } from "../../../src/adapters/haproxy/
 import { prepareFiles } from "../../../src/adapters/haproxy/prepare.ts";
 import { RuntimeSocket } from "../../../src/adapters/haproxy/runtime-socket.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
+import { freePort } from "../../../src/adapters/system/free-port.ts";
 import { neighboursRound } from "../../../src/agent/checks/rounds.ts";
 import type { AgentParts } from "../../../src/agent/parts.ts";
 import { createPlanes, type Plane, type Planes } from "../../../src/agent/planes.ts";
@@ -20,7 +21,7 @@ import { accept } from "../../../src/core/traffic/accept.ts";
 import { orderTargets } from "../../../src/core/traffic/choose.ts";
 import { sha256, verifyTable } from "../../../src/edge/table/signature.ts";
 import type { ApplyOutcome } from "../../../src/ports/router.ts";
-import { freePort, skip, startHaproxy } from "../../adapters/haproxy/place.ts";
+import { skip, startHaproxy } from "../../adapters/haproxy/place.ts";
 import { edgeConfig, folder, startProcess, until } from "../../edge/parts/edges.ts";
 import { startOrigin } from "../../edge/parts/origins.ts";
 import { adminToken, keys, service, signed, table, target } from "../../edge/parts/tables.ts";

@@ -9,7 +9,7 @@ import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { freePort } from "../../adapters/haproxy/place.ts";
+import { freePort } from "../../../src/adapters/system/free-port.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { holdfast } from "../../cli/run.ts";
 import { makeCertificate } from "../../edge/parts/certificates.ts";

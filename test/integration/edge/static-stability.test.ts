@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Pool } from "undici";
-import { freePort } from "../../adapters/haproxy/place.ts";
+import { freePort } from "../../../src/adapters/system/free-port.ts";
 import { edgeConfig, folder, startProcess, until } from "../../edge/parts/edges.ts";
 import { startOrigin } from "../../edge/parts/origins.ts";
 import { rules, service, signed, table, target } from "../../edge/parts/tables.ts";

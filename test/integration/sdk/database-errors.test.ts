@@ -12,11 +12,12 @@ import express from "express";
 import fastify from "fastify";
 import { Hono } from "hono";
 import pg from "pg";
+import { freePort } from "../../../src/adapters/system/free-port.ts";
 import { expressErrors, fastifyErrors, honoErrors, nodeErrors, webErrors } from "../../../src/sdk/sdk.ts";
 import { edgeConfig, folder, startHere } from "../../edge/parts/edges.ts";
 import { startOrigin } from "../../edge/parts/origins.ts";
 import { rules, service, signed, table, target } from "../../edge/parts/tables.ts";
-import { freePort, startPostgres, type TestPostgres } from "../../examples/postgres.ts";
+import { startPostgres, type TestPostgres } from "../../examples/postgres.ts";
 
 let postgres: TestPostgres;
 let pool: pg.Pool;

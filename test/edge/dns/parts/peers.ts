@@ -2,10 +2,9 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
-import type { AddressInfo } from "node:net";
-import { createServer } from "node:net";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
+import { freePort } from "../../../../src/adapters/system/free-port.ts";
 import { types } from "../../../../src/core/dns/record.ts";
 import { ask, read, type Told } from "../../../core/dns/parts/ask.ts";
 import { exchange } from "./client.ts";
@@ -23,15 +22,6 @@ export function missing(...programs: readonly string[]): string | false {
     (name) => !["/usr/sbin", "/usr/bin"].some((dir) => existsSync(join(dir, name))),
   );
   return absent.length > 0 && `${absent.join(", ")}: see scripts/install-test-parts.sh`;
-}
-
-export async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  await once(server, "close");
-  return port;
 }
 
 async function start(

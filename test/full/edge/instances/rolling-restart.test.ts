@@ -4,11 +4,12 @@ import { type TestContext, test } from "node:test";
 import { HaproxyRouter } from "../../../../src/adapters/haproxy/haproxy-router.ts";
 import type { HaproxyLayout } from "../../../../src/adapters/haproxy/layout.ts";
 import { prepareFiles } from "../../../../src/adapters/haproxy/prepare.ts";
+import { freePort } from "../../../../src/adapters/system/free-port.ts";
 import { accept } from "../../../../src/core/traffic/accept.ts";
 import { orderTargets } from "../../../../src/core/traffic/choose.ts";
 import { targetOf } from "../../../../src/core/traffic/endpoints/instances.ts";
 import { sha256, verifyTable } from "../../../../src/edge/table/signature.ts";
-import { freePort, skip, startHaproxy } from "../../../adapters/haproxy/place.ts";
+import { skip, startHaproxy } from "../../../adapters/haproxy/place.ts";
 import { edgeConfig, folder, startProcess, until } from "../../../edge/parts/edges.ts";
 import {
   endpointOf,

@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { chmodSync, chownSync, existsSync, writeFileSync } from "node:fs";
-import { type AddressInfo, createServer } from "node:net";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../src/adapters/postgres/server/process/binaries.ts";
+import { freePort } from "../../../../src/adapters/system/free-port.ts";
 import { makeCertificate } from "../../../edge/parts/certificates.ts";
 import { folder, until } from "../../../edge/parts/edges.ts";
 import { clientOf, password } from "../../../edge/parts/postgres.ts";
@@ -20,14 +20,6 @@ const skip =
   (!existsSync(bouncer) && "there is no PgBouncer here") ||
   (!existsSync(join(programs, "pgbench")) && "there is no pgbench here");
 const python = "/usr/bin/python3";
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}
 
 /** The guide's configuration, for one address. */
 async function startPgBouncer(path: string, to: number, lines: readonly string[]) {

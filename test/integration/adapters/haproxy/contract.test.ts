@@ -8,10 +8,11 @@ import { HaproxyRouter, type TableRules } from "../../../../src/adapters/haproxy
 import { type HaproxyLayout, socketPathOf } from "../../../../src/adapters/haproxy/layout.ts";
 import { prepareFiles } from "../../../../src/adapters/haproxy/prepare.ts";
 import { RuntimeSocket } from "../../../../src/adapters/haproxy/runtime-socket.ts";
+import { freePort } from "../../../../src/adapters/system/free-port.ts";
 import { accept } from "../../../../src/core/traffic/accept.ts";
 import { orderTargets } from "../../../../src/core/traffic/choose.ts";
 import { sha256, verifyTable } from "../../../../src/edge/table/signature.ts";
-import { freePort, skip, startHaproxy } from "../../../adapters/haproxy/place.ts";
+import { skip, startHaproxy } from "../../../adapters/haproxy/place.ts";
 import { type RouterPlace, type RouterPlaceRequest, routerContract } from "../../../contract/router.ts";
 import { folder, until } from "../../../edge/parts/edges.ts";
 import { startOrigin } from "../../../edge/parts/origins.ts";

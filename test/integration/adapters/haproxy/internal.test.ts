@@ -4,9 +4,10 @@ import { test } from "node:test";
 import { HaproxyRouter } from "../../../../src/adapters/haproxy/haproxy-router.ts";
 import type { HaproxyLayout } from "../../../../src/adapters/haproxy/layout.ts";
 import { prepareFiles } from "../../../../src/adapters/haproxy/prepare.ts";
+import { freePort } from "../../../../src/adapters/system/free-port.ts";
 import { accept } from "../../../../src/core/traffic/accept.ts";
 import { sha256, verifyTable } from "../../../../src/edge/table/signature.ts";
-import { freePort, skip, startHaproxy } from "../../../adapters/haproxy/place.ts";
+import { skip, startHaproxy } from "../../../adapters/haproxy/place.ts";
 import { folder } from "../../../edge/parts/edges.ts";
 import {
   assertInternalRules,

@@ -7,10 +7,11 @@ import { HaproxyRouter } from "../../../../src/adapters/haproxy/haproxy-router.t
 import { type HaproxyLayout, socketPathOf } from "../../../../src/adapters/haproxy/layout.ts";
 import { prepareFiles } from "../../../../src/adapters/haproxy/prepare.ts";
 import { RuntimeSocket } from "../../../../src/adapters/haproxy/runtime-socket.ts";
+import { freePort } from "../../../../src/adapters/system/free-port.ts";
 import type { Routed } from "../../../../src/core/model/traffic/routes.ts";
 import { accept } from "../../../../src/core/traffic/accept.ts";
 import { sha256, verifyTable } from "../../../../src/edge/table/signature.ts";
-import { freePort, skip, startHaproxy } from "../../../adapters/haproxy/place.ts";
+import { skip, startHaproxy } from "../../../adapters/haproxy/place.ts";
 import { edgeConfig, folder, startHere, until } from "../../../edge/parts/edges.ts";
 import { startOrigin } from "../../../edge/parts/origins.ts";
 import { keys, patient, service, signed, table, target } from "../../../edge/parts/tables.ts";

@@ -18,7 +18,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { SMTPServer } from "smtp-server";
 import { openChannel } from "../../../../src/adapters/notify/open.ts";
 import { messageOf } from "../../../../src/adapters/notify/slack.ts";
-import { findFreePorts } from "../../../../src/adapters/system/free-port.ts";
+import { freePort } from "../../../../src/adapters/system/free-port.ts";
 import type { Channel, NotificationMessage } from "../../../../src/core/model/notification.ts";
 import type { SendOutcome } from "../../../../src/ports/messenger.ts";
 import { temporaryDirectory } from "../../../temporary-directory.ts";
@@ -229,7 +229,7 @@ test("the emails of one alert form one thread", async () => {
       void text(stream).then((mail) => mails.push(mail));
     },
   });
-  const [port = 0] = await findFreePorts(1);
+  const port = await freePort();
   await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
   try {
     const mail = {
@@ -283,7 +283,7 @@ async function relay(refusals: readonly string[]) {
       });
     },
   });
-  const [port = 0] = await findFreePorts(1);
+  const port = await freePort();
   await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
   const close = () => new Promise<void>((resolve) => server.close(() => resolve()));
   return { url: `smtp://127.0.0.1:${port}`, mails, greetings, [Symbol.asyncDispose]: close };
@@ -330,7 +330,7 @@ test("a temporarily refused recipient gets the mail later, and the others only o
 });
 
 test("Alertmanager accepts conditions, and drops them when they resolve", { timeout: 60_000 }, async () => {
-  const [port = 0] = await findFreePorts(1);
+  const port = await freePort();
   const url = `http://127.0.0.1:${port}`;
   const config = fileWith("alertmanager.yml", "route: {receiver: nobody}\nreceivers: [{name: nobody}]");
   const manager = spawn(

@@ -7,7 +7,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { systemClock } from "../../../../src/adapters/adapters.ts";
-import { findFreePorts } from "../../../../src/adapters/system/free-port.ts";
+import { freePort } from "../../../../src/adapters/system/free-port.ts";
 import { openHostCommands } from "../../../../src/adapters/system/host-commands.ts";
 import type { Condition, UserAction } from "../../../../src/core/model/plan.ts";
 import type { Topology } from "../../../../src/core/model/topology.ts";
@@ -47,7 +47,7 @@ function hostOf(topology: Topology, region: string) {
 test("the daily check fails for a Prometheus query that is invalid or does not return exactly one value, but not for a value out of bounds", {
   timeout: 120_000,
 }, async (t) => {
-  const [port] = await findFreePorts(1);
+  const port = await freePort();
   const url = `http://127.0.0.1:${port}`;
   writeFileSync(join(root, "prometheus.yml"), "{}");
   const flags = [`--web.listen-address=127.0.0.1:${port}`, "--config.file=prometheus.yml"];

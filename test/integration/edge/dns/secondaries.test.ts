@@ -6,19 +6,13 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { queryZoneKeys } from "../../../../src/adapters/survey/dns-queries.ts";
+import { freePort } from "../../../../src/adapters/system/free-port.ts";
 import { parseName } from "../../../../src/core/dns/name.ts";
 import { types } from "../../../../src/core/dns/record.ts";
 import { keyTagOf } from "../../../../src/core/dns/sign.ts";
 import { ask, read, show } from "../../../core/dns/parts/ask.ts";
 import { exchange, exchangeStream } from "../../../edge/dns/parts/client.ts";
-import {
-  freePort,
-  missing,
-  type Peer,
-  startBind,
-  startKnot,
-  startUnbound,
-} from "../../../edge/dns/parts/peers.ts";
+import { missing, type Peer, startBind, startKnot, startUnbound } from "../../../edge/dns/parts/peers.ts";
 import { dnsOf, tableOf } from "../../../edge/dns/parts/zone.ts";
 import { edgeConfig, folder, startHere, startProcess, until } from "../../../edge/parts/edges.ts";
 import { signed } from "../../../edge/parts/tables.ts";

@@ -13,11 +13,11 @@ import { restoreFromArchive } from "../../../../../src/adapters/postgres/archive
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import { findBinaries } from "../../../../../src/adapters/postgres/server/process/binaries.ts";
 import type { Server } from "../../../../../src/adapters/postgres/server/server.ts";
+import { freePort } from "../../../../../src/adapters/system/free-port.ts";
 import { parseLsn } from "../../../../../src/core/model/database/lsn.ts";
 import type { DataStore } from "../../../../../src/core/model/topology.ts";
 import { clock } from "../../../../adapters/postgres/archive/archived.ts";
 import type { Database, Engine, Standby } from "../../../../adapters/postgres/archive/history-model.ts";
-import { freePort } from "../../../../examples/postgres.ts";
 
 const segmentBytes = 2 ** 20;
 
