@@ -142,7 +142,7 @@ node_parts=/opt/holdfast-kubernetes
 from_conda $node_parts kubernetes-server=1.34 kubernetes-client=1.34 coredns gitea
 
 # A minimal Debian with packages in apt's cache, so that the images build without a registry or a network. Gitea needs git.
-cached="postgresql-15 etcd-server etcd-client catatonit ca-certificates curl git"
+cached="postgresql-15 etcd-server etcd-client catatonit ca-certificates curl libatomic1 git"
 if [ "$(cat $node_parts/base.packages 2>/dev/null)" != "$cached" ]; then
   sources=/etc/apt/sources.list.d/debian.sources
   [ -e $sources ] || sources=/etc/apt/sources.list

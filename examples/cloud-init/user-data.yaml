@@ -13,6 +13,7 @@ write_files:
       # A power cut may have interrupted dpkg.
       until dpkg -s holdfast 2> /dev/null | grep -q 'ok installed'; do
         dpkg --configure -a || true
+        apt-get update || true
         apt-get install -y -o DPkg::Lock::Timeout=300 ./holdfast.deb || sleep 10
       done
       holdfast install holdfast.yaml --secrets host.pem --install --wait 24h

@@ -2,7 +2,7 @@
 # image.sh DIRECTORY VERSION: builds the disk of a host with Debian 12 or 13, and its offline apt repositories.
 # scripts/install-test-parts.sh runs it.
 #   disk/          systemd, and PostgreSQL's large libraries, which would take most of each installation's time
-#   apt/release/   the oldest build of its PostgreSQL that this Debian offers, and etcd
+#   apt/release/   the oldest build of its PostgreSQL that this Debian offers, etcd, and what the package depends on
 #   apt/updates/   the newest build
 #   apt/python/    what Ansible needs on a host
 set -euo pipefail
@@ -28,7 +28,7 @@ apt=(-qq -o Dir::Etc::sourcelist=- -o Dir::Etc::sourceparts="$directory" -o Dir:
 download() { apt-get "${apt[@]}" -o Dir::Cache::archives="$directory/apt/$1" install --download-only --no-install-recommends "${@:2}"; }
 apt-get "${apt[@]}" update
 oldest=$(apt-cache "${apt[@]}" madison postgresql-$major | awk '{ print $3 }' | sort -V | head -1)
-download release postgresql postgresql{,-client}-$major="$oldest" etcd-server etcd-client
+download release postgresql postgresql{,-client}-$major="$oldest" etcd-server etcd-client libatomic1
 download python python3
 (cd "$directory/apt/updates" && apt-get "${apt[@]}" download postgresql{,-client}-$major)
 rm -r "$directory/lists" "$sources"

@@ -56,7 +56,7 @@ export class LayoutSite {
   async provision(names: readonly Name[]): Promise<void> {
     const provision = async (name: Name) => {
       const host = await this.create(name);
-      await host.run(`apt-get install -qq ${currentPackage}`);
+      await host.run(`apt-get update -qq; apt-get install -qq ${currentPackage}`);
     };
     await Promise.all(names.map(provision));
   }

@@ -74,7 +74,7 @@ export class Site {
   async provision(name: Name): Promise<Host> {
     const host = new Host(name, addresses[name]);
     await host.boot();
-    await host.run(`apt-get install -qq ${this.package}`);
+    await host.run(`apt-get update -qq; apt-get install -qq ${this.package}`);
     return host;
   }
 

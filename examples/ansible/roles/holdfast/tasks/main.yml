@@ -23,7 +23,13 @@
 - name: Install the package on a new host
   ansible.builtin.shell: >-
     dpkg --configure -a;
+    apt-get update;
     apt-get install -y -o DPkg::Lock::Timeout=300 /root/holdfast/{{ holdfast_package | basename }}
+  # The update does not wait for another one, which often runs at a host's first boot.
+  register: holdfast_installing
+  until: holdfast_installing is succeeded
+  retries: 5
+  delay: 10
   when: holdfast_installed.rc != 0 and not ansible_check_mode
 
 - name: Look for this host's secrets
