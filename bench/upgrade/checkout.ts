@@ -3,7 +3,7 @@
  * commit.
  */
 import { execFileSync } from "node:child_process";
-import { cpSync, existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { packageDirectory } from "../../src/host/program-file.ts";
@@ -22,7 +22,7 @@ export function thisCheckout(): Checkout {
   };
 }
 
-/** `from`: a directory with its packages installed, or a commit of this repository, which runs with this checkout's packages. */
+/** `from`: a directory with its packages installed, or a commit of this repository, which gets the packages that it locks. */
 export function checkOut(from: string): Checkout {
   if (existsSync(join(from, "package.json"))) {
     const folder = resolve(from);
@@ -37,10 +37,7 @@ export function checkOut(from: string): Checkout {
     rmSync(join(folder, ".."), { recursive: true, force: true });
   };
   try {
-    cpSync(join(packageDirectory, "node_modules"), join(folder, "node_modules"), {
-      recursive: true,
-      verbatimSymlinks: true,
-    });
+    execFileSync("npm", ["ci", "--loglevel=error", "--no-audit", "--no-fund"], { cwd: folder });
     return { folder, version: versionOf(folder), [Symbol.dispose]: remove };
   } catch (error) {
     remove();

@@ -5,10 +5,11 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { checkOut } from "../../../bench/upgrade/checkout.ts";
 import { runInNamespaces } from "../isolation.ts";
 import { root } from "./cluster.ts";
 
@@ -32,12 +33,10 @@ test("the image builds from the Debian package and a base image of the operator'
 test("a Helm release of 0.4.0 is upgraded, survives a failed upgrade, applies changes to mounted files, and recovers from a total loss", {
   skip,
 }, async () => {
-  const [sources, released] = [join(directory, "sources"), join(directory, "released")];
+  const released = join(directory, "released");
   if (!existsSync(join(released, "usr"))) {
-    const checkOut = 'rm -rf "$0" && git clone -qn . "$0" && git -C "$0" checkout -q 1e052eff';
-    execFileSync("sh", ["-c", checkOut, sources], { cwd: root });
-    symlinkSync(join(root, "node_modules"), join(sources, "node_modules"));
-    await buildImage(sources, released, "released");
+    using checkout = checkOut("1e052eff");
+    await buildImage(checkout.folder, released, "released");
     execFileSync("sh", ["-c", "dpkg-deb --extract holdfast_*.deb ."], { cwd: released });
   }
   await runScenario("operations.ts", join(released, "usr/lib/holdfast"));
