@@ -149,7 +149,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
         resource: { "service.name": "holdfast-agent", "service.version": version, "holdfast.region": region },
       })
     : null;
-  const alertLinks = createAlertLinks(topology.name, () => secrets.tokens);
+  const alertLinks = createAlertLinks(topology.name, () => secrets.tokens, trust.live);
   const channels = new Map((topology.notifiers ?? []).map(({ name, to }) => [name, openChannel(to)]));
   const commands = openHostCommands(options.commandsFile);
   const history = openStoredHistory(options.stateDir);

@@ -97,7 +97,8 @@ export function createDelivery(
     isPosting = true;
     const linked = alerts.map((alert) => {
       const [code = ""] = alert.key.split("/");
-      const manual = manualLink(consoleLink(view), code);
+      // An entry describes the page, and would mislead about a warning with the same code.
+      const manual = alert.urgency === "page" ? manualLink(consoleLink(view), code) : null;
       return manual === null ? alert : { ...alert, runbook: manual.url };
     });
     await Promise.all(

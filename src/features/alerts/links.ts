@@ -29,7 +29,11 @@ const start = "/alarm/";
 const sealDigits = 32;
 
 /** The first of `tokens` signs new links, and all are accepted. */
-export function createAlertLinks(topology: string, tokens: () => readonly string[]): AlertLinks {
+export function createAlertLinks(
+  topology: string,
+  tokens: () => readonly string[],
+  trust = { isRequired: false },
+): AlertLinks {
   const sealOf = ({ alarm, notifier }: LinkedAlert, token: string) =>
     createHmac("sha256", token)
       .update(`acknowledge\n${topology}\n${alarm}\n${notifier}`)
@@ -38,9 +42,12 @@ export function createAlertLinks(topology: string, tokens: () => readonly string
   return {
     of(linked, view) {
       const seal = sealOf(linked, tokens()[0] ?? "");
+      // With TLS, an agent refuses a POST in plain text.
+      const urlAt = (agent: string) =>
+        `${trust.isRequired ? agent.replace("http:", "https:") : agent}${start}${linked.alarm}/${linked.notifier}/${seal}`;
       return hostViews(view).flatMap(({ name, agent, agentAlive, isGone }) =>
         agent !== undefined && (name === hostOf(view) || (agentAlive && !isGone))
-          ? [{ region: name, url: `${agent}${start}${linked.alarm}/${linked.notifier}/${seal}` }]
+          ? [{ region: name, url: urlAt(agent) }]
           : [],
       );
     },

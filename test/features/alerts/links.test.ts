@@ -89,6 +89,15 @@ test("a notification links to each live agent, and any of them accepts the ackno
   assert.equal(north.last()?.acknowledged?.by, "<i>Lead (on-call)", "the first stays");
 });
 
+test("a link uses HTTPS once the agents require TLS", () => {
+  const trust = { isRequired: false };
+  const links = createAlertLinks("shop", () => ["the shared token"], trust);
+  const origins = () => links.of(linked, view).map(({ url }) => new URL(url).origin);
+  assert.deepEqual(origins(), ["http://central:7070", "http://north:7070"]);
+  trust.isRequired = true;
+  assert.deepEqual(origins(), ["https://central:7070", "https://north:7070"]);
+});
+
 test("a link is rejected if it was modified, or belongs to another or a closed alert", async () => {
   const [link] = createAlertLinks("shop", () => ["the shared token"]).of(linked, view);
   const url = link?.url ?? "";
