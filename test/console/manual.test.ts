@@ -1,9 +1,11 @@
 /** The manual's site, as an agent serves it. */
 import assert from "node:assert/strict";
-import { globSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { labelsOf } from "../../src/adapters/notify/alertmanager.ts";
 import { createConsole } from "../../src/agent/api/console.ts";
+import { indexSections, type Section } from "../../src/console/manual/ranking.ts";
 import { manualLink } from "../../src/core/review/alert-text.ts";
 import { pagingCodes } from "../../src/core/review/conditions/codes.ts";
 
@@ -38,8 +40,33 @@ test("every page is reachable, and every link, search result and alert's link ha
   );
 });
 
+test("a search finds what an operator copies from a pager or a terminal", async () => {
+  const search = indexSections((await (await get("/manual/search.json"))?.json()) as readonly Section[]);
+  const firstResults = {
+    "writes-stopped": "guide/pages.html#writes-stopped",
+    HOLDFAST_SHED: "reference/errors.html#holdfast_shed",
+    "docs/guide/pages.md#disk": "guide/pages.html#disk",
+    "docs/guide/pages.md#renamed": "guide/pages.html#you-were-paged",
+    HoldfastNotProtected: "guide/pages.html#unprotected",
+    HoldfastDiskNearlyFull: "guide/pages.html#disk",
+    HoldfastCopyDamaged: "guide/pages.html#damaged",
+    ...Object.fromEntries(
+      pagingCodes.map((code) => [labelsOf(code).alertname, `guide/pages.html#${code}`] as const),
+    ),
+  };
+  for (const [query, url] of Object.entries(firstResults)) assert.equal(search(query)[0]?.url, url, query);
+  for (const flag of ["--no-wait", "--full", "--if-epoch", "--take-back"])
+    assert.ok(search(flag)[0]?.text.includes(flag), flag);
+  const rules = readFileSync(new URL("../../monitoring/alerts.yml", import.meta.url), "utf8");
+  for (const [, name = ""] of rules.matchAll(/- alert: (\w+)/g))
+    assert.match(search(name)[0]?.url ?? "", /^guide\/(pages|monitoring|alerting)\.html/, name);
+  assert.notEqual(search("swichover").length, 0);
+});
+
 test("only the site's own files are served", async () => {
-  assert.equal((await get("/manual"))?.headers.get("location"), "/manual/");
+  const location = (await get("/manual"))?.headers.get("location") ?? "";
+  for (const prefix of [agent, "https://proxy/holdfast"])
+    assert.equal(new URL(location, `${prefix}/manual`).href, `${prefix}/manual/`);
   assert.equal((await get("/manual/"))?.status, 200);
   for (const path of ["/manual/guide/gone.html", "/manual/..%2Fpackage.json", "/manual/constructor"])
     assert.equal((await get(path))?.status, 404, path);

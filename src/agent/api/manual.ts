@@ -42,7 +42,8 @@ let site: Promise<ReadonlyMap<string, SiteFile>> | null = null;
 /** Returns null if the path is not the manual's. */
 export async function manualResponse({ url, headers }: Request): Promise<Response | null> {
   const { pathname } = new URL(url);
-  if (pathname === "/manual") return new Response(null, { status: 302, headers: { location: "/manual/" } });
+  // Relative, like every link of the site, so that a proxy may add a prefix.
+  if (pathname === "/manual") return new Response(null, { status: 302, headers: { location: "manual/" } });
   if (!pathname.startsWith("/manual/")) return null;
   // After a failure, the next request retries.
   site ??= readSite().catch((error: unknown) => {
