@@ -20,7 +20,7 @@ Commit ${resultsDirectory}/${version}/stages.json to continue in another clone.
 Needs root. Without a STAGE, it first installs what the stages need:
   sh scripts/install-test-parts.sh --kubernetes --lifecycle --drivers
 
-${stages.map(({ name, summary }) => `  ${name.padEnd(14)}${summary}`).join("\n")}`;
+${stages.map(({ name, summary }) => `  ${name.padEnd(19)}${summary}`).join("\n")}`;
 
 process.exitCode = release(process.argv.slice(2));
 

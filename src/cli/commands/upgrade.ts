@@ -89,7 +89,7 @@ function stepsFor(
   all: readonly UpgradeRow[],
   to: string,
 ): readonly string[] {
-  const install = `on its host: install ${to} and run "holdfast server units --install", then restart holdfast-fencer, holdfast-edge and holdfast-agent`;
+  const install = `on its host: install ${to} and run "holdfast server units --install && systemctl daemon-reload", then restart holdfast-fencer, holdfast-edge and holdfast-agent`;
   const again = "holdfast upgrade --wait";
   if (isSilent) return [install, again];
   if (all.some(({ agent }) => agent === null || agent === firstVersion))
