@@ -39,7 +39,9 @@ export async function tryBackup(
     const told = await runFile(program as string, args, options).catch(
       (error: ExecFileException & { stdout: string; stderr: string }) => error,
     );
-    if ("code" in told && !answers.includes(Number(told.code)))
+    if ("killed" in told && told.killed)
+      throw new Error(`backup ${words[0]} did not end within ${withinMs} ms`);
+    if ("code" in told && !answers.some((code) => code === told.code))
       throw new Error(`backup ${words[0]} could not be run: ${told.stderr.trim() || told.message}`);
     return JSON.parse(told.stdout) as T;
   };
