@@ -1,8 +1,17 @@
 /** What a release must pass, and the artifacts that it builds. */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
-import { delimiter, join } from "node:path";
+import {
+  existsSync,
+  globSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { basename, delimiter, join } from "node:path";
 import { layouts } from "../../src/core/config/starter.ts";
 import { version } from "../../src/core/model/version.ts";
 import { packagedDrivers } from "../../src/lab/drivers/workload.ts";
@@ -20,6 +29,9 @@ const env = { ...process.env, CI: "true", PATH: `${process.env.PATH}${delimiter}
 /** The code of leases, fencing, the gate, and the replication that releases commits. */
 const guards =
   /^src\/(core\/(lease|machine|decide)|fencer|adapters\/(fencer|postgres\/replication)|edge\/sql\/gate)\//;
+
+/** All scenarios take over an hour, and a failure repeats only its part. */
+const scenarioParts = 8;
 
 /** A slow stage runs once per release, unless its list of test `files` changes. */
 function once(files: readonly string[], stage: Stage): Stage {
@@ -79,6 +91,14 @@ export function releaseStages(directory: string): readonly Stage[] {
     const provesGuards = files.some((file) => /\/sim\/(swarm|mutants|liveness)\./.test(file));
     return { ...stage, dependsOn: (path: string) => provesGuards && guards.test(path) };
   });
+  const scenarioFiles = globSync("scenarios/*.yaml", { cwd: root }).sort();
+  const scenarios = Array.from({ length: scenarioParts }, (_, index) => {
+    const files = scenarioFiles.filter((_, at) => at % scenarioParts === index);
+    const summary = `part ${index + 1}/${scenarioParts} of the lab's scenarios`;
+    const names = files.map((file) => basename(file, ".yaml"));
+    const args = ["lab", "run", ...names, "--logs", join(directory, "scenarios")];
+    return once(files, script(`scenarios-${index + 1}`, summary, "holdfast", ...args));
+  });
   const upgrade = ["upgrade", "--from", lastRelease, "--store", "etcd"];
   return [
     script("checks", "types, style and unused code", "check"),
@@ -91,7 +111,7 @@ export function releaseStages(directory: string): readonly Stage[] {
     testsIn("test/full/kubernetes/", "kubelet", "the image and the chart on a kubelet"),
     testsIn("test/full/lifecycle/", "lifecycle", "hosts with systemd, from installation to removal"),
     once([], script("edge-mutants", "bugs injected into the SQL path", "edge:mutants")),
-    once([], script("scenarios", "the lab's scenarios", "lab", "--logs", join(directory, "scenarios"))),
+    ...scenarios,
     ...["overload", "cache", "smuggling"].map((name) =>
       once([], script(`bench-${name}`, `the assertions of the benchmark ${name}`, "bench", name)),
     ),

@@ -1,7 +1,7 @@
 /** The release command stops at a failure, resumes there, and lists what it ships. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { Progress } from "../../scripts/release/progress.ts";
@@ -63,6 +63,12 @@ test("an interrupted attempt keeps the rounds that it has finished", (t) => {
   writeFileSync(file, recordAtKill);
   progress.recordInterrupted([chaos]);
   assert.deepEqual(recorded(), ["interrupted", 1, 1]);
+});
+
+test("a release runs each scenario of the lab once", (t) => {
+  const parts = releaseStages(temporaryDirectory(t)).filter(({ name }) => name.startsWith("scenarios-"));
+  const all = readdirSync(new URL("../../scenarios", import.meta.url)).map((file) => `scenarios/${file}`);
+  assert.deepEqual(parts.flatMap(({ files = [] }) => files).sort(), all.sort());
 });
 
 test("after a new commit, only the release stages that depend on its changed files run again", (t) => {
