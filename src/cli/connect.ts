@@ -25,6 +25,8 @@ export interface ConnectOptions extends QueueOptions {
   readonly isTokenNamed?: boolean;
   readonly state?: string;
   readonly agent?: string;
+  /** The host that the requests count as coming from, if it is not this one. */
+  readonly onBehalfOf?: string;
   readonly json?: boolean;
   /**
    * The target demo or lab, or the error from reading its state. Omitted when the target is a topology's
@@ -200,7 +202,7 @@ function connectionTo(
     ...(session.state === null ? [session.login, sharedTokenFile] : [session.state.tokenFile]),
   ]);
   // The same for every topology file that a command names.
-  const origin = originOn(recordedRegion(hostFile));
+  const origin = originOn(options.onBehalfOf ?? recordedRegion(hostFile));
   const clientOptions = { token, origin, timeoutMs: 3000, connector };
   const direct: Connection = {
     ...session,

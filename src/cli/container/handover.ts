@@ -33,7 +33,12 @@ export function handoverOf(
   through: "own-agent" | "any-agent",
 ): Handover {
   const { topology, token } = filesIn(configDir);
-  const connection = connect({ ...agentAccess(configDir), ...(through === "own-agent" && { agent: host }) });
+  const connection = connect({
+    ...agentAccess(configDir),
+    // The upgrade job begins the maintenance that the host's next pod ends, so both must own the same hold.
+    onBehalfOf: host,
+    ...(through === "own-agent" && { agent: host }),
+  });
   const checkQuorum = (scope: Scope) => checkStoreQuorum(scope, connection, { topology, tokenFile: token });
   return { connection, host, checkQuorum, log };
 }

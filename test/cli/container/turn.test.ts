@@ -1,9 +1,11 @@
 /** Regions are upgraded one at a time, including one that cannot be drained. The agent's rules and status are the real ones. */
 import assert from "node:assert/strict";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { describe, test } from "node:test";
 import { viewRegion } from "../../../src/agent/status/region-view.ts";
 import type { Connection } from "../../../src/cli/connect.ts";
-import { resume, takeTurn } from "../../../src/cli/container/handover.ts";
+import { handoverOf, resume, takeTurn } from "../../../src/cli/container/handover.ts";
 import { nextUpgradeStep } from "../../../src/cli/container/handover-step.ts";
 import { type AgentState, initialState } from "../../../src/core/machine/state.ts";
 import { HoldfastError } from "../../../src/core/model/error-code.ts";
@@ -14,6 +16,8 @@ import type { Topology } from "../../../src/core/model/topology.ts";
 import { whyNoDrain } from "../../../src/features/traffic-orders/drains.ts";
 import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";
 import { agentRecord } from "../../core/parts/member.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
+import { writeOneRegion } from "../one-region.ts";
 
 const plain = topologyOf(plainShape);
 const withListedHosts: Topology = {
@@ -74,4 +78,17 @@ describe("the upgrade of a region that cannot be drained", { concurrency: true }
   test("proceeds if the agents are too old to record its maintenance", async () => {
     assert.equal(await takeTurn(cluster(plain, false).west, 60_000, signal), null);
   });
+});
+
+test("the upgrade job holds a maintenance as the host whose next pod ends it", (t) => {
+  const configDir = temporaryDirectory(t);
+  const ports = { agent: 7400, origin: 3000, http: 8080, admin: 7401 };
+  writeOneRegion(configDir, { name: "shop", leaseProfile: "fast", ports });
+  mkdirSync(join(configDir, "secrets"));
+  writeFileSync(join(configDir, "secrets/token"), "0123456789abcdef".repeat(4));
+  const [job, pod] = (["any-agent", "own-agent"] as const).map(
+    (through) => handoverOf({ configDir, host: "west", log: () => undefined }, through).connection.origin,
+  );
+  assert.match(job ?? "", /@west$/);
+  assert.equal(job, pod);
 });
