@@ -111,7 +111,8 @@ await measure(load, east, "helm upgrade brings a topology that breaks an endpoin
   await holdfast("kubernetes", directory);
   await assert.rejects(upgrade("west"));
   assert.match(await kubectl("west", "logs job/holdfast-apply"), /rolled back/);
-  assert.equal(await kubectl("west", "exec holdfast-west-0 -- holdfast apply --print"), working.trim());
+  const printed = await kubectl("west", "exec holdfast-west-0 -- holdfast apply --print");
+  assert.equal(printed.replace(/^# holdfast base: .*\n/, ""), working.trim());
   writeFileSync(topologyFile, working);
 });
 
