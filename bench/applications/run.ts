@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { findFreePorts } from "../../src/adapters/adapters.ts";
+import { freePort } from "../../src/adapters/adapters.ts";
 import { monotonicNow } from "../../src/host/monotonic.ts";
 import { Dev } from "../../src/lab/dev/dev.ts";
 import { runFault, untilRedundant } from "../../src/lab/drill.ts";
@@ -49,7 +49,7 @@ export class Run {
     const names = Array.from({ length: regionCount * usersPerRegion }, (_, at) => `user${at}`);
     const password = randomBytes(12).toString("hex");
     const script = fileURLToPath(new URL(`${name}.sh`, import.meta.url));
-    const [port = 0] = await findFreePorts(1);
+    const port = await freePort();
     const dev = await Dev.start({
       command: ["env", `USER_PASSWORD=${password}`, "sh", script, location],
       folder,

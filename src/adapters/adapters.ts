@@ -145,7 +145,7 @@ export {
   leafValidityMs,
 } from "./system/certificate-authority.ts";
 export { systemClock } from "./system/clock.ts";
-export { findFreePorts } from "./system/free-port.ts";
+export { findFreePorts, freePort } from "./system/free-port.ts";
 export { findCommand, openHostCommands, runCommand } from "./system/host-commands.ts";
 export { HostTrust } from "./system/host-trust.ts";
 export { FileJournal } from "./system/journal.ts";

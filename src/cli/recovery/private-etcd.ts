@@ -1,6 +1,6 @@
 /** Runs a temporary etcd that only this command uses, to read an old data directory or to fill a new one. */
 import { spawn } from "node:child_process";
-import { findFreePorts, openMarkedStore, probeListener } from "../../adapters/adapters.ts";
+import { freePort, openMarkedStore, probeListener } from "../../adapters/adapters.ts";
 import type { LocalEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
@@ -29,7 +29,7 @@ export async function withPrivateEtcd<T>(
   const user = serviceUserOf(stateDir);
   if (user) chownTree(dataDir, user);
   const groups = user && isInVault(secrets) ? groupsOption(String(user.uid)) : "--clear-groups";
-  const [port = 0] = await findFreePorts(1);
+  const port = await freePort();
   const url = `${new URL(own.client).protocol}//127.0.0.1:${port}`;
   const args = [
     ...(user ? [`--reuid=${user.uid}`, `--regid=${user.gid}`, groups] : []),

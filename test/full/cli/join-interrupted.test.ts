@@ -13,7 +13,7 @@ import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import {
-  findFreePorts,
+  freePort,
   loadOrMakeSecrets,
   makeTrust,
   probeListener,
@@ -95,7 +95,7 @@ test("a join that is killed at any step is completed by the next one", {
   loadOrMakeSecrets(there.secretsDir);
   await makeTrust(trustDirectoryOf(there.secretsDir), topology.name);
   await createEtcdCa(there.secretsDir, topology);
-  const [port = 0] = await findFreePorts(1);
+  const port = await freePort();
   const address = { host: inviter, port };
   const secret = makeSecret();
   writeInvitation(invitationsIn(there.stateDir), secret, {

@@ -14,7 +14,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { Client } from "pg";
-import { AgentClient, findFreePorts } from "../../../src/adapters/adapters.ts";
+import { AgentClient, freePort } from "../../../src/adapters/adapters.ts";
 import type { TopologyView } from "../../../src/core/model/rollout.ts";
 import { startLoad } from "../../../src/lab/load/load.ts";
 import { judgeRun } from "../../../src/lab/oracle/oracle.ts";
@@ -122,7 +122,7 @@ test("another lease profile, a setting, a weight, a service and a SQL port are a
   });
   const orders = first.split("\n---\n").find((document) => document.includes("kind: Service"));
   assert.ok(orders);
-  const [readsPort = 0] = await findFreePorts(1);
+  const readsPort = await freePort();
   writeFileSync(
     file,
     first

@@ -5,7 +5,7 @@ import { request } from "node:https";
 import { connect, createServer, type Socket } from "node:net";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { findFreePorts } from "../../../src/adapters/adapters.ts";
+import { freePort } from "../../../src/adapters/adapters.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import {
   idOf,
@@ -50,7 +50,7 @@ function becauseOf(answer: JoinResponse): string {
 }
 
 before(async () => {
-  const [port = 0] = await findFreePorts(1);
+  const port = await freePort();
   address = { host: "127.0.0.1", port };
   mkdirSync(join(secretsDir, "trust"), { recursive: true });
   for (const name of ["token", "etcd-ca.key", "etcd-cert.pem", "trust/authority.pem", "trust/agent-west.pem"])

@@ -8,7 +8,7 @@ import { createServer } from "node:net";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { findFreePorts } from "../../../src/adapters/adapters.ts";
+import { findFreePorts, freePort } from "../../../src/adapters/adapters.ts";
 import { hostOf } from "../../../src/lab/dev/listeners.ts";
 import { privateNetwork } from "../../../src/lab/dev/private-network.ts";
 import { ServiceProxy, type ServiceProxyState } from "../../../src/lab/dev/service-proxy.ts";
@@ -95,7 +95,7 @@ async function answers({ door }: Place): Promise<string> {
 
 test("a service is found on the port that it was given, and on another one that it prefers", async (t) => {
   const [obedient, stubborn] = await Promise.all([place(t, "west"), place(t, "north")]);
-  const [other = 0] = await findFreePorts(1);
+  const other = await freePort();
   obedient.start([obedient.port, "::1"]);
   stubborn.start([other, "127.0.0.1"]);
   assert.deepEqual(await Promise.all([answers(obedient), answers(stubborn)]), ["west", "north"]);
@@ -128,7 +128,7 @@ test("a second instance in its own network namespace shares the port, and reache
   // If this machine has a proxy, the service would use that one.
   for (const name of Object.keys(process.env)) if (/^https?_proxy$/i.test(name)) delete process.env[name];
   const [west, north] = await Promise.all([place(t, "west"), place(t, "north")]);
-  const [port = 0] = await findFreePorts(1);
+  const port = await freePort();
   const [near, far] = await Promise.all(
     [" and redis", " and the world"].map(async (text) => {
       const server = createServer((socket) =>
