@@ -40,21 +40,24 @@ export class SessionRecorder {
   #stateReport: StateReport | null = null;
   /** Why the gate has last found that the session cannot move, or null. */
   pinnedBecause: string | null = null;
-  /** The client has sent Terminate, or has closed its connection. */
-  #isClientClosing = false;
+  /** The last forwarded bytes were a Terminate. */
+  #hasTerminated = false;
+  /** This is final, although the edge may still send bytes for the client, such as the COMMIT of its last write. */
+  #hasClientClosed = false;
   #loginRestarts = 0;
   /** The authentication messages that the client has received. */
   #loginReceived: Buffer = Buffer.alloc(0);
   /** The part of those messages that the next server has yet to send again, and that is not forwarded twice. */
   #expectedDuplicate: Buffer | null = null;
 
+  /** The client has sent Terminate, or has closed its connection. */
   get isClientClosing(): boolean {
-    return this.#isClientClosing;
+    return this.#hasTerminated || this.#hasClientClosed;
   }
 
   /** The client has closed its side, so it needs no new session. */
   clientClosed(): void {
-    this.#isClientClosing = true;
+    this.#hasClientClosed = true;
   }
 
   /** The login is complete. */
@@ -82,7 +85,7 @@ export class SessionRecorder {
     this.#loginRecorder?.fromClient(copyIfShared(bytes));
     this.#protocol.fromClient(bytes);
     this.resendBuffer.add(retained);
-    if (isForwarded) this.#isClientClosing = isTerminate(bytes);
+    if (isForwarded) this.#hasTerminated = isTerminate(bytes);
   }
 
   /** Exactly one complete request is in flight, and it is buffered. */
@@ -118,7 +121,7 @@ export class SessionRecorder {
    * cannot continue at another server (LOGIN-2).
    */
   restartLogin(): boolean {
-    if (this.loginStage === null || this.#isClientClosing || loginRestartsMax < ++this.#loginRestarts)
+    if (this.loginStage === null || this.isClientClosing || loginRestartsMax < ++this.#loginRestarts)
       return false;
     this.#expectedDuplicate = this.loginStage === "mechanisms-sent" ? this.#loginReceived : null;
     return true;
@@ -229,7 +232,7 @@ export class SessionRecorder {
     const login = this.#login;
     const storedKey = storedKeyOf(parseStartup(startup).user);
     const clientKey = login?.scram && storedKey ? clientKeyOf(login.scram, storedKey) : null;
-    if (this.#isClientClosing || login === null || (login.scram !== null && clientKey === null)) return null;
+    if (this.isClientClosing || login === null || (login.scram !== null && clientKey === null)) return null;
     return { login, clientKey };
   }
 
