@@ -23,11 +23,11 @@ for (const isBesidePrimary of [false, true])
     await world.publish();
     await world.observer.query("truncate notes; select pg_advisory_lock(1)");
     const write = "insert into notes select $1 from pg_advisory_xact_lock_shared(1)";
-    const clients = [await world.connect(), await world.connect()];
-    const writes = [clients[0].query(write, ["extended"]), clients[1].query(write.replace("$1", "'simple'"))];
-    for (const pending of writes) pending.catch(() => undefined);
+    const [extended, simple] = [await world.connect(), await world.connect()];
+    extended.query(write, ["extended"]).catch(() => undefined);
+    simple.query(write.replace("$1", "'simple'")).catch(() => undefined);
     await world.untilTrue("select count(*) = 2 from pg_stat_activity where wait_event = 'advisory'");
-    await Promise.all(clients.map((client) => client.end()));
+    await Promise.all([extended.end(), simple.end()]);
     await world.observer.query("select pg_advisory_unlock(1)");
 
     await until(async () => (await edgeSessions()) === 0, "the edge closes both sessions", 5000);
