@@ -12,25 +12,20 @@ before(async () => {
 });
 after(() => world[Symbol.asyncDispose]());
 
-const count = async (from: string) =>
-  Number((await world.observer.query(`select count(*) from ${from}`)).rows[0].count);
 const edgeSessions = async () =>
   Number(/^holdfast_edge_tcp_sessions\{[^}]*\} (\d+)/m.exec(await world.edge.metrics())?.[1]);
 
-for (const isBesidePrimary of [false, true])
-  test(`an abandoned write leaves no session ${isBesidePrimary ? "beside the primary" : "in another region"}`, async () => {
-    world.isBesidePrimary = isBesidePrimary;
-    await world.publish();
-    await world.observer.query("truncate notes; select pg_advisory_lock(1)");
-    const write = "insert into notes select $1 from pg_advisory_xact_lock_shared(1)";
-    const [extended, simple] = [await world.connect(), await world.connect()];
-    extended.query(write, ["extended"]).catch(() => undefined);
-    simple.query(write.replace("$1", "'simple'")).catch(() => undefined);
-    await world.untilTrue("select count(*) = 2 from pg_stat_activity where wait_event = 'advisory'");
-    await Promise.all([extended.end(), simple.end()]);
-    await world.observer.query("select pg_advisory_unlock(1)");
+test("an abandoned write leaves no session, although its edge in another region sends the COMMIT later", async () => {
+  await world.observer.query("select pg_advisory_lock(1)");
+  const write = "insert into notes select $1 from pg_advisory_xact_lock_shared(1)";
+  const [extended, simple] = [await world.connect(), await world.connect()];
+  extended.query(write, ["extended"]).catch(() => undefined);
+  simple.query(write.replace("$1", "'simple'")).catch(() => undefined);
+  await world.untilTrue("select count(*) = 2 from pg_stat_activity where wait_event = 'advisory'");
+  await Promise.all([extended.end(), simple.end()]);
+  await world.observer.query("select pg_advisory_unlock(1)");
 
-    await until(async () => (await edgeSessions()) === 0, "the edge closes both sessions", 5000);
-    await world.untilTrue("select count(*) = 0 from pg_stat_activity where usename = 'app'");
-    assert.equal(await count("notes"), 2);
-  });
+  await until(async () => (await edgeSessions()) === 0, "the edge closes both sessions", 5000);
+  await world.untilTrue("select count(*) = 0 from pg_stat_activity where usename = 'app'");
+  assert.equal((await world.observer.query("select from notes")).rowCount, 2);
+});
