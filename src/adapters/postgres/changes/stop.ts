@@ -121,6 +121,8 @@ const flushPositions: PreparedQuery = {
     from pg_stat_replication where flush_lsn is not null`,
 };
 
+const tooManyConnections = "53300";
+
 /**
  * Writes a WAL record, and waits until the standby with this `application_name` has flushed it. Throws if it flushes nothing
  * for `stallMs`. Its state proves nothing: a standby counts as streaming for seconds after its link was blocked.
@@ -131,16 +133,35 @@ export async function confirmFlush(
   stallMs: SpanMs,
   signal: AbortSignal,
 ): Promise<void> {
-  // The primary may be handing over because its own storage is slow.
-  await server.monitoringQuery(flush, 4 * stallMs);
+  // The primary may be handing over because its own storage is slow. An inspection would close its session during such a commit.
+  const session = server.openSession("holdfast-flush");
+  try {
+    await awaitFlush(
+      (statement, timeoutMs) => session.query(statement, [], timeoutMs),
+      name,
+      stallMs,
+      signal,
+    );
+  } catch (error) {
+    if ((error as { code?: unknown }).code !== tooManyConnections) throw error;
+    await awaitFlush(server.monitoringQuery.bind(server), name, stallMs, signal);
+  } finally {
+    session.close();
+  }
+}
+
+async function awaitFlush(
+  query: MonitoringQuery,
+  name: string,
+  stallMs: SpanMs,
+  signal: AbortSignal,
+): Promise<void> {
+  await query(flush, 4 * stallMs);
   let wanted: Lsn | undefined;
   let progress = { position: 0, at: performance.now() };
   await until(
     async () => {
-      const rows = await server.monitoringQuery<Record<"own" | "name" | "flushed", string>>(
-        flushPositions,
-        stallMs,
-      );
+      const rows = await query<Record<"own" | "name" | "flushed", string>>(flushPositions, stallMs);
       for (const row of rows.filter((one) => one.name === name)) {
         wanted ??= parseLsn(row.own);
         const position = parseLsn(row.flushed);

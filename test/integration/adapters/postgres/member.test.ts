@@ -9,6 +9,7 @@ import { connect, createServer, type Socket } from "node:net";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
+import { Client } from "pg";
 import { DatabaseError } from "../../../../src/adapters/postgres/database-error.ts";
 import { replicationClient } from "../../../../src/adapters/postgres/replication/replication.ts";
 import { findOsUser } from "../../../../src/adapters/postgres/server/os-user.ts";
@@ -521,6 +522,49 @@ void test("a primary's flush check fails while a standby's WAL receiver is suspe
     process.kill(pid, "SIGCONT");
   }
   ok(await a.confirmFlush!("pg-b", 3000, within(10_000)));
+});
+
+void test("a primary's flush check succeeds while the session of its inspections does not respond", {
+  timeout: 60_000,
+}, async () => {
+  await using lab = await Lab.make(binDir);
+  const [a] = await lab.cluster(1);
+  assert.ok(a);
+  assert.equal((await a.inspect(5000)).state, "primary");
+  const client = await lab.client("pg-a");
+  const { rows } = await client.query(
+    "select pid from pg_stat_activity where application_name = 'holdfast-watch'",
+  );
+  await client.end();
+  assert.equal(rows.length, 1);
+  // On slow storage, the session waits like this for a commit, until an inspection closes it.
+  process.kill(rows[0].pid, "SIGSTOP");
+  try {
+    const confirmed = a.confirmFlush!("pg-b", 3000, within(20_000));
+    assert.equal((await a.inspect(4000)).state, "hung");
+    ok(await confirmed);
+  } finally {
+    process.kill(rows[0].pid, "SIGCONT");
+  }
+});
+
+void test("a primary's flush check succeeds when superusers have taken every connection", {
+  timeout: 60_000,
+}, async () => {
+  await using lab = await Lab.make(binDir);
+  const [a] = await lab.cluster(1);
+  assert.ok(a);
+  assert.equal((await a.inspect(5000)).state, "primary");
+  await using clients = new AsyncDisposableStack();
+  const fill = async () => {
+    for (;;) {
+      const client = new Client(lab.wayIn("pg-a", "postgres"));
+      await client.connect();
+      clients.defer(() => client.end());
+    }
+  };
+  await assert.rejects(fill, { code: "53300", message: /too many clients/ });
+  ok(await a.confirmFlush!("pg-b", 3000, within(20_000)));
 });
 
 void test("a planned stop skips PostgreSQL's fast shutdown if all standbys have all WAL, but not if another consumer has a replication slot", {
