@@ -1,8 +1,8 @@
 /** Explains recent errors in a server's log that Holdfast has caused, because PostgreSQL's own message cannot give the fix. */
 import { existsSync } from "node:fs";
+import { open } from "node:fs/promises";
 import type { InstantMs, SpanMs } from "../../../../core/model/time.ts";
 import { hasSandbox } from "../process/landlock.ts";
-import { readLog } from "../process/postmaster.ts";
 import { activeSandboxFile } from "../process/sandbox.ts";
 import { sandboxGuide } from "./sandbox-conflicts.ts";
 
@@ -35,13 +35,8 @@ export class LogAdvice {
   readonly #latest = new Map<Rule, { readonly error: string; readonly at: InstantMs }>();
 
   /** Reads what was logged since the previous call. Returns the warnings, joined by semicolons. */
-  check(logFile: string, now: InstantMs): string {
-    const text = readLog(logFile, (size) => {
-      const previous = this.#logOffset ?? size;
-      this.#logOffset = size;
-      // A shorter log was rotated.
-      return Math.max(previous <= size ? previous : 0, size - readMaxBytes);
-    });
+  async check(logFile: string, now: InstantMs): Promise<string> {
+    const text = await this.#readNew(logFile).catch(() => "");
     for (const rule of rules) {
       const error = [...text.matchAll(rule.pattern)].at(-1)?.[1];
       if (error && (rule.applies?.() ?? true)) this.#latest.set(rule, { error, at: now });
@@ -50,5 +45,17 @@ export class LogAdvice {
       .filter(([, { at }]) => now <= at + warnForMs)
       .map(([{ advice }, { error }]) => `PostgreSQL ${error}: ${advice}`)
       .join("; ");
+  }
+
+  /** Asynchronous, because a read from a slow disk would otherwise keep the agent from renewing its lease. */
+  async #readNew(logFile: string): Promise<string> {
+    await using log = await open(logFile, "r");
+    const { size } = await log.stat();
+    const previous = this.#logOffset ?? size;
+    this.#logOffset = size;
+    // A shorter log was rotated.
+    const position = Math.max(previous <= size ? previous : 0, size - readMaxBytes);
+    const { buffer, bytesRead } = await log.read(Buffer.alloc(size - position), { position });
+    return buffer.toString("utf8", 0, bytesRead);
   }
 }

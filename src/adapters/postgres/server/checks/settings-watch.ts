@@ -34,7 +34,8 @@ const reloadedAfterMs: SpanMs = 300;
 export class SettingsWatch {
   readonly #server: Server;
   readonly #logAdvice = new LogAdvice();
-  readonly #editCheck = new BackgroundTask();
+  readonly #fileCheck = new BackgroundTask();
+  #logWarning = "";
   #editWarnings: readonly string[] = [];
   #serverWarnings: readonly string[] = [];
   #fileSettings: Settings = {};
@@ -59,7 +60,7 @@ export class SettingsWatch {
 
   /** The warnings of the last check, joined by semicolons; empty if there are none. */
   get warnings(): string {
-    return [...this.#serverWarnings, ...this.#editWarnings].filter(Boolean).join("; ");
+    return [...this.#serverWarnings, this.#logWarning, ...this.#editWarnings].filter(Boolean).join("; ");
   }
 
   /** `loadedAt`: when the server last read its files. */
@@ -85,7 +86,6 @@ export class SettingsWatch {
     const warnings = [
       this.#alterSystemWarning(),
       ...this.#sandboxWarnings(),
-      this.#logAdvice.check(this.#server.logFile, performance.now()),
       role === "primary" ? cronWarning(this.#fileSettings, store.name) : "",
       await hbaWarning(this.#server, timeoutMs),
       await collationWarning(this.#server, timeoutMs),
@@ -99,7 +99,8 @@ export class SettingsWatch {
     this.#hasAllExtensions ||= role === "standby" && warnings.at(-1) === "";
     this.#serverWarnings = warnings;
     // This runs in the background, so that a slow disk delays no inspection.
-    this.#editCheck.run(0, async () => {
+    this.#fileCheck.run(0, async () => {
+      this.#logWarning = await this.#logAdvice.check(this.#server.logFile, performance.now());
       this.#editWarnings = await editWarnings(
         pathsOf(this.#server.context),
         store.name,

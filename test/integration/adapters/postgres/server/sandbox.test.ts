@@ -57,13 +57,13 @@ for (const { name, binDir } of await installations())
       await admin.query(`copy (select 1) to program 'cat > ${disk}/export'`);
       const denials = new LogAdvice();
       const warningAt = (now: number) => denials.check(`${dataDir}.holdfast/postgresql.log`, now);
-      assert.equal(warningAt(0), "");
+      assert.equal(await warningAt(0), "");
       const newDisk = join(lab.root, "new-disk");
       mkdirSync(newDisk);
       chownTree(newDisk, account);
       await assert.rejects(admin.query(`create tablespace late location '${newDisk}'`), { code: "42501" });
-      assert.ok(warningAt(0).includes(newDisk));
-      assert.equal(warningAt(600_000), "");
+      assert.ok((await warningAt(0)).includes(newDisk));
+      assert.equal(await warningAt(600_000), "");
       for (const file of [secret, `/proc/${agent.pid}/environ`, `/proc/${agent.pid}/root${secret}`])
         await assert.rejects(admin.query("select pg_read_binary_file($1)", [file]), { code: "42501" }, file);
       for (const file of [sandboxFileIn(config), `${state}/topology.json`, `${dataDir}.holdfast/member.json`])
