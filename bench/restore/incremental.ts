@@ -1,4 +1,5 @@
 /** `--changed`: both tools back up the same idle PostgreSQL, first in full and then after each step of changes, and restore each step. */
+import "../../test/adapters/postgres/archive/assume-fixed-postgres.ts";
 import { execFileSync } from "node:child_process";
 import { setTimeout as pause } from "node:timers/promises";
 import { askerFor } from "../../test/adapters/postgres/archive/seeded-changes.ts";

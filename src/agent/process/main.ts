@@ -149,8 +149,12 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
         runsEtcd: false,
       };
       const unmet = await findUnmetRequirements(next, requirements(next), host);
-      // Otherwise the setting would only turn weekly full backups into daily ones.
-      const tooOld = unmet.filter(({ requirement }) => requirement.kind === "incremental");
+      // A new `fullBackupEvery` would only turn weekly full backups into daily ones. One that is in force must not block other changes.
+      const tooOld = unmet.filter(
+        ({ requirement: { kind, name } }) =>
+          kind === "incremental" &&
+          !inForce.topology.dataStores.find((store) => store.name === name)?.archive?.fullBackupEveryMs,
+      );
       return {
         refused: [...forbidden, ...refused, ...lackingPasswords(next), ...tooOld.map(withAdvice)],
         missing: unmet.filter((one) => !tooOld.includes(one)).map(withAdvice),

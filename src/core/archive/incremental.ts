@@ -8,20 +8,20 @@
 import type { ArchivedBackup } from "../model/archive.ts";
 
 /**
- * Major -> the first minor version with every fix in PostgreSQL's release notes up to November 2026. Earlier ones merge WAL summaries
- * in the wrong order, which restores stale rows, and those before 17.11 and 18.6 also miss changes to visibility maps.
+ * Major -> the first minor version that can have PostgreSQL's commits ecbda4b15a1 and 21866ae2ae3. Without the first, a table that VACUUM
+ * truncated and COPY extended again is restored with its deleted rows. Without the second, a promotion can leave stale rows.
  */
-const firstCorrectMinors: Readonly<Record<number, number>> = { 17: 12, 18: 7 };
+export const firstCorrectMinors: Readonly<Record<number, number>> = { 17: 13, 18: 8, 19: 1 };
 
 export const pageBytes = 8192;
 
 /** Why this version of PostgreSQL, such as `17.10`, takes no incremental backups. Null if it does. */
 export function refuseIncrementals(version: string): string | null {
   const [major = 0, minor = 0] = version.split(".").map((part) => Number.parseInt(part, 10));
-  if (major < 17) return `incremental backups need PostgreSQL 17.12 or later, not ${version}`;
+  if (major < 17) return `incremental backups need PostgreSQL 17.13 or later, not ${version}`;
   const needed = firstCorrectMinors[major] ?? 0;
   return minor < needed
-    ? `incremental backups of PostgreSQL ${version} can restore stale data, which ${major}.${needed} has fixed`
+    ? `incremental backups of PostgreSQL ${version} can restore deleted rows, so they need ${major}.${needed} or later`
     : null;
 }
 

@@ -122,7 +122,7 @@ export function describeRequirement(requirement: Requirement): string {
   const { kind, name } = requirement;
   if (kind === "postgres") return `PostgreSQL ${requirement.major ?? `in the version of ${name}`}`;
   if (kind === "incremental")
-    return `a minor version that takes incremental backups of ${name} (from 17.12 or 18.7)`;
+    return `a minor version that takes incremental backups of ${name} (from 17.13, 18.8 or 19.1)`;
   return kind === "singleton" || kind === "hook"
     ? `the program of the ${kind} ${name}`
     : `the ${kind} ${name}`;

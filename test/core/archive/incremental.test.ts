@@ -21,7 +21,7 @@ import {
 } from "../../../src/features/archive/decisions/schedule.ts";
 
 const day = 86_400_000;
-const source = { oldestVersion: "17.12", hasChecksums: true, pageBytes: 8192 };
+const source = { oldestVersion: "17.13", hasChecksums: true, pageBytes: 8192 };
 
 function backupOn(days: number, base?: ArchivedBackup): ArchivedBackup {
   const [takenAt, begin] = [days * day, days * 1000];
@@ -36,10 +36,10 @@ function backupOn(days: number, base?: ArchivedBackup): ArchivedBackup {
 }
 
 test("INCREMENTAL-2: only versions with every known fix take incremental backups", () => {
-  const versions = ["15.18", "16.20", "17", "17.2", "17.11", "17.12", "17.20", "18.6", "18.7", "19.0"];
+  const versions = ["15.18", "16.20", "17", "17.12", "17.13", "18.7", "18.8", "19.0", "19.1", "20.0"];
   assert.deepEqual(
     versions.filter((one) => refuseIncrementals(one) === null),
-    ["17.12", "17.20", "18.7", "19.0"],
+    ["17.13", "18.8", "19.1", "20.0"],
   );
 });
 
@@ -50,9 +50,9 @@ test("a full backup is no base after an update, a change of checksums, or a larg
   assert.equal(refuseBase(base, { ...backupOn(1, base), bytes: 50 }, source), null);
   for (const refusal of [
     refuseBase(base, { ...backupOn(1, base), bytes: 51 }, source),
-    refuseBase({ ...base, oldestVersion: "17.11" }, base, source),
+    refuseBase({ ...base, oldestVersion: "17.12" }, base, source),
     refuseBase(released, released, source),
-    refuseBase(base, base, { ...source, oldestVersion: "17.11" }),
+    refuseBase(base, base, { ...source, oldestVersion: "17.12" }),
     refuseBase(base, base, { ...source, hasChecksums: false }),
     refuseBase(base, base, { ...source, pageBytes: 32_768 }),
   ])

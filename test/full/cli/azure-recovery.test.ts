@@ -21,6 +21,7 @@ const hosts = new Hosts(addresses);
 after(() => hosts.remove(members));
 process.env.HOLDFAST_PG_BIN = programsOf(15);
 process.env.PATH = `${process.env.PATH}:${incrementalBinDir}`;
+process.env.NODE_OPTIONS = `--import=${import.meta.resolve("../../adapters/postgres/archive/assume-fixed-postgres.ts")}`;
 
 const { home, configDir, stateDir } = hosts;
 const topologyFile = join(configDir("west"), "holdfast.yaml");

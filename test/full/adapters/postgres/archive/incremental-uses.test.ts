@@ -1,4 +1,5 @@
 /** Incremental backups of relations with several files, of unlogged tables, and across changes of the setting. */
+import "../../../../adapters/postgres/archive/assume-fixed-postgres.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { pruneArchive } from "../../../../../src/adapters/postgres/archive/prune.ts";

@@ -1,4 +1,5 @@
 /** Incremental backups of a real PostgreSQL under seeded changes. Every restore is compared with its source, table by table. */
+import "../../../../adapters/postgres/archive/assume-fixed-postgres.ts";
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import {
