@@ -476,9 +476,14 @@ export class Inspector {
 
   get #remarks(): readonly MemberDiagnostic[] {
     const unread = this.#file.state.role === "primary" ? this.slots.inactiveSlotDiagnostic : null;
-    return [this.tails.restoreDiagnostic, this.tails.upgradeDiagnostic, unread, this.#replaced].filter(
-      (remark) => remark !== null,
-    );
+    const { saturation } = this.#connections;
+    return [
+      saturation,
+      this.tails.restoreDiagnostic,
+      this.tails.upgradeDiagnostic,
+      unread,
+      this.#replaced,
+    ].filter((remark) => remark !== null);
   }
 
   get #primaryRemarks(): readonly MemberDiagnostic[] {

@@ -314,7 +314,7 @@ const service = z.looseObject({
     .array(z.looseObject({ service: text, isOptional: z.boolean().optional() }))
     .optional()
     .describe("the services that it calls; present if it calls another, or is called"),
-  dataStores: z.array(text).optional().describe("its data stores; present with calls"),
+  dataStores: z.array(text).optional().describe("its data stores"),
   isInternal: z.boolean().optional().describe("only the internal networks reach it"),
   canWait: z.boolean().optional().describe("its tier and RTO let an outage wait until morning"),
   unled: z.array(text).optional().describe("the service's data stores for which this agent knows no primary"),

@@ -65,10 +65,8 @@ export function viewServices(
       ...(service.tier === lowestTier && dayMs <= service.objectives.rtoMs && { canWait: true }),
       ...(unled.length > 0 && { unled }),
       ...(placement && { placement }),
-      ...(callGraphOf(topology).has(service.name) && {
-        calls: service.calls ?? [],
-        dataStores: service.dataStores,
-      }),
+      ...(callGraphOf(topology).has(service.name) && { calls: service.calls ?? [] }),
+      dataStores: service.dataStores,
       ...(!hasPublicPart(service) && { isInternal: true }),
     };
   });

@@ -451,7 +451,7 @@ export interface ServiceView {
   readonly unled?: readonly StoreName[];
   /** The field is absent if the service has no single primary, or all its regions are near the primary. */
   readonly placement?: PlacementView;
-  /** This and `dataStores` are present if the service calls another, or is called. */
+  /** Present if the service calls another, or is called. */
   readonly calls?: readonly ServiceCall[];
   readonly dataStores?: readonly StoreName[];
   /** Present if the service is internal, and has no public route. */

@@ -17,6 +17,7 @@ import {
 import { outcomeConditions } from "./conditions/outcomes.ts";
 import { overloadConditions } from "./conditions/overload.ts";
 import { controlPlaneConditions, regionConditions } from "./conditions/regions.ts";
+import { withSaturation } from "./conditions/saturation.ts";
 import {
   clientCertificateConditions,
   dependencyConditions,
@@ -52,7 +53,7 @@ export function conditionsOf(view: StatusView): readonly Diagnostic[] {
     ...trustConditions(view),
     ...ofHosts(view),
   ];
-  return bySeverity(withBlame(view, all));
+  return bySeverity(withSaturation(view, withBlame(view, all)));
 }
 
 function toDiagnostic({

@@ -1,5 +1,6 @@
 /** The headline of the status and the console: whether users are served, as far as this agent knows. */
 
+import { saturatedKey } from "../model/database/saturation.ts";
 import type { Diagnostic } from "../model/diagnostic.ts";
 import { hostOf } from "../model/hosts.ts";
 import { livenessOf } from "../model/liveness.ts";
@@ -24,12 +25,21 @@ export function hasUserImpact({ key, params }: Pick<Diagnostic, "key" | "params"
 }
 
 export function verdictOf(view: StatusView, conditions: readonly Diagnostic[]): Verdict {
-  const verdict = judge(view, conditions);
+  const verdict = namingSaturation(judge(view, conditions), conditions);
   if (verdict.served !== "yes") return verdict;
   return {
     ...verdict,
     basis: hasServedRequests(view) ? "requests" : "health-checks",
   };
+}
+
+function namingSaturation(verdict: Verdict, conditions: readonly Diagnostic[]): Verdict {
+  const members = conditions.flatMap(({ code, subject }) => (code === saturatedKey ? subject : []));
+  if (members.length === 0) return verdict;
+  const saturated = `${describeNames(members)} ${members.length === 1 ? "is" : "are"} saturated`;
+  return verdict.tone === "good"
+    ? { ...verdict, tone: "warn", text: `${verdict.text}, but ${saturated}` }
+    : { ...verdict, text: `${verdict.text}; ${saturated}` };
 }
 
 function judge(view: StatusView, conditions: readonly Diagnostic[]): Verdict {

@@ -21,6 +21,7 @@ export const pagingCodes: readonly string[] = [
   "overloaded",
   "service-failing",
   "sql-failing",
+  "saturated",
   "region-worse",
   "budget-burn",
   "journey",

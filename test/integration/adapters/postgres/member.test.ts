@@ -6,6 +6,7 @@ import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { connect, createServer, type Socket } from "node:net";
+import os from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
@@ -22,6 +23,8 @@ import {
   standbyName,
 } from "../../../../src/adapters/postgres/server/settings/settings.ts";
 import { until } from "../../../../src/adapters/postgres/until.ts";
+import { saturatedKey } from "../../../../src/core/model/database/saturation.ts";
+import type { MemberInspection } from "../../../../src/core/model/inspection.ts";
 import { installations, Lab, secrets } from "../../../adapters/postgres/lab.ts";
 import { eventually, ok, within } from "../../../contract/database.ts";
 
@@ -143,6 +146,26 @@ void test("a member outlives its agent, and the next agent adopts it as it is", 
   ok(await heir.promote({ epoch: 4, acknowledgements: 0, standbys: [] }, within(3000)));
   assert.equal(findTree(lab.treePlace("pg-a"))[0]?.pid, before.pid);
   ok(await heir.end(within(3000)));
+});
+
+void test("a member reports its busy backends, and what they wait for, until they are done", {
+  timeout: 60_000,
+}, async (t) => {
+  t.mock.method(os, "availableParallelism", () => 2);
+  await using lab = await Lab.make(binDir, ["pg-a"]);
+  const [database = assert.fail()] = await lab.cluster(0);
+  const count = 20;
+  const holder = await lab.client("pg-a");
+  await holder.query("select pg_advisory_lock(1)");
+  const waiting = [];
+  for (let index = 0; index < count; index++)
+    waiting.push((await lab.client("pg-a")).query("select pg_advisory_xact_lock(1)"));
+  const saturationIn = ({ remarks }: MemberInspection) => remarks?.find(({ key }) => key === saturatedKey);
+  const seen = await eventually(database, (one) => saturationIn(one) !== undefined, 30_000);
+  assert.match(saturationIn(seen)?.text ?? "", new RegExp(`${count} for Lock:advisory`));
+  await holder.query("select pg_advisory_unlock(1)");
+  await Promise.all(waiting);
+  await eventually(database, (one) => saturationIn(one) === undefined, 15_000);
 });
 
 void test("a suspended postmaster counts as hung, and a dead one as stopped, which can be cleaned up and restarted", {
