@@ -3,13 +3,19 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { watchLastMoves } from "../../src/agent/history/last-moves.ts";
 import type { AgentState } from "../../src/core/machine/state.ts";
+import { type MemberDiagnostic, unloggedKey } from "../../src/core/model/member-diagnostic.ts";
 import { emptyTimeline } from "../../src/core/review/incident.ts";
 import { seen } from "../features/plans/decisions/seen.ts";
 import { manualRuntime } from "../runtime/runtimes.ts";
 
 /** The data store is in epoch 3. */
-function lastMoveAfter(epochs: readonly number[], lossAt?: number) {
-  const store = seen({ leader: "central" }).dataStores[0]!;
+function lastMoveAfter(
+  epochs: readonly number[],
+  lossAt?: number,
+  remarks: readonly MemberDiagnostic[] = [],
+) {
+  const plain = seen({ leader: "central" }).dataStores[0]!;
+  const store = { ...plain, members: plain.members.map((member) => ({ ...member, remarks })) };
   const runtime = manualRuntime();
   const state = { dataStores: { [store.name]: { lease: { record: { lossAt } } } } } as unknown as AgentState;
   const withLastMove = watchLastMoves(runtime, () => state);
@@ -35,4 +41,9 @@ test("lost writes are attributed to the last change of primary only if they belo
     [2, 3].map((lossAt) => lastMoveAfter([3], lossAt)?.mayHaveLostWrites),
     [false, true],
   );
+});
+
+test("a change of primary may have lost writes if the data store has unlogged tables", () => {
+  const unlogged = { key: unloggedKey, urgency: "note", text: "" } as const;
+  assert.equal(lastMoveAfter([3], undefined, [unlogged])?.mayHaveLostWrites, true);
 });

@@ -7,6 +7,7 @@ import { viewStatus } from "../../src/agent/status/view.ts";
 import { fitShortDeadline } from "../../src/core/lease/short-deadline.ts";
 import { holdsShortDeadline } from "../../src/core/machine/direct-heartbeats/direct-heartbeats.ts";
 import { timing } from "../../src/core/machine/timing.ts";
+import { unloggedKey } from "../../src/core/model/member-diagnostic.ts";
 import { profileForLease } from "../../src/core/model/profile.ts";
 import { type LeaseRecord, recordKeys, shortDeadlineOf } from "../../src/core/model/record.ts";
 import { fencedAt } from "../../src/core/sql/gate.ts";
@@ -170,6 +171,17 @@ test("PROMISE-3: a session that turns synchronous_commit off while the store is 
   postgres.inspect = () => ({ ...inspect(), early: [{ who: "1 session", mend: "" }] });
   assert.ok(writeGapMs(world) < 500);
   assert.deepEqual([leaseOf(world).epoch, shortDeadlineOf(leaseOf(world))], [1, undefined]);
+});
+
+test("a primary with unlogged tables has no short deadline, and sits out a silence of 2 s", () => {
+  const world = worldOf(fitted, [fault("isolate", faultAt + seconds(6), { a: 0, lasts: seconds(2) })]);
+  const postgres = world.site("west").postgres ?? assert.fail();
+  const inspect = postgres.inspect.bind(postgres);
+  const remarks = [{ key: unloggedKey, urgency: "note", text: "", isLostByChange: true }] as const;
+  postgres.inspect = () => ({ ...inspect(), remarks });
+  world.run(faultAt + seconds(16));
+  const lease = leaseOf(world);
+  assert.deepEqual([lease.epoch, shortDeadlineOf(lease)], [1, undefined]);
 });
 
 test("DATABASE-4: the seal after a claim aborts a restarted agent's order to follow the old primary", () => {

@@ -65,7 +65,8 @@ export function withGateObservation(
     }
     if (count === 0 || seen.state !== "primary") return seen;
     const who = count === 1 ? "1 session" : `${count} sessions`;
-    const fix = 'remove "synchronous_commit" from the service and its connection strings';
+    const fix =
+      'remove "synchronous_commit" from the service, its connection strings and the functions that it calls';
     return { ...seen, early: [...(seen.early ?? []), { who, mend: fix }] };
   };
 }

@@ -59,10 +59,11 @@ function describeChange({ kind, from, to }: PrimaryMove): string {
   return `${kind === "failover" ? "failed over" : "switched"} from ${from} to ${to}`;
 }
 
+/** A proof covers only the commits that waited for a standby, and no check finds every other one. So this claims no more. */
 function describeLoss({ losses = [], epoch }: DataStoreView, move: PrimaryMove): string {
   if (move.kind === "restore") return "later writes were set aside";
   const known = losses.filter((loss) => epoch - 1 <= loss.epoch && loss.transactions !== undefined);
   if (known.length > 0) return "writes were lost";
   if (move.mayHaveLostWrites) return "writes may have been lost";
-  return losses.length > 0 ? "an earlier loss of writes is not settled" : "no acknowledged write was lost";
+  return losses.length > 0 ? "an earlier loss of writes is not settled" : "no synchronous commit was lost";
 }

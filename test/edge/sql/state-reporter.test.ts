@@ -38,7 +38,6 @@ test("a WAL position is checked even if the response to its SET reaches the clie
   const reporter = new StateReporter(session, owner, {
     user: "app",
     database: "orders",
-    isAsynchronous: false,
   });
   new ProtocolState({ fromClient: history }).fromClient(query("set holdfast.after = '0/16B3748'"));
   reporter.responseSent();

@@ -1,6 +1,7 @@
 /** Which short deadline a holder states in its lease, and which one its gate gets (SHORT-1, SHORT-2). */
 
 import { allAgentsSupport } from "../../model/formats.ts";
+import { unloggedKey } from "../../model/member-diagnostic.ts";
 import { shortDeadlineOf } from "../../model/record.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import { isPromiseQuorum, votersOn } from "../../model/voters.ts";
@@ -41,24 +42,27 @@ export function majorityAcknowledgedAt({ self, topology }: AgentState, current: 
   return Math.max(...Object.values(acknowledgedBy).filter(hasMajority));
 }
 
-/**
- * No failover is lossless while some commits wait for no standby. And where a firewall drops the heartbeats, every election of etcd
- * would hold the gate.
- */
-function allowsShortDeadline({ at, state }: TransitionContext, current: DataStoreState): boolean {
+/** A failover that loses writes is not worth a few seconds: the primary may yet return. */
+function allowsShortDeadline(context: TransitionContext, current: DataStoreState): boolean {
+  const { early = [], remarks = [] } = current.local.inspection ?? {};
+  const bypassesStandbys = early.length > 0 || remarks.some(({ key }) => key === unloggedKey);
+  return !bypassesStandbys && hasHeartbeats(context, current);
+}
+
+/** Where a firewall drops the heartbeats, every election of etcd would hold the gate. */
+function hasHeartbeats({ at, state }: TransitionContext, current: DataStoreState): boolean {
   return (
     sendsDirectHeartbeats(state, current) &&
-    !current.local.inspection?.early?.length &&
     at < majorityAcknowledgedAt(state, current) + state.topology.profile.leaseMs
   );
 }
 
 /**
- * Whether the lease keeps its full length, because the short deadline decides how soon a failover begins. Where a failover may lose
- * writes within an RPO, it waits for the lease, which is therefore still fitted.
+ * Whether the lease keeps its full length, because the short deadline decides how soon a failover begins, or because writes bypass
+ * the standbys. Where a failover may lose writes within an RPO, it waits for the lease, which is therefore still fitted.
  */
 export function keepsLongLease(context: TransitionContext, current: DataStoreState): boolean {
-  return !current.dataStore.survive && allowsShortDeadline(context, current);
+  return !current.dataStore.survive && hasHeartbeats(context, current);
 }
 
 function wantedDeadlineMs(context: TransitionContext, current: DataStoreState): SpanMs | undefined {

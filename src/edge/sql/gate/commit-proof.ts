@@ -23,7 +23,7 @@ import type { CatalogCache } from "../catalog/catalog-cache.ts";
 import { internalStatement, sync } from "../continuity/wire.ts";
 import { type InternalQuery, queryCancelled, retriesMax } from "../protocol/internal-query.ts";
 import type { StartupInfo } from "../protocol/startup-packet.ts";
-import { messageLevelSetting } from "../text/effects.ts";
+import { marker, messageLevelSetting } from "../text/effects.ts";
 import type { StatementHistory } from "./statement-history.ts";
 
 /**
@@ -84,7 +84,7 @@ export interface ProvenSession {
 
 export class CommitProof {
   readonly #session: ProvenSession;
-  readonly #startup: Pick<StartupInfo, "user" | "isReplication">;
+  readonly #startup: Pick<StartupInfo, "user" | "isReplication" | "isAsynchronous">;
   /** Whether the session received warnings when its `client_min_messages` was last read. */
   #warnings: "unknown" | "visible" | "hidden" = "unknown";
   #messageLevelReadAt: InstantMs = never;
@@ -102,7 +102,10 @@ export class CommitProof {
   /** Whether the gate must hold the next request in order to read `client_min_messages`, because a pipeline may otherwise never be idle. */
   #isCheckOverdue = false;
 
-  constructor(session: ProvenSession, startup: Pick<StartupInfo, "user" | "isReplication">) {
+  constructor(
+    session: ProvenSession,
+    startup: Pick<StartupInfo, "user" | "isReplication" | "isAsynchronous">,
+  ) {
     this.#session = session;
     this.#startup = startup;
   }
@@ -110,6 +113,15 @@ export class CommitProof {
   /** A response is held, and nothing is forwarded in either direction. */
   get isInProgress(): boolean {
     return this.#isInProgress;
+  }
+
+  /** Some of the session's commits do not wait for a standby, because of its own setting or that of a function. */
+  get isAsynchronous(): boolean {
+    const { history, catalog } = this.#session;
+    if (history.isAsynchronous ?? this.#startup.isAsynchronous) return true;
+    const lowering = catalog.latest?.identifiersByEffect.commitsAsynchronously ?? [];
+    // Every statement that is too long to analyze has the marker itself.
+    return [...lowering].some((name) => name !== marker.commitsAsynchronously && history.hasEverUsed(name));
   }
 
   /** PROOFSQL-2. Whether the session is limited to one request in flight. */

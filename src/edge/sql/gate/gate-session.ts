@@ -166,7 +166,7 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   get summary(): SessionInfo {
     // `isEarly` is the released JSON name for a session with asynchronous commits.
-    const asynchronous = this.#reporter?.isAsynchronous === true && { isEarly: true as const };
+    const asynchronous = this.proof?.isAsynchronous === true && { isEarly: true as const };
     const atRisk = this.isActive && !this.#owner.isForReaders ? this.#risk : null;
     return { ...this.identity.summary(this.isBusy), ...asynchronous, ...(atRisk && { atRisk }) };
   }

@@ -83,7 +83,7 @@ const queryFailed: MoveDecision = { kind: "stays", because: "its state query fai
 export class StateReporter {
   readonly #session: ReportedSession;
   #owner: ReporterOwner;
-  readonly #startup: Pick<StartupInfo, "user" | "database" | "isAsynchronous">;
+  readonly #startup: Pick<StartupInfo, "user" | "database">;
   readonly #startedAt = monotonicNow();
   /** The last result, and `forwardedBytes` at that time, or null if the session was not queried yet. */
   #lastResult: { readonly atBytes: number; readonly decision: MoveDecision } | null = null;
@@ -111,7 +111,7 @@ export class StateReporter {
   constructor(
     session: ReportedSession,
     owner: ReporterOwner,
-    startup: Pick<StartupInfo, "user" | "database" | "isAsynchronous">,
+    startup: Pick<StartupInfo, "user" | "database">,
   ) {
     this.#session = session;
     this.#owner = owner;
@@ -125,11 +125,6 @@ export class StateReporter {
 
   #isBusy(): boolean {
     return this.#isQuerying || this.#isReadingCatalog || this.#replayTimer !== null;
-  }
-
-  /** The session's commits do not wait for a standby. */
-  get isAsynchronous(): boolean {
-    return this.#session.history.isAsynchronous ?? this.#startup.isAsynchronous;
   }
 
   /** Why the session cannot move, as far as that is known without a query, or null. */
