@@ -1,12 +1,12 @@
 /**
- * `npm run bench -- stalling-hosts`: needless failovers of the profile `fitted`, beside those of 0.6.0 and 0.8.0, on simulated hosts that stall.
+ * `npm run bench -- stalling-hosts`: needless failovers of the profile `fitted`, beside those of the previous release, on simulated hosts that stall.
  *
  * Three regions are 70 ms apart. All versions get the same stalls at the primary's host, and every failover is needless, because
  * each stall ends by itself. Agents have run for an hour without a stall, unless the scenario says "new". Exits 1 if this version fails
  * over in a world with only stalls that it promises to sit out: those of processes for up to 3 s, and silences of up to 1 s. A longer
  * silence may cause a failover, so those are only counted. `--only` selects scenarios by a part of their name. Needs the Git history.
  */
-import { loadRelease, version060, version080 } from "../../test/sim/mixed-releases.ts";
+import { loadRelease } from "../../test/sim/mixed-releases.ts";
 import { borderlineStalls, harmlessStalls, randomStalls, runStalls } from "../../test/sim/stalls.ts";
 import { benchFlags, numberFlag } from "../shared/flags.ts";
 import { writeResults } from "../shared/results.ts";
@@ -17,7 +17,7 @@ const values = benchFlags(import.meta.url, {
   json: { type: "string" },
 });
 const seeds = Array.from({ length: numberFlag("worlds", values.worlds) }, (_, index) => index + 1);
-const [release060, release080] = [await loadRelease(version060), await loadRelease(version080)];
+const release = await loadRelease();
 
 function compare(scenarios: typeof randomStalls, isNew = false) {
   return Object.entries(scenarios).flatMap(([name, faultsOf]) => {
@@ -30,8 +30,7 @@ function compare(scenarios: typeof randomStalls, isNew = false) {
     const now = failovers({});
     const row = {
       scenario,
-      "0.6.0": failovers({ release: release060, hasAnyLeader: true }).length,
-      "0.8.0": failovers({ release: release080 }).length,
+      previous: failovers({ release }).length,
       now: now.length,
       forbidden: now.filter(({ areAllHarmless }) => areAllHarmless).length,
     };

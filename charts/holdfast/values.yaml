@@ -1,6 +1,6 @@
 # "holdfast config kubernetes" generates region, hosts, topology and secrets. See docs/guide/kubernetes.md.
 
-# Built from Holdfast's Containerfile, such as registry.example.com/holdfast:0.9.0.
+# Built from Holdfast's Containerfile, such as registry.example.com/holdfast:0.10.0.
 image: ""
 imagePullPolicy: IfNotPresent
 imagePullSecrets: []

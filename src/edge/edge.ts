@@ -3,7 +3,7 @@
 import { randomUUID } from "node:crypto";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import { ownVersionInfo } from "../core/model/formats.ts";
+import { hasCertificates, ownVersionInfo } from "../core/model/formats.ts";
 import type { RoutingTable } from "../core/model/routing.ts";
 import type { Address } from "../core/model/topology.ts";
 import { version } from "../core/model/version.ts";
@@ -206,7 +206,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
       region: config.region,
       ...ownVersionInfo,
       reads: ownVersionInfo.reads.filter(
-        (name) => name !== "encrypted" || certificate.live.credentials !== null,
+        (name) => name !== hasCertificates || certificate.live.credentials !== null,
       ),
       table: tableInUse && {
         epoch: tableInUse.epoch,

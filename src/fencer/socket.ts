@@ -4,7 +4,6 @@ import { connect, createServer, type Server, type Socket } from "node:net";
 import { dirname, join } from "node:path";
 import { type FencerReply, lineBytesMax, parseRequest } from "../adapters/fencer/wire.ts";
 import { HoldfastError } from "../core/model/error-code.ts";
-import { fencerReads } from "../core/model/formats.ts";
 import { version } from "../core/model/version.ts";
 import type { MemberFencer, RequestOutcome } from "./member-fencer.ts";
 
@@ -144,7 +143,8 @@ async function respond(line: string, socket: Socket, context: RequestContext): P
     done,
     because,
     version,
-    reads: fencerReads,
+    // An agent of 0.9.0 starts no singleton without it.
+    reads: ["singletons"],
     state: { ...rest, burntEpoch },
   };
   socket.write(`${JSON.stringify(reply)}\n`);

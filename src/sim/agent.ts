@@ -25,7 +25,6 @@ import { inspectEveryMs } from "../core/model/profile.ts";
 import { recordKeys } from "../core/model/record.ts";
 import type { SignedTable } from "../core/model/routing.ts";
 import type { Topology } from "../core/model/topology.ts";
-import { isOlder } from "../core/model/version.ts";
 import { emptyWindow, observe, type Window } from "../core/observe/window.ts";
 import type { Fencer } from "./fencer.ts";
 import type { Host } from "./host.ts";
@@ -90,8 +89,6 @@ export interface AgentOptions {
   /** Returns the topology that the agent reads at its n-th start, counted from 1. */
   readonly topologyIn: (life: number) => Topology;
   readonly hasher: Hasher;
-  /** Whether the agent reports no version, like 0.1.0. The others then write nothing to the store that 0.1.0 would refuse. */
-  readonly isFirstVersion: boolean;
   /** Whether the agent starts without measured delays, as in a new installation. */
   readonly isNew?: boolean;
   /** Returns an earlier release that the agent runs at its n-th start, if any. */
@@ -119,7 +116,6 @@ export class Agent {
   readonly #host: Host;
   readonly #topologyIn: AgentOptions["topologyIn"];
   readonly #hasher: Hasher;
-  readonly #isFirstVersion: boolean;
   readonly #isNew: boolean;
   readonly #releaseIn: AgentOptions["releaseIn"];
   #release = thisRelease;
@@ -139,7 +135,6 @@ export class Agent {
     this.#host = options.site.host;
     this.#topologyIn = options.topologyIn;
     this.#hasher = options.hasher;
-    this.#isFirstVersion = options.isFirstVersion;
     this.#isNew = options.isNew ?? false;
     this.#releaseIn = options.releaseIn;
     this.region = options.site.region;
@@ -161,11 +156,9 @@ export class Agent {
     this.state = this.#release.initialState({
       self: this.region,
       boot,
-      ...(!this.#isFirstVersion && {
-        speaks: this.#release.ownVersionInfo,
-        stampsUptime: true,
-        isCold: true,
-      }),
+      speaks: this.#release.ownVersionInfo,
+      stampsUptime: true,
+      isCold: true,
       topology: this.#topologyIn(this.boots),
       at,
       ...(!this.#isNew && { delays: { hours, longestMs, ranMs: 0 } }),
@@ -229,13 +222,9 @@ export class Agent {
     });
   }
 
-  /** Simulated edges support no other new format. */
   #reportEdges(): void {
-    const { version } = this.#release.ownVersionInfo;
-    const edges = this.#topologyIn(this.boots).edges.map(({ name }) => [
-      `edge ${name}`,
-      { version, reads: ["short-deadline"] },
-    ]);
+    const { version, reads } = this.#release.ownVersionInfo;
+    const edges = this.#topologyIn(this.boots).edges.map(({ name }) => [`edge ${name}`, { version, reads }]);
     this.dispatch({ kind: "neighbours-heard", neighbours: Object.fromEntries(edges) });
   }
 
@@ -346,7 +335,7 @@ export class Agent {
     const hangs = member.process.alive && (member.process.stopped || member.isUnreadable);
     const delayMs = hangs ? 1000 : this.#random.chance(0.1) ? this.#random.skewed(5, 300) : 0;
     const startedAt = this.#host.monotonicMs();
-    const isMeasured = this.state?.topology.storageFailover && !this.#isFirstVersion && !member.isWalCopy;
+    const isMeasured = this.state?.topology.storageFailover && !member.isWalCopy;
     const report = (inspection: ReturnType<typeof member.inspect>, at: number) =>
       this.process.deliverTo(life, () => {
         const runs =
@@ -427,7 +416,7 @@ export class Agent {
         return;
       }
       case "keepalive": {
-        const { epoch, deadline, singletonsAfter = this.runsThisRelease ? 0 : undefined } = command;
+        const { epoch, deadline, singletonsAfter = 0 } = command;
         return this.#sendFencerCommand(command, this.#random.between(100, 900), (fencer) =>
           fencer.keepAlive(epoch, deadline, singletonsAfter) ? epoch : null,
         );
@@ -636,18 +625,12 @@ export class Agent {
       this.#kernel.dispatch("part", `agent ${this.region}`, `${op.kind} ${member}`);
     // Seeding runs in the agent's process and ends with it. Work that SQL has begun continues.
     const isWanted = () => !done && (op.kind !== "rejoin" || life === this.process.life);
-    const isOld = isOlder(this.#release.ownVersionInfo.version, "0.8.0");
-    operations.perform(op, isWanted, finish, {
-      isRunning: () => life === this.process.life,
-      sealsEarly: isOld,
-    });
-    // Before 0.8.0, only the progress of a checkpoint extended a limit.
-    const isExtended = isOld ? op.kind === "stop-in-order" || op.kind === "restart" : isLimitedByProgress(op);
+    operations.perform(op, isWanted, finish, { isRunning: () => life === this.process.life });
     const expireAfter = (ms: number) =>
       this.#kernel.at(this.#host.whenMonotonic(this.#host.monotonicMs() + ms), () =>
         this.process.deliverTo(life, () => {
           if (done) return;
-          const stalledMs = isExtended ? (postgres.replay?.stalledMs ?? timeoutMs) : timeoutMs;
+          const stalledMs = isLimitedByProgress(op) ? (postgres.replay?.stalledMs ?? timeoutMs) : timeoutMs;
           if (stalledMs + 1 < timeoutMs) return expireAfter(timeoutMs - stalledMs);
           finish({ kind: "unknown", op: op.kind, because: `no answer within ${timeoutMs} ms` });
           if (op.kind === "stop-in-order") postgres.kill();

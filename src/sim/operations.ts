@@ -28,8 +28,6 @@ const writesFiles: ReadonlySet<MemberOp["kind"]> = new Set([
 /** The agent that has ordered an operation. */
 interface Caller {
   readonly isRunning: () => boolean;
-  /** Before 0.8.0, a seal did not wait for a started server to find the end of its WAL. */
-  readonly sealsEarly: boolean;
 }
 
 export class Operations {
@@ -93,12 +91,8 @@ export class Operations {
       succeed({ position: this.#member.disk.position });
     };
     const sealRecovering = (basis: number) => {
-      const { state, position } = this.#member.inspect();
-      if (caller?.sealsEarly && state !== "standby") return fail("it is starting up");
-      this.#member.seal(caller?.sealsEarly ? basis : 0);
-      if (!caller?.sealsEarly) return afterReplay(() => seal(basis));
-      this.#member.disk.sealedPosition = position;
-      succeed({ position });
+      this.#member.seal(0);
+      afterReplay(() => seal(basis));
     };
     switch (op.kind) {
       case "initialize":

@@ -49,8 +49,6 @@ export interface WorldOptions {
   /** From `from` on, the members are large, in the order of the topology. If omitted, their data takes no time. */
   readonly size?: { readonly from: Micros; readonly members: readonly MemberSize[] };
   readonly coverage?: Coverage;
-  /** Region whose agent looks to the others like version 0.1.0. Defaults to none. */
-  readonly firstVersionIn?: string;
   /** If omitted, agents run the lease machine only. */
   readonly createAgent?: (options: AgentOptions) => Agent;
 }
@@ -191,14 +189,13 @@ export class World {
   }
 
   #agentOf(site: RegionParts, index: number): Agent {
-    const { firstVersionIn, shape, topology, createAgent = (options) => new Agent(options) } = this.options;
+    const { shape, topology, createAgent = (options) => new Agent(options) } = this.options;
     const files = [topology ?? fileOf(shape, index, 1), topology ?? fileOf(shape, index, 2)] as const;
     return createAgent({
       world: this,
       site,
       topologyIn: (life) => files[life > 1 ? 1 : 0],
       hasher: { digest: textDigest },
-      isFirstVersion: site.region === firstVersionIn,
     });
   }
 

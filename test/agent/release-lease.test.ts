@@ -26,7 +26,6 @@ async function release(lease: Partial<LeaseRecord>): Promise<string> {
   assert.ok(dataStore);
   const refusal = await releaseLease(
     { store: store as Partial<Store> as Store, clock: systemClock },
-    topology,
     dataStore,
     "pg-west",
     "ann",

@@ -1,27 +1,19 @@
-/** Runs simulated plans in which some agents have the state machine of an earlier release, taken from the Git history. */
+/** Runs simulated plans in which some agents have the state machine of the previous release, taken from the Git history. */
 
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { lastRelease } from "../../scripts/release/stages.ts";
 import { Random } from "../../src/core/model/primitives/random.ts";
 import { Agent, type Release } from "../../src/sim/agent.ts";
 import { noTimingGuarantees, type Plan } from "../../src/sim/plan.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
-/** The last release that holds writes instead of withdrawing an asynchronous standby. */
-export const version060 = "c9a134437";
-
-/** The last release that assumes a replay rate, and limits the whole duration of a start or a promotion. */
-export const version070 = "5660577a9";
-
-/** The last release without a short deadline. */
-export const version080 = "a11552022";
-
-export async function loadRelease(commit: string): Promise<Release> {
-  return (await importRelease(commit, "src/core", [
+export async function loadRelease(): Promise<Release> {
+  return (await importRelease(lastRelease, "src/core", [
     "machine/machine.ts",
     "machine/state.ts",
     "model/formats.ts",

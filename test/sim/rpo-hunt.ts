@@ -1,13 +1,13 @@
 /**
  * `node test/sim/rpo-hunt.ts FIRST COUNT`: runs plans for data stores with an RPO, from the seed `firstRpoSeed + FIRST`. Every
- * third run has agents of version 0.6.0. With a COUNT of 1, it prints the story of the run.
+ * third run has agents of the previous release. With a COUNT of 1, it prints the story of the run.
  */
 import { firstRpoSeed, rpoPlan } from "../../src/sim/rpo/plans.ts";
 import { run } from "../../src/sim/run.ts";
-import { loadRelease, version060, withRelease } from "./mixed-releases.ts";
+import { loadRelease, withRelease } from "./mixed-releases.ts";
 
 const [first = 0, count = 1000] = process.argv.slice(2).map(Number);
-const release = await loadRelease(version060);
+const release = await loadRelease();
 const totals = { runs: 0, withOldAgents: 0, changesOfPrimary: 0, withLossWithinRpo: 0, violations: 0 };
 for (let index = first; index < first + count; index++) {
   const plan = rpoPlan(firstRpoSeed + index, count === 1);

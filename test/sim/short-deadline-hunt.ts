@@ -1,6 +1,6 @@
 /**
  * `node test/sim/short-deadline-hunt.ts FIRST COUNT`: runs plans with a short deadline, from the seed `firstShortDeadlineSeed +
- * FIRST`. Every tenth is a plan of the general swarm, and every third may start agents of version 0.8.0. With a COUNT of 1, it prints the
+ * FIRST`. Every tenth is a plan of the general swarm, and every third may start agents of the previous release. With a COUNT of 1, it prints the
  * story of the run.
  */
 import type { Release } from "../../src/sim/agent.ts";
@@ -8,10 +8,10 @@ import { noTimingGuarantees, type Plan } from "../../src/sim/plan.ts";
 import { run } from "../../src/sim/run.ts";
 import { firstShortDeadlineSeed } from "../../src/sim/short-deadline/plans.ts";
 import { planFor } from "../../src/sim/swarm.ts";
-import { loadRelease, version080, withRelease } from "./mixed-releases.ts";
+import { loadRelease, withRelease } from "./mixed-releases.ts";
 
 const [first = 0, count = 1000] = process.argv.slice(2).map(Number);
-const earlier = await loadRelease(version080);
+const earlier = await loadRelease();
 let oldStarts = 0;
 const release: Release = {
   ...earlier,

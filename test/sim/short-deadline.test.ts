@@ -6,7 +6,10 @@ import { announceStop } from "../../src/agent/loop/announce-stop.ts";
 import { viewStatus } from "../../src/agent/status/view.ts";
 import { fitShortDeadline } from "../../src/core/lease/short-deadline.ts";
 import { holdsShortDeadline } from "../../src/core/machine/direct-heartbeats/direct-heartbeats.ts";
+import { transition } from "../../src/core/machine/machine.ts";
+import { initialState } from "../../src/core/machine/state.ts";
 import { timing } from "../../src/core/machine/timing.ts";
+import { ownVersionInfo } from "../../src/core/model/formats.ts";
 import { unloggedKey } from "../../src/core/model/member-diagnostic.ts";
 import { profileForLease } from "../../src/core/model/profile.ts";
 import { type LeaseRecord, recordKeys, shortDeadlineOf } from "../../src/core/model/record.ts";
@@ -108,8 +111,9 @@ test("SHORT-4: a holder remembers the silence that cost it the lease, but not th
 });
 
 test("a lease has no short deadline with a fixed profile, asynchronous replication, or an older agent", () => {
+  const older = { initialState, transition, ownVersionInfo: { ...ownVersionInfo, version: "0.9.0" } };
   const createAgent: WorldOptions["createAgent"] = (options) =>
-    new Agent({ ...options, isFirstVersion: options.site.region === "east" });
+    new Agent({ ...options, releaseIn: () => (options.site.region === "east" ? older : undefined) });
   for (const world of [
     worldOf({ ...fitted, profile: "balanced" }),
     worldOf({ ...fitted, replication: "asynchronous", rpoMs: 2000 }),

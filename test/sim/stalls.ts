@@ -96,14 +96,12 @@ export const randomStalls: Readonly<Record<string, FaultsOf>> = {
 interface Options {
   /** By default, agents run this version. */
   readonly release?: Release | undefined;
-  /** Leaves etcd's leader anywhere, as version 0.6.0 did. Later ones move it to a standby. */
-  readonly hasAnyLeader?: boolean;
   /** Whether the agents start without measured delays. */
   readonly isNew?: boolean;
   readonly oneWayMs?: number;
   /** How long the world runs after the last fault. */
   readonly afterSeconds?: number;
-  /** Defaults to true. An earlier release has none anyway. */
+  /** Defaults to true. */
   readonly hasShortDeadline?: boolean;
 }
 
@@ -121,7 +119,7 @@ export function runStalls(seed: number, faultsOf: FaultsOf, options: Options = {
     drift: 0,
     createAgent: (options) => new Agent({ ...options, isNew, releaseIn: () => release }),
   });
-  if (!options.hasAnyLeader) world.store.changeLeader("central");
+  world.store.changeLeader("central");
   const faults = faultsOf(new Random(seed, "stalls"));
   new FaultInjector(world).plan(faults);
   world.kernel.run(Math.max(settledAt, ...faults.map(({ at, lasts }) => at + lasts)) + seconds(afterSeconds));

@@ -5,7 +5,6 @@
 
 import type { AgentState } from "../../core/machine/state.ts";
 import { epochOf } from "../../core/machine/state.ts";
-import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { RequestRecord } from "../../core/model/record.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { DrainBody, LevelBody, RequestBody } from "../../core/model/status.ts";
@@ -152,18 +151,9 @@ function validateRequest(state: AgentState, body: RequestBody) {
   } else if (body.confirmOff !== undefined) {
     return invalid(`Holdfast fences ${store.name} itself: only an external data store takes a confirmation`);
   } else if (body.kind === "restore") {
-    const because = whyNoRestore(state, store, body.restore?.branch) ?? whyRepeated(state, body);
+    const because = whyNoRestore(store) ?? whyRepeated(state, body);
     if (because !== null) return conflict(because);
   }
-  const outdated = body.kind === "restart" && !allAgentsSupport(state, "restarts");
-  if (outdated)
-    return conflict(
-      'an agent does not respond, or its version cannot restart members: "holdfast status" shows which',
-    );
-  if (body.sessions?.keep && !allAgentsSupport(state, "session-risks"))
-    return conflict(
-      'an agent or edge does not respond, or is too old to check SQL sessions: "holdfast status" shows which',
-    );
   const epoch = epochOf(state, store.name) ?? 0;
   if (body.ifEpoch !== 0 && body.ifEpoch !== epoch)
     return conflict(

@@ -2,7 +2,7 @@
 
 import type { AgentEventBody } from "../../core/machine/event.ts";
 import { syncOverdueMs } from "../../core/model/database/storage.ts";
-import { ownCertificates } from "../../core/model/formats.ts";
+import { hasCertificates, ownCertificates } from "../../core/model/formats.ts";
 import type { MemberName, StoreName } from "../../core/model/id.ts";
 import type { MemberInspection } from "../../core/model/inspection.ts";
 import { type LeaseRecord, recordKeys } from "../../core/model/record.ts";
@@ -175,7 +175,7 @@ export function neighboursRound(
     const neighbours = {
       ...Object.fromEntries(versions),
       ...fencers,
-      ...(certificates?.views().length && { [ownCertificates]: { version, reads: ["encrypted"] } }),
+      ...(certificates?.views().length && { [ownCertificates]: { version, reads: [hasCertificates] } }),
     };
     const silent = planes.silent();
     const roundTripMs = roundTrips();

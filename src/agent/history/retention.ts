@@ -1,7 +1,6 @@
 /** Moves old incidents, evidence, reviews and requests from the control store to the audit log. */
 import { z } from "zod";
 import type { AgentState } from "../../core/machine/state.ts";
-import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { ReviewRecord } from "../../core/model/review/review.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
 import { expiredKeys } from "../../core/review/retention.ts";
@@ -27,8 +26,6 @@ export function startRetention(runtime: Runtime, state: () => AgentState, kept: 
   let pauseMs = everyMs;
   const round = async () => {
     pauseMs = everyMs;
-    // PAST-3
-    if (!allAgentsSupport(state(), "retention")) return;
     const expired = await findExpired(runtime, state());
     if (batchMax < expired.length) pauseMs = backlogEveryMs;
     for (const record of expired.slice(0, batchMax)) {

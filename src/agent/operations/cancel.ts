@@ -1,6 +1,5 @@
 /** Cancels an open operation by the means of its feature. */
 
-import { allAgentsSupport } from "../../core/model/formats.ts";
 import { type CancelBody, describeOperation, type Operation } from "../../core/model/operations/operation.ts";
 import { isOpenRequest, type RequestRecord, recordKeys, splitKey } from "../../core/model/record.ts";
 import { regionOfScope } from "../../core/model/scope.ts";
@@ -79,10 +78,6 @@ async function stop(
 
 /** Only the primary's agent knows whether it has begun to stop the primary, so it finishes the request (CANCEL-1). */
 async function cancelRequest(parts: Parts, id: string, by: string, signal: AbortSignal) {
-  if (!allAgentsSupport(parts.records.state(), "cancellations"))
-    return conflict(
-      'cancelling a request needs version 0.9.0 of every agent: "holdfast upgrade" shows which is older',
-    );
   const update = await updateRecord<RequestRecord>(
     parts,
     recordKeys.request(id),

@@ -9,6 +9,7 @@ import {
   createLogger,
   FileJournal,
   findRefusedSettings,
+  openStore,
   requestsCertificates,
   SecretsDirectory,
   systemClock,
@@ -17,6 +18,7 @@ import {
 } from "../../adapters/adapters.ts";
 import { withAdvice } from "../../core/model/diagnostic.ts";
 import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
+import { clusterVersion } from "../../core/model/formats.ts";
 import { hostsOf } from "../../core/model/hosts.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
@@ -49,6 +51,7 @@ import { type RunAgentOptions, type RunningAgent, runAgent } from "./run-agent.t
 import { releaseMembers, unusableStoreReason } from "./store-change.ts";
 import { compileInThread, storeAppliedTopology } from "./stored-topology.ts";
 import { AgentTrust } from "./trust.ts";
+import { refuseSkippedRelease } from "./upgrade-guard.ts";
 
 export interface AgentProcessOptions
   extends Pick<
@@ -108,6 +111,9 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   await watchOwnAddress(guarded);
   const recovery = await guardAgainstOldStore(guarded);
   await awaitOtherAgentSilent(guarded, recovery);
+  await refuseSkippedRelease(guarded, (timeoutMs) =>
+    openStore(inForce.topology, options.secretsDir, timeoutMs, region, recovery),
+  );
   const trust = await AgentTrust.open(inForce.topology, region, secrets, log);
   const journal = new FileJournal({ path: join(stateDir, "journal.jsonl"), packed: true, gatherMs: 200 });
   const kept = new MemberCache();
@@ -294,7 +300,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
       return inForce.topology;
     },
     admit: (guest) => admissionOf(guest, life.agent.state(), secrets, systemClock.now()),
-    featureLevel: () => life.agent.state().featureLevel?.record,
+    clusterVersion: () => clusterVersion(life.agent.state()),
     get topologyText() {
       return inForce.text;
     },

@@ -15,7 +15,7 @@ import {
   type SecretsDirectory,
   trustDirectoryOf,
 } from "../../adapters/adapters.ts";
-import type { Readers } from "../../core/model/formats.ts";
+import type { ClusterVersions } from "../../core/model/formats.ts";
 import { isTlsRequired } from "../../core/model/formats.ts";
 import { hostOf, hostsOf } from "../../core/model/hosts.ts";
 import type { CertificateView, RevocationListView } from "../../core/model/status.ts";
@@ -218,7 +218,7 @@ export class AgentTrust implements Certificates {
   }
 
   /** Watches the trust directory and the agents' reports until the runtime stops. */
-  keep(state: () => Readers, runtime: Runtime): void {
+  keep(state: () => ClusterVersions, runtime: Runtime): void {
     runtime.every("renewing the certificates of this host", lookEveryMs, () => this.#look(state));
     const close = () => {
       for (const { certifier } of this.#edges) void certifier.close();
@@ -226,9 +226,9 @@ export class AgentTrust implements Certificates {
     runtime.signal.addEventListener("abort", close, { once: true });
   }
 
-  async #look(state: () => Readers): Promise<void> {
+  async #look(state: () => ClusterVersions): Promise<void> {
     await this.#host.look();
-    this.#host.require(isTlsRequired(state(), this.live.isRequired));
+    this.#host.require(this.live.isRequired || isTlsRequired(state()));
     for (const member of this.#members.values()) {
       await member.look();
       member.require(this.live.isRequired);

@@ -307,6 +307,7 @@ const signedTable = z.looseObject({
 
 const featureLevel = z.looseObject({
   schema: z.literal(1),
+  version: z.string().max(100).optional(),
   formats: z.record(z.string(), z.string()),
   hosts: z.array(z.string()),
   withdrawn: z.array(z.string()),

@@ -1,9 +1,8 @@
 /** Ends the lease of a data store in the control store, by compare-and-swap like every change of a lease. */
 
-import { hostsOf } from "../../core/model/hosts.ts";
 import type { MemberName } from "../../core/model/id.ts";
-import { type AgentRecord, type LeaseRecord, recordKeys } from "../../core/model/record.ts";
-import type { DataStore, Topology } from "../../core/model/topology.ts";
+import { type LeaseRecord, recordKeys } from "../../core/model/record.ts";
+import type { DataStore } from "../../core/model/topology.ts";
 import type { StoredRecord } from "../../ports/store.ts";
 import { failureOf, type StorePorts, updateRecord } from "../../runtime/writes.ts";
 import { recordIn } from "./decode.ts";
@@ -15,19 +14,10 @@ const withinMs = 4000;
 /** Returns an empty text if the lease has ended, now or before, else the reason why not. */
 export async function releaseLease(
   ports: StorePorts,
-  { regions }: Topology,
   { name }: DataStore,
   member: MemberName,
   by: string,
 ): Promise<string> {
-  for (const host of hostsOf({ regions })) {
-    const agent = recordIn<AgentRecord>(
-      await ports.store.get(recordKeys.agent(host.name), ports.clock.timeout(withinMs)),
-    );
-    // FORMAT-3
-    if (agent && !agent.reads?.includes("open-records"))
-      return `the agent of ${host.name} is too old to support a release: upgrade it first`;
-  }
   const release = (found: StoredRecord | null): LeaseRecord | string => {
     const record = recordIn<LeaseRecord>(found);
     if (record === null || record.phase === "released") return "";

@@ -1,7 +1,6 @@
 /** Starts the features of an agent, and connects them: features never import each other. */
 
 import type { AgentState } from "../../core/machine/state.ts";
-import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { startAlerts } from "../../features/alerts/controller.ts";
 import { startArchiving } from "../../features/archive/controller.ts";
@@ -186,7 +185,6 @@ function startMonitoring(
     parts,
     recentHistory,
     view: sharedView,
-    supportsSilences: () => allAgentsSupport(controller.state(), "silences"),
   });
   return { outcomes, recentHistory, notifying, withLastMove: watchLastMoves(runtime, controller.state) };
 }

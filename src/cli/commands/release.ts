@@ -65,7 +65,6 @@ async function run(dataStore: string, options: Options): Promise<void> {
     try {
       const refusal = await releaseLease(
         { store: records, clock: systemClock },
-        topology,
         store,
         member.name,
         userName(),

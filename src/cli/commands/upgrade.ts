@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
 import { hostViews } from "../../core/model/status.ts";
-import { firstVersion, newest, version } from "../../core/model/version.ts";
+import { firstVersion, isOlder, newest, previousRelease, version } from "../../core/model/version.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
 import { progress } from "../output/print.ts";
@@ -27,6 +27,14 @@ export function register(program: Command): void {
     .action(async (options: Options) => {
       const connection = connect(options);
       let plan = await fetchPlan(connection, options);
+      const skipping = plan.regions.find(
+        ({ agent, isSilent }) => !isSilent && agent && isOlder(agent, previousRelease),
+      );
+      if (skipping && !isOlder(plan.to, version))
+        return reportError(
+          `${skipping.region} runs ${skipping.agent}, and a rolling upgrade to ${plan.to} starts from ${previousRelease}: upgrade to that release first, or stop Holdfast on every host, upgrade them all, and start them again`,
+          exit.refused,
+        );
       const showProgress = progress();
       while (options.wait && plan.waitsFor.length > 0) {
         showProgress(`waiting: without ${plan.next} ${plan.waitsFor.join("; ")}`);
@@ -62,7 +70,7 @@ function render({ to, regions, next, lacks, waitsFor }: UpgradePlan): string {
   const rows = regions.map((row) => `  ${row.region.padEnd(14)} ${formatRow(row, to)}`);
   if (next === null) return [...rows, "", `every region is on ${to}`].join("\n");
   const row = regions.find(({ region }) => region === next);
-  const steps = waitsFor.length > 0 || !row ? [] : stepsFor(row, regions, to);
+  const steps = waitsFor.length > 0 || !row ? [] : stepsFor(row, to);
   const note = lacks.length > 0 ? [`meanwhile ${lacks.join("; ")}`] : [];
   return [
     ...rows,
@@ -83,21 +91,10 @@ function formatRow({ agent, beside, state, leads, isSilent }: UpgradeRow, to: st
   return `${state === "upgraded" ? "✓" : "·"} ${which}${state === "half" ? ` (not all on ${to})` : ""}${role}${isSilent ? "; its agent is silent" : ""}`;
 }
 
-/** Agents of 0.1.0 cannot drain, so with them the steps only move the primary. */
-function stepsFor(
-  { region, scope = region, leads, isSilent }: UpgradeRow,
-  all: readonly UpgradeRow[],
-  to: string,
-): readonly string[] {
+function stepsFor({ region, scope = region, isSilent }: UpgradeRow, to: string): readonly string[] {
   const install = `on its host: install ${to} and run "holdfast server units --install && systemctl daemon-reload", then restart holdfast-fencer, holdfast-edge and holdfast-agent`;
   const again = "holdfast upgrade --wait";
   if (isSilent) return [install, again];
-  if (all.some(({ agent }) => agent === null || agent === firstVersion))
-    return [
-      ...leads.map((store) => `holdfast switchover ${store} --reason 'upgrade to ${to}'`),
-      install,
-      again,
-    ];
   return [
     `holdfast maintenance ${scope} --begin --reason 'upgrade to ${to}'`,
     install,

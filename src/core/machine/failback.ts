@@ -14,7 +14,6 @@
  */
 
 import { majoritySees } from "../decide/usability.ts";
-import { allAgentsSupport } from "../model/formats.ts";
 import { hostOf } from "../model/hosts.ts";
 import { hasUnresponsiveGate, unresponsiveGateText } from "../model/member-diagnostic.ts";
 import { isChosenByOperator, type LeaseRecord, type RequestRecord } from "../model/record.ts";
@@ -130,8 +129,6 @@ function whyDegraded(
   preferred: Member,
 ): string {
   const { dataStores, levels, routing, topology } = context.state;
-  // 0.1.0 drops the field that FAILBACK-1 needs when it renews a lease.
-  if (!allAgentsSupport(context.state, "open-records")) return "not every agent runs this version";
   if (isInAnyScope(drainedRegions(context.state), preferred)) return `${hostOf(preferred)} is drained`;
   const silent = votersOf(topology).find((region) => !isAlive(context, region));
   if (silent !== undefined) return `the agent of ${silent} is silent`;

@@ -264,7 +264,7 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
         ...holderState.configured,
         position: promoted.position,
         final: false,
-        ...promotionOf(context.state, record, promoted),
+        ...promotionOf(record, promoted),
       },
       handover: null,
       because: record.because,

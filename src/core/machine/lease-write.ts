@@ -5,8 +5,7 @@
 
 import { fittedLeaseMsToWrite, leaseMsToWrite, writeStampOf } from "../lease/lease.ts";
 import { withShortDeadline } from "../lease/short-deadline.ts";
-import { allAgentsSupport } from "../model/formats.ts";
-import { hostsOf, listsHosts } from "../model/hosts.ts";
+import { listsHosts } from "../model/hosts.ts";
 import type { HostName } from "../model/id.ts";
 import { type LeaseRecord, recordKeys, shortDeadlineOf } from "../model/record.ts";
 import { standbysAndFollowers } from "../model/survival.ts";
@@ -85,13 +84,7 @@ function leaseDurationFor(
 
 /** The voters that the next write lists (VOTER-2, VOTER-3). */
 function votersFor(context: TransitionContext, { lease }: DataStoreDraft): readonly string[] {
-  const { agents, self, topology } = context.state;
-  const others = hostsOf(topology).filter(({ name }) => name !== self && agents[name] !== undefined);
-  // Version 0.1.0 ignores the lease's voters, and counts every region of its topology.
-  const currentLease = allAgentsSupport({ topology: { regions: others }, agents }, "open-records")
-    ? lease?.record
-    : undefined;
-  return votersNext(currentLease, topology, (host) => isConfirmedAlive(context, host));
+  return votersNext(lease?.record, context.state.topology, (host) => isConfirmedAlive(context, host));
 }
 
 /** The control store still has the last heartbeat of a removed host, so only a second heartbeat proves that an agent runs. */

@@ -5,13 +5,12 @@
  * therefore has the same size for one service as for thousands.
  */
 import type { VantagePoint } from "../judge/judge.ts";
-import { allAgentsSupport } from "../model/formats.ts";
 import type { RegionName } from "../model/id.ts";
 import type { AgentRecord } from "../model/record.ts";
 import type { Topology } from "../model/topology.ts";
 import { votersOf } from "../model/voters.ts";
 import type { Observation } from "../observe/window.ts";
-import { countTargets, exceedsLegacyTableSize } from "../traffic/size.ts";
+import { countTargets, isLargeTopology } from "../traffic/size.ts";
 import { isAlive, type TransitionContext } from "./context.ts";
 import type { AgentState } from "./state.ts";
 
@@ -41,22 +40,20 @@ export function recordObservations(
   );
   if (defaultHealth !== undefined) state.unlisted = defaultHealth;
   // With thousands of services, changes wait for the next heartbeat. Otherwise each would cost a write that all agents read.
-  if (hasChanged && !exceedsLegacyTableSize(state.topology))
-    state.heartbeat = { ...state.heartbeat, dirty: true };
+  if (hasChanged && !isLargeTopology(state.topology)) state.heartbeat = { ...state.heartbeat, dirty: true };
   return hasChanged;
 }
 
 /**
- * The observations for this agent's record. It lists every target as long as some agent runs 0.1.0 or another topology,
+ * The observations for this agent's record. It lists every target as long as some agent runs another topology,
  * because such an agent treats an unlisted target as unobserved.
  */
 export function reportedObservations(context: TransitionContext): Observations {
   const { topology, agents } = context.state;
   const local = localObservations(context);
   const omitsHealthy =
-    exceedsLegacyTableSize(topology) ||
-    (allAgentsSupport(context.state, "unlisted-sights") &&
-      votersOf(topology).every((name) => agents[name]?.record.topology === topology.digest));
+    isLargeTopology(topology) ||
+    votersOf(topology).every((name) => agents[name]?.record.topology === topology.digest);
   return omitsHealthy ? local : { sees: allObservations(topology, local) };
 }
 
@@ -87,7 +84,7 @@ export function statusObservations(
   const reported =
     region === self ? { sees: healthByTarget, unlisted, topology: topology.digest } : agents[region]?.record;
   if (reported === undefined) return {};
-  const omitsHealthy = exceedsLegacyTableSize(topology) || reported.topology !== topology.digest;
+  const omitsHealthy = isLargeTopology(topology) || reported.topology !== topology.digest;
   return omitsHealthy ? reported.sees : allObservations(topology, reported);
 }
 

@@ -11,7 +11,6 @@ import type { Lsn } from "../model/database/lsn.ts";
 import { unusableAfterMs } from "../model/database/reachability.ts";
 import { storagePolicyOf } from "../model/database/storage.ts";
 import { delayedFromMs, isDelayed, isReadyToServe } from "../model/database/time-to-serve.ts";
-import { allAgentsSupport } from "../model/formats.ts";
 import { hostOf, hostOfMember } from "../model/hosts.ts";
 import type { MemberName } from "../model/id.ts";
 import type { LeaseRecord, MemberRef, MemberReport } from "../model/record.ts";
@@ -173,7 +172,6 @@ function wantedSet(context: TransitionContext, draft: DataStoreDraft, record: Le
     const role = standbyRole(context.state.topology, dataStore, draft.member, member.name);
     if (role === "follows") continue;
     const isWalCopy = member === dataStore.walCopy;
-    if (isWalCopy && !allAgentsSupport(context.state, "wal-copies")) continue;
     const streaming =
       inspection?.replicas.some((replica) => replica.member === member.name && replica.streaming) ?? false;
     const report = context.state.agents[hostOf(member)]?.record.members[member.name];

@@ -1,7 +1,6 @@
 /** Compiles and publishes the routing table, and delivers it to the local data planes. */
 
 import { combineObservations, credibleVantagePoints } from "../judge/judge.ts";
-import { allAgentsSupport } from "../model/formats.ts";
 import { hostsIn } from "../model/hosts.ts";
 import type { Generation, RegionName, ServiceName } from "../model/id.ts";
 import type { AgentRecord, LeaseRecord } from "../model/record.ts";
@@ -15,7 +14,7 @@ import type { Digest } from "../traffic/accept.ts";
 import { isSameJson } from "../traffic/canonical.ts";
 import { compileTable, type RoutingFacts, type StoreFact } from "../traffic/compile.ts";
 import { roundTripsIn } from "../traffic/distance/round-trips.ts";
-import { exceedsLegacyTableSize } from "../traffic/size.ts";
+import { isLargeTopology } from "../traffic/size.ts";
 import { isAlive, isGivingUpLease, nextId, type TransitionContext } from "./context.ts";
 import { extraHoldMs } from "./cutover.ts";
 import { canariesOf, drainsOf } from "./drains.ts";
@@ -158,7 +157,7 @@ const largePauseMs = 2500;
 function deliverTable(context: TransitionContext): void {
   const { routing, topology } = context.state;
   if (context.at < routing.applyAt || routing.signed === null) return;
-  const pauseMs = exceedsLegacyTableSize(topology) ? largePauseMs : 0;
+  const pauseMs = isLargeTopology(topology) ? largePauseMs : 0;
   context.state.routing = { ...routing, applyAt: context.at + Math.max(topology.profile.renewMs, pauseMs) };
   context.commands.push({ kind: "apply-table", table: routing.signed });
 }
@@ -173,7 +172,7 @@ function publishIfDue(context: TransitionContext): void {
   )
     return;
   if (context.at < (routing.throttledUntil ?? context.at)) return;
-  const isLarge = exceedsLegacyTableSize(context.state.topology);
+  const isLarge = isLargeTopology(context.state.topology);
   // Commands for the lease or a member go first. The table follows at once, with the next event.
   if (isLarge && context.commands.some(({ kind }) => kind === "write" || kind === "member")) return;
   // A failed write no longer matters once another agent publishes, or has published the same table.
@@ -321,9 +320,7 @@ function factsOf(context: TransitionContext): RoutingFacts {
         health[name] = { ...health[name], [region]: "down" };
     }
   }
-  // A table includes canaries only if every agent reads that format (FORMAT-3).
-  const supportedCanaries = allAgentsSupport(context.state, "versions") ? canariesOf(context.state) : [];
-  const canaries = supportedCanaries.filter(
+  const canaries = canariesOf(context.state).filter(
     ({ percent }) => routing.areAllRegionsAlive === true || percent === 100,
   );
   const levels = Object.fromEntries(

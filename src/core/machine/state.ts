@@ -16,7 +16,7 @@ import type { ExternalWriter } from "../model/database/external.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { ReachabilityReport } from "../model/database/reachability.ts";
 import type { StorageMove } from "../model/database/storage.ts";
-import type { LocalProcessVersions, Readers } from "../model/formats.ts";
+import type { ClusterVersions, LocalProcessVersions } from "../model/formats.ts";
 import { hostOf } from "../model/hosts.ts";
 import type {
   Epoch,
@@ -106,7 +106,7 @@ export interface AgentState {
   readonly storeRefusal?: string | undefined;
   readonly agents: Readonly<Record<HostName, ObservedAgent>>;
   /** Absent until an agent has stored it. */
-  readonly featureLevel?: Readers["featureLevel"];
+  readonly featureLevel?: ClusterVersions["featureLevel"];
   readonly externalWriters?: Readonly<Record<StoreName, ExternalWriter>>;
   /** Direct reports of other agents about their sealed members (REPORT-1). */
   readonly directReports: Readonly<Record<MemberName, DirectReport>>;

@@ -590,6 +590,12 @@ export const errorCodes = {
     retryable: false,
     advice: "The message names the reason. See docs/guide/major-upgrades.md.",
   },
+  HOLDFAST_VERSION_SKIPPED: {
+    means: "An upgraded agent found a running agent from before the previous release.",
+    retryable: false,
+    advice:
+      "Stop Holdfast on every host, upgrade them all, and start them again. Or upgrade one release at a time.",
+  },
   HOLDFAST_WORK_TOO_LONG: {
     means: "The service stopped working on the request before its commit, so nothing was committed.",
     retryable: true,

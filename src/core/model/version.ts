@@ -1,7 +1,10 @@
 /** The Holdfast version, which `--version` prints and each process reports. It must match package.json. */
-export const version = "0.9.0";
+export const version = "0.10.0";
 
-/** What a process reports about itself: its version, and the formats that it reads beyond those of 0.1.0 (`formats.ts`). */
+/** The only earlier release that may run beside this one. */
+export const previousRelease = "0.9.0";
+
+/** What a process reports about itself: its version, and the names that `formats.ts` explains. */
 export interface VersionInfo {
   readonly version: string;
   readonly reads: readonly string[];
@@ -17,9 +20,14 @@ export const firstVersion = "0.1.0";
 /** Compares major, minor and patch. A prerelease counts as its release. */
 export function isOlder(a: string, b: string): boolean {
   const release = (text: string) => text.replace(/[+-].*/, "");
-  return release(a).localeCompare(release(b), "en", { numeric: true }) < 0;
+  return a !== b && release(a).localeCompare(release(b), "en", { numeric: true }) < 0;
 }
 
 export function newest(versions: readonly string[]): string {
   return versions.reduce((best, each) => (isOlder(best, each) ? each : best), firstVersion);
+}
+
+/** `versions` must not be empty. */
+export function oldest(versions: readonly string[]): string {
+  return versions.reduce((best, each) => (isOlder(each, best) ? each : best));
 }

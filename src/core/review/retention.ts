@@ -3,7 +3,6 @@
  *
  * - PAST-1. The store keeps the newest records of each kind, and those that a decision or a forecast still reads.
  * - PAST-2. A record is deleted only once the audit log has its exact text. Lists, reviews and trends read both.
- * - PAST-3. Nothing is deleted while an agent runs a version that reads only the store.
  * - PAST-4. A copy that is made only now says nothing about the versions, the objectives or the end of its event.
  */
 import { splitKey } from "../model/record.ts";

@@ -12,7 +12,7 @@ const serviceCodes: readonly string[] = [
 ];
 const hostCodes: readonly string[] = [
   ...["region-silent", "host-silent", "link", "control-store-silent", "store-member-silent"],
-  ...["plane-silent", "outcomes-unknown", "client-certificate"],
+  ...["plane-silent", "outcomes-unknown", "client-certificate", "unsupported-version"],
 ];
 
 export function isSilenced(view: StatusView, condition: Diagnostic): boolean {

@@ -37,7 +37,7 @@ import { type DrainFacts, drainRegions, drainTargets } from "./drain.ts";
 import { targetOf } from "./endpoints/instances.ts";
 import { explainChange, type TableContent } from "./explain.ts";
 import { capacityOf, type SharedCapacity, sharedCapacitiesOf } from "./share.ts";
-import { exceedsLegacyTableSize } from "./size.ts";
+import { isLargeTopology } from "./size.ts";
 
 export interface RoutingFacts {
   readonly stores: Readonly<Record<StoreName, StoreFact>>;
@@ -126,7 +126,7 @@ export function compileTable(request: CompileArguments): RoutingTable {
     const { prefer: _, ...rest } = route;
     return rest;
   };
-  const isLarge = exceedsLegacyTableSize(topology);
+  const isLarge = isLargeTopology(topology);
   const hasLongHold = [stores, previous?.stores ?? {}].some((all) =>
     Object.values(all).some(({ holdMs }) => holdMs),
   );

@@ -58,7 +58,6 @@ interface Options {
   readonly parts: AlertParts;
   readonly recentHistory: { activeConditions(): AlertFacts["activeConditions"] };
   readonly view: () => StatusView;
-  readonly supportsSilences: () => boolean;
 }
 
 const writeTimeoutMs = 1_500;
@@ -67,7 +66,7 @@ const refusedForMs = 5_000;
 
 export function startAlerts(
   runtime: Runtime,
-  { topology, region, parts, recentHistory, view, supportsSilences }: Options,
+  { topology, region, parts, recentHistory, view }: Options,
 ): Alerting {
   const { clock, log, signal } = runtime;
   const links = parts.alertLinks;
@@ -201,7 +200,7 @@ export function startAlerts(
   });
 
   return {
-    silences: watchSilences(runtime, topology, supportsSilences),
+    silences: watchSilences(runtime, topology),
     alarm,
     last: () => last?.record ?? null,
     firing: () => firing,

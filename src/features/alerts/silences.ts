@@ -25,8 +25,7 @@ export interface Silences {
 const recordSchema = z.looseObject({ schema: z.literal(1), silences: z.array(silenceSchema) });
 const silencesMax = 100;
 
-/** `isSupported`: whether every agent obeys silences. Any of them may become the sender. */
-export function watchSilences(runtime: Runtime, topology: Topology, isSupported: () => boolean): Silences {
+export function watchSilences(runtime: Runtime, topology: Topology): Silences {
   const records = watchRecords<SilencesRecord>(
     runtime,
     recordKeys.silences,
@@ -38,8 +37,6 @@ export function watchSilences(runtime: Runtime, topology: Topology, isSupported:
     active: () => activeIn(records.seen.get(recordKeys.silences)?.record),
     async change({ forMs, ...silence }, signal) {
       const scope = describeScope(silence);
-      if (0 < forMs && !isSupported())
-        return 'silences need version 0.7.0 of every agent: "holdfast status" shows which to upgrade';
       const unknown = 0 < forMs ? unknownNameIn(silence, topology) : null;
       if (unknown !== null) return `the topology has no ${unknown}`;
       const added = 0 < forMs ? [{ ...silence, until: runtime.clock.wall() + forMs }] : [];

@@ -10,7 +10,6 @@ import {
   type BackupTargets,
   isBackupTarget,
 } from "../../core/model/archive.ts";
-import { allAgentsSupport } from "../../core/model/formats.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
@@ -115,7 +114,7 @@ export function startArchiving(
       const source = sourceIn(state(), dataStore);
       if (streamed.get(dataStore.name)?.writer.epoch !== source?.writer.epoch)
         streamed.set(dataStore.name, source);
-      if (!wal || source === null || !allAgentsSupport(state(), "archives")) return;
+      if (!wal || source === null) return;
       const { record = null, revision = 0, seenAt = startedAt } = seen.get(key) ?? {};
       const now = clock.now();
       const turn = { self: region, record, isPrimary: source.isPrimary, unchangedMs: now - seenAt };
@@ -187,7 +186,6 @@ export function startArchiving(
           unchangedMs:
             clock.now() - (seen.get(recordKeys.archive(dataStore.name, place.name))?.seenAt ?? startedAt),
           epoch: state().dataStores[dataStore.name]?.lease?.record.epoch,
-          isSupported: allAgentsSupport(state(), "archives"),
           keptBytes: kept.get(dataStore.name) ?? 0,
           isHeard: (other) => other === region || isAgentAlive(state(), other),
         }),
@@ -199,8 +197,6 @@ export function startArchiving(
       const wanted = view().filter((archive) => isBackupTarget(archive, targets));
       if (wanted.length === 0)
         return 'there is no such archive destination: see spec.archive, or "holdfast status"';
-      if (!allAgentsSupport(state(), "backup-requests"))
-        return "backups on demand need Holdfast 0.6.0 on every host";
       for (const { dataStore, place } of wanted) {
         const now = clock.wall();
         const outcome = await records.update(

@@ -14,7 +14,6 @@ interface ViewFacts {
   readonly uptimeMs: SpanMs;
   /** The time since the record last changed. */
   readonly unchangedMs: SpanMs;
-  readonly isSupported: boolean;
   /** That of the lease. */
   readonly epoch?: Epoch | undefined;
   /** WAL that the local member keeps for archives. */
@@ -35,9 +34,7 @@ export function viewArchive(
   const backlogBytes = (!record?.problem && facts.unchangedMs < stillMs && record?.backlogBytes) || 0;
   const whyLate =
     backlogBytes > 0 ? `${describeSize(backlogBytes)} of WAL wait to be uploaded` : whyUnwritten(to);
-  const because = !facts.isSupported
-    ? "archiving starts when the agents of all regions have a version that supports archives"
-    : record?.problem || (standsMs < stillMs && isReached ? "" : whyLate);
+  const because = record?.problem || (standsMs < stillMs && isReached ? "" : whyLate);
   const problem = because === "" ? "" : describeStall(because, behindMs, facts.keptBytes);
   const retained = retainedFrom(record ?? null, archive ? facts.now - archive.keepMs : 0);
   // A base backup can be restored only with the WAL that was written while it ran.

@@ -3,7 +3,6 @@ import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchiveRecord, FailedArchiveTask } from "../../core/model/archive.ts";
 import { describeBackupKind } from "../../core/model/archive-text.ts";
 import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
-import { allAgentsSupport } from "../../core/model/formats.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs, WallMs } from "../../core/model/time.ts";
@@ -263,7 +262,6 @@ export function createTaskRunner(
         isLossCheckDue: findLossAt <= clock.now(),
         paused: restoreTest.isRunning ? [...paused, "prove"] : paused,
         chance: Math.random(),
-        mayBeIncremental: allAgentsSupport(state(), "incremental-backups"),
       });
       if (!task) return;
       isBusy = true;

@@ -5,7 +5,6 @@
 import { parseAuditEntry } from "../../core/auth/chain.ts";
 import { viewUsers } from "../../core/auth/directory.ts";
 import type { AgentState } from "../../core/machine/state.ts";
-import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { problem } from "../../runtime/problem.ts";
@@ -51,14 +50,6 @@ export function createAccess(parts: AccessParts): Access & AuthHandlers {
     propose: (proposal) => users.propose(proposal, clock.timeout(writeTimeoutMs)),
     viewUsers: () => viewUsers(users.record, clock.wall()),
     async changeUsers(change, by) {
-      const agentState = state();
-      // An older agent would keep accepting the shared token from users.
-      const restrictsSharedToken = change.act === "shared-token" && change.for === "processes";
-      if (restrictsSharedToken && (agentState === null || !allAgentsSupport(agentState, "people")))
-        return problem(
-          "HOLDFAST_REQUEST_CONFLICT",
-          'an agent has never reported, or its version does not support user accounts: "holdfast status" shows which',
-        );
       const outcome = await users.change(change, by, clock.timeout(writeTimeoutMs));
       if (outcome.kind === "changed") return { number: outcome.record.number, token: outcome.token };
       return problem(errorCodes[outcome.kind], outcome.because);

@@ -5,7 +5,6 @@
 
 import { z } from "zod";
 import type { ObservedRecord } from "../../core/model/decision.ts";
-import { allAgentsSupport, type Readers } from "../../core/model/formats.ts";
 import { hostLocationOf, hostOf } from "../../core/model/hosts.ts";
 import type { MemberName, RegionName } from "../../core/model/id.ts";
 import { withOrder } from "../../core/model/order.ts";
@@ -67,7 +66,7 @@ interface Options {
   readonly boot: string;
   readonly parts: DrillParts;
   readonly incidents: () => Promise<readonly IncidentRecord[]>;
-  readonly state: () => Readers & {
+  readonly state: () => {
     readonly agents: Readonly<Record<RegionName, { readonly record: { readonly boot: string } }>>;
   };
   readonly view: () => StatusView;
@@ -243,10 +242,6 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
     const refusal = refuseDrill(body, { topology, view: view() });
     if (refusal?.code === "unknown") return refuse("HOLDFAST_REQUEST_INVALID", refusal.because);
     if (refusal) return conflict(refusal.because);
-    if (!allAgentsSupport(options.state(), "faults"))
-      return conflict(
-        'an agent or an edge is older than 0.4.0, or has not responded: see "holdfast upgrade"',
-      );
     const { fault } = body;
     const evacuationProblem =
       fault.kind === "primary-crash" ? "" : options.whyNoEvacuation(fault.service, body.region);

@@ -1,6 +1,5 @@
 /** Keeps the cluster's feature level in the control store (FORMAT-4). Any agent may write it. */
 import type { AgentState } from "../../core/machine/state.ts";
-import { minimumVersion } from "../../core/model/formats.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { writeUntilKnown } from "../../runtime/writes.ts";
@@ -21,14 +20,7 @@ export function startFeatureLevel(runtime: Runtime, state: () => AgentState): vo
       JSON.stringify(next),
       signal,
     );
-    if (outcome.kind !== "succeeded") return;
-    const level = minimumVersion(next);
-    const disabled = next.withdrawn.filter((format) => stored?.record.formats[format] !== undefined);
-    if (disabled.length > 0)
-      runtime.log("warning", `a host was downgraded, which lowers the feature level to ${level}`, {
-        disabled: disabled.join(", "),
-      });
-    else if (level !== minimumVersion(stored?.record))
-      runtime.log("info", `the feature level is now ${level}`);
+    if (outcome.kind === "succeeded" && next.version !== stored?.record.version)
+      runtime.log("info", `the oldest version in the cluster is now ${next.version}`);
   });
 }

@@ -7,7 +7,6 @@ import { isRestored } from "../../core/machine/restore.ts";
 import type { AgentState, ObservedRequest } from "../../core/machine/state.ts";
 import type { ArchiveView } from "../../core/model/archive.ts";
 import type { Decision, Task } from "../../core/model/decision.ts";
-import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { StoreName } from "../../core/model/id.ts";
 import { type RequestRecord, recordKeys } from "../../core/model/record.ts";
 import { type ArchiveDestination, type DataStore, hasSameLocalPath } from "../../core/model/topology.ts";
@@ -98,18 +97,10 @@ function destinationsFor({ state, dataStore, archives }: RestoreFacts, { restore
 }
 
 /** Returns why a restore request is refused, or null. */
-export function whyNoRestore(
-  state: AgentState,
-  { name, archive, shared }: DataStore,
-  branch?: string,
-): string | null {
+export function whyNoRestore({ name, archive, shared }: DataStore): string | null {
   if (shared)
     return `${name} is active-active: restore it to a separate directory, and copy the rows back from there`;
   if (!archive) return `${name} has no archive: add spec.archive to it`;
-  if (!allAgentsSupport(state, "archives"))
-    return 'an agent does not respond, or its version does not support archives: "holdfast status" shows which';
-  if (branch !== undefined && !allAgentsSupport(state, "branches"))
-    return "a restore in place along a chosen branch needs Holdfast 0.7.0 on every host";
   return null;
 }
 

@@ -2,17 +2,11 @@
 
 import { whyNotApplicable } from "../../core/config/plan.ts";
 import type { AgentState } from "../../core/machine/state.ts";
-import { allAgentsSupport, type Readers } from "../../core/model/formats.ts";
-import { hostsOf, listsHosts } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import type { RolloutRecord, TopologyBody } from "../../core/model/rollout.ts";
 import type { Problem } from "../../core/model/status.ts";
-import { hasServiceChecks } from "../../core/model/synthetic-check.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { hasRoutes } from "../../core/model/traffic/routes.ts";
-import { hasNonVotingRegion, votersOf } from "../../core/model/voters.ts";
-import { storesWithLocalReads } from "../../core/traffic/distance/own-writes.ts";
-import { followsPrimary } from "../../core/traffic/distance/placement.ts";
+import { votersOf } from "../../core/model/voters.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { RecordSigner } from "../../ports/secrets.ts";
 import { problem } from "../../runtime/problem.ts";
@@ -31,9 +25,6 @@ interface Facts {
   readonly seal: RecordSigner;
 }
 
-const continuesWithoutStandby = ({ dataStores }: Topology) =>
-  dataStores.some(({ replication, strict }) => replication === "asynchronous" && !strict);
-
 const conflict = (detail: string) => problem("HOLDFAST_REQUEST_CONFLICT", detail);
 
 /** The first step of a rollout, or why there is none. */
@@ -51,72 +42,7 @@ export function beginRollout(
     );
   if (body.after !== topology.digest)
     return conflict(`the plan was made for a different topology from the one that ${region} runs`);
-  if (!allAgentsSupport(number === 0 ? state : withoutAwaited(state), "topologies"))
-    return conflict(
-      'an agent has never reported, or it or its fencer is too old to apply a topology while it runs: "holdfast status" shows which',
-    );
   if (typeof next === "string") return problem("HOLDFAST_REQUEST_INVALID", next);
-  // FORMAT-3
-  const isTooNew = (isUsedBy: typeof hasInstances, capability: Parameters<typeof allAgentsSupport>[1]) =>
-    isUsedBy(next) && !isUsedBy(topology) && !allAgentsSupport(withoutAwaited(state), capability);
-  if (isTooNew(hasInstances, "instances"))
-    return conflict(
-      'several instances per region, discover, private and protocol need version 0.4 of every agent and edge: "holdfast status" shows which is older or does not respond',
-    );
-  if (isTooNew(hasSingletons, "singletons"))
-    return conflict(
-      'singletons, onRoleChange and tcpRoutes need version 0.4.0 of every agent, edge and fencer: "holdfast status" shows which to upgrade',
-    );
-  if (isTooNew(followsPrimary, "follow-primary"))
-    return conflict(
-      'follow-primary and writes-follow-primary need version 0.5.0 of every agent and edge: "holdfast status" shows which to upgrade',
-    );
-  if (isTooNew(hasMemberTargets, "member-targets"))
-    return conflict(
-      'memberTargets needs version 0.5.0 of every agent and edge: "holdfast status" shows which to upgrade',
-    );
-  if (isTooNew(listsHosts, "hosts"))
-    return conflict(
-      'hosts need version 0.4.0 of every agent and edge: "holdfast status" shows which to upgrade',
-    );
-  if (isTooNew(hasNonVotingRegion, "region-votes"))
-    return conflict(
-      '"votes: false" needs version 0.7.0 of every agent and edge: "holdfast status" shows which to upgrade',
-    );
-  if (isTooNew(hasRoutes, "routes"))
-    return conflict(
-      'routes need version 0.5.0 of every agent and edge: "holdfast status" shows which to upgrade',
-    );
-  if (isTooNew(hasServiceChecks, "service-checks"))
-    return conflict(
-      'a latency objective, expectBody, expectHeaders, secretFiles and dependencies other than HTTP need version 0.6.0 of every agent: "holdfast status" shows which to upgrade',
-    );
-  if (isTooNew(hasDeclaredRoutes, "declared-routes"))
-    return conflict(
-      'longRunning and readOnly classes need version 0.7.0 of every agent and edge: "holdfast status" shows which to upgrade',
-    );
-  if (isTooNew((each) => 0 < storesWithLocalReads(each).size, "read-your-writes"))
-    return conflict(
-      'readYourWrites needs version 0.7.0 of every agent and edge: "holdfast status" shows which to upgrade',
-    );
-  if (isTooNew(continuesWithoutStandby, "asynchronous-strict"))
-    return conflict(
-      'asynchronous.strict needs version 0.7.0 of every agent: "holdfast status" shows which to upgrade',
-    );
-  if (isTooNew(({ services }) => services.some(({ resolvers }) => resolvers), "resolvers"))
-    return conflict('resolvers needs version 0.7.0 of every agent: "holdfast status" shows which to upgrade');
-  if (isTooNew(({ logs }) => logs !== undefined, "logs"))
-    return conflict(
-      'logs need version 0.7.0 of every agent and edge: "holdfast status" shows which to upgrade',
-    );
-  if (isTooNew(({ externalStores }) => externalStores !== undefined, "external-stores"))
-    return conflict(
-      'an ExternalDataStore needs version 0.8.0 of every agent and edge: "holdfast status" shows which to upgrade',
-    );
-  if (isTooNew(hasServiceCalls, "service-calls"))
-    return conflict(
-      'internalNetworks, calls, internal services and classes with "writes" need version 0.8.0 of every agent and edge: "holdfast status" shows which to upgrade',
-    );
   const lost = whyRequestsAreLost(topology, next);
   if (lost !== null) return conflict(lost);
   const agents = agentsOf(state, clock.now());
@@ -146,32 +72,6 @@ export function beginRollout(
   };
 }
 
-/** Or hooks or TCP routes, which share their capability. */
-function hasSingletons({ dataStores }: Topology): boolean {
-  return dataStores.some((one) => one.singletons ?? one.onRoleChange ?? one.tcpRoutes);
-}
-
-function hasMemberTargets({ dataStores }: Topology): boolean {
-  return dataStores.some(({ tcpRoutes }) => tcpRoutes?.some((route) => route.memberTargets));
-}
-
-function hasDeclaredRoutes({ services }: Topology): boolean {
-  return services.some(({ classes }) => classes?.some((one) => one.isLongRunning || one.isReadOnly));
-}
-
-/** Calls and internal services are valid only with `internalNetworks`. */
-function hasServiceCalls({ internalNetworks, services }: Topology): boolean {
-  return (
-    internalNetworks !== undefined || services.some(({ classes }) => classes?.some((one) => one.isWrite))
-  );
-}
-
-function hasInstances({ services }: Topology): boolean {
-  return services.some(({ endpoints, versions = [] }) =>
-    [...endpoints, ...versions].some((one) => one.instances),
-  );
-}
-
 /** The rollout as a person wants it: confirmed, or taken back. */
 export function respondToRollout(
   { act, number, by, why }: Extract<TopologyBody, { number: number }>,
@@ -187,15 +87,6 @@ export function respondToRollout(
   if (act === "confirm") return { ...last, confirmedBy: by };
   const because = `${by} rolled it back${why && `: ${why}`}`;
   return { ...last, ended: { how: "taken-back", because, at: clock.wall() } };
-}
-
-/**
- * Without regions that an earlier `holdfast apply` has added and whose hosts have not joined yet. They bring the topology in force with them,
- * and a mistake in it could never be corrected if everybody waited for them.
- */
-function withoutAwaited({ topology, agents, storeLoaded, featureLevel }: AgentState): Readers {
-  const regions = hostsOf(topology).filter(({ name }) => !storeLoaded || agents[name] !== undefined);
-  return { topology: { regions }, agents, featureLevel };
 }
 
 export function agentsOf({ agents }: AgentState, now: number): Readonly<Record<RegionName, ObservedAgent>> {

@@ -2,7 +2,6 @@
 
 import { decideDrain, drainsOf } from "../../core/machine/drains.ts";
 import type { AgentState } from "../../core/machine/state.ts";
-import { allAgentsSupport } from "../../core/model/formats.ts";
 import type { RegionName, ServiceName } from "../../core/model/id.ts";
 import { withOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
@@ -116,6 +115,5 @@ export function evacuationLimitFactsOf(
       isLastMoveNew: clock.now() - heardAt < drainFollowsMs,
       wall: clock.wall(),
     }),
-    doAgentsReadDrains: allAgentsSupport(state, "drains"),
   };
 }

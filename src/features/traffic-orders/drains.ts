@@ -2,7 +2,6 @@
 
 import { decideDrain } from "../../core/machine/drains.ts";
 import type { AgentState } from "../../core/machine/state.ts";
-import { allAgentsSupport } from "../../core/model/formats.ts";
 import { hostsIn } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
 import { withOrder } from "../../core/model/order.ts";
@@ -84,10 +83,6 @@ export function whyNoDrain(
   }
   if (percent === 0)
     return refusal(service === null ? `${region} is not drained` : `${service} is not drained in ${region}`);
-  if (!allAgentsSupport(state, "drains"))
-    return refusal(
-      'an agent has never reported, or its version would ignore the drain: "holdfast upgrade" shows which',
-    );
   if (known?.order.maintenance && isKnown && !body.maintenance)
     return refusal(
       `${region} is in maintenance, and gets no requests; "holdfast maintenance ${region} --end" ends that`,
@@ -130,11 +125,7 @@ function whyNoTrial(
     );
   const [router] = state.topology.routers ?? [];
   if (router) return refusal(`${router.name} cannot share requests between two versions`);
-  return allAgentsSupport(state, "versions")
-    ? null
-    : refusal(
-        'an agent or an edge is too old to split requests between two versions of a service: "holdfast upgrade" shows which',
-      );
+  return null;
 }
 
 function whyNotEnded(region: RegionName, body: DrainBody, order: DrainOrder, owner?: string): Problem | null {

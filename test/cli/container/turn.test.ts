@@ -9,7 +9,6 @@ import { handoverOf, resume, takeTurn } from "../../../src/cli/container/handove
 import { nextUpgradeStep } from "../../../src/cli/container/handover-step.ts";
 import { type AgentState, initialState } from "../../../src/core/machine/state.ts";
 import { HoldfastError } from "../../../src/core/model/error-code.ts";
-import { formats } from "../../../src/core/model/formats.ts";
 import { scopesInMaintenance } from "../../../src/core/model/shutdown-blockers.ts";
 import type { DrainBody, StatusView } from "../../../src/core/model/status.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
@@ -31,7 +30,7 @@ const withListedHosts: Topology = {
 /** No region has the capacity for another's requests. `knowsHostScope`: false for the agents of 0.6.0. */
 function cluster(topology: Topology, knowsHostScope = true) {
   const agents = topology.regions.map(({ name }) => {
-    const record = agentRecord(name, { reads: Object.keys(formats) });
+    const record = agentRecord(name);
     return [name, { record, revision: 1, seenAt: 0, aliveSince: 0 }] as const;
   });
   let state: AgentState = {

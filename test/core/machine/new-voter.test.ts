@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Command } from "../../../src/core/machine/command.ts";
-import { formats } from "../../../src/core/model/formats.ts";
 import { type AgentRecord, type LeaseRecord, recordKeys } from "../../../src/core/model/record.ts";
 import { votersOf } from "../../../src/core/model/voters.ts";
 import { plainShape, storeName, topologyOf } from "../../../src/sim/shapes.ts";
@@ -16,7 +15,6 @@ const [first] = plain.regions;
 assert.ok(first);
 const added = (name: string) => ({ ...first, name, agent: { host: name, port: 7400 } });
 const grown = { ...plain, regions: [...plain.regions, added("south")] };
-const reads = Object.keys(formats);
 
 /** The primary's agent with the grown topology. */
 function holder(topology = grown) {
@@ -71,7 +69,7 @@ function holder(topology = grown) {
     const known = asks.length;
     wakeUntil(() => known < asks.length);
   };
-  const hear = (name: string, more: Partial<AgentRecord> = { reads }) => {
+  const hear = (name: string, more: Partial<AgentRecord> = {}) => {
     revision++;
     const reported = agentRecord(name, more);
     take(agent.dispatch({ kind: "record-changed", key: recordKeys.agent(name), revision, record: reported }));

@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { viewDrains } from "../../../src/agent/status/drains-view.ts";
 import type { Command } from "../../../src/core/machine/command.ts";
-import { formats } from "../../../src/core/model/formats.ts";
 import type { DrainRecord } from "../../../src/core/model/traffic/drain.ts";
 import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";
 import { startAgent } from "../parts/agent.ts";
@@ -24,7 +23,7 @@ test("TRIAL-1: a canary gets no requests while a region's agent is silent, even 
   let [revision, beat] = [1, 1];
   const beats = (regions: readonly string[]) =>
     regions.flatMap((region) => {
-      const record = agentRecord(region, { reads: Object.keys(formats), beat: ++beat, unlisted: "up" });
+      const record = agentRecord(region, { beat: ++beat, unlisted: "up" });
       return agent.dispatch({ kind: "record-changed", key: `agent/${region}`, revision: ++revision, record });
     });
   const order = { number: 1, percent: 10, by: "lead", why: "", at: 1, forMs: 0, ended: null, version: "2" };

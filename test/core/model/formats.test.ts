@@ -1,74 +1,78 @@
-/** Tests when a new record format may be written, and that the reported version matches the package. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { allAgentsSupport, formats, reportedVersions } from "../../../src/core/model/formats.ts";
-import { version } from "../../../src/core/model/version.ts";
+import {
+  type ClusterVersions,
+  clusterRuns,
+  isTlsRequired,
+  joinRefusal,
+  ownCertificates,
+  ownVersionInfo,
+  reportedVersions,
+} from "../../../src/core/model/formats.ts";
+import { edgesManagedBy } from "../../../src/core/model/voters.ts";
+import { nextFeatureLevel } from "../../../src/features/feature-level/decisions.ts";
+import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";
 
-type Reads = readonly string[] | undefined;
-const old: Reads = undefined;
+const topology = topologyOf(plainShape);
+const edgeOf = (host: string) => `edge ${edgesManagedBy(topology, host)[0]?.name}`;
 
-for (const [reported, expected, why] of [
-  [
-    { west: ["open-records"], east: ["open-records", "later"] },
-    true,
-    "every agent reports that it can read it",
-  ],
-  [{ west: ["open-records"], east: [] }, false, "one agent no longer reads it"],
-  [{ west: ["open-records"], east: old }, false, "a 0.1.0 agent reports no formats"],
-  [{ west: ["open-records"] }, false, "one agent has never reported"],
-  [
-    { west: ["open-records"], east: ["open-records"], gone: old },
-    true,
-    "only the agent of a removed region cannot read it",
-  ],
-  [{}, false, "the store has not been read"],
-] as readonly (readonly [Readonly<Record<string, Reads>>, boolean, string])[])
-  test(`a new format is ${expected ? "" : "not "}written: ${why}`, () => {
-    const agents = Object.fromEntries(
-      Object.entries(reported).map(([region, reads]) => [region, { record: { reads }, revision: 1 }]),
+type Report = { agent: string; edge?: string; reads?: string[] };
+const on = (version: string, reads: string[] = []): Report => ({ agent: version, edge: version, reads });
+
+/** The cluster after these hosts have reported, and an agent has stored the level. */
+function cluster(reports: Record<string, Report>, before?: ClusterVersions): ClusterVersions {
+  const agents = Object.entries(reports).map(([host, { agent, edge, reads }]) => [
+    host,
+    { record: { version: agent, reads, beside: edge ? { [edgeOf(host)]: edge } : {} } },
+  ]);
+  const seen = { topology, agents: Object.fromEntries(agents), featureLevel: before?.featureLevel };
+  const record = nextFeatureLevel(seen);
+  return record ? { ...seen, featureLevel: { record, revision: 1 } } : seen;
+}
+
+const upgraded = { west: on("0.10.0"), central: on("0.10.0"), east: on("0.10.0") };
+
+test("FORMAT-3: the cluster runs a version once its last agent and its last edge do", () => {
+  for (const east of [on("0.9.0"), { agent: "0.10.0", edge: "0.9.0" }, { agent: "0.10.0" }])
+    assert.equal(clusterRuns(cluster({ ...upgraded, east }), "0.10.0"), false, JSON.stringify(east));
+  assert.ok(clusterRuns(cluster(upgraded), "0.10.0"));
+  assert.equal(nextFeatureLevel(cluster(upgraded)), null);
+});
+
+test("FORMAT-4: only a downgrade lowers the version, and not a silent edge or a host that has yet to join", () => {
+  const before = cluster(upgraded);
+  assert.ok(clusterRuns(cluster({ ...upgraded, east: { agent: "0.10.0" } }, before), "0.10.0"));
+  assert.ok(clusterRuns(cluster({ west: on("0.10.0") }, before), "0.10.0"));
+  const downgraded = cluster({ ...upgraded, east: on("0.9.0") }, before);
+  assert.equal(clusterRuns(downgraded, "0.10.0"), false);
+  assert.equal(clusterRuns(cluster({ ...upgraded, east: { agent: "0.10.0" } }, downgraded), "0.10.0"), false);
+});
+
+test("TLS is required once every host has certificates, and stays so while a host has yet to join", () => {
+  const certified = on("0.10.0", ["encrypted"]);
+  assert.equal(isTlsRequired(cluster(upgraded)), false);
+  assert.equal(isTlsRequired(cluster({ west: certified, central: certified })), false);
+  const complete = cluster({ west: certified, central: certified, east: certified });
+  assert.ok(isTlsRequired(complete));
+  assert.ok(isTlsRequired(cluster({ west: certified }, complete)));
+});
+
+test("a host reports certificates only if its agent and all its edges have them", () => {
+  const has = (local: Record<string, string[]>) => {
+    const processes = Object.entries(local).map(([name, reads]) => [name, { version: "1", reads }]);
+    return reportedVersions(ownVersionInfo, Object.fromEntries(processes), ["a"]).reads?.includes(
+      "encrypted",
     );
-    const agent = { host: "a", port: 1 };
-    const regions = [{ name: "west", agent }, { name: "mute" }, { name: "east", agent }];
-    const topology = { regions };
-    assert.equal(allAgentsSupport({ topology, agents }, "open-records"), expected);
-  });
-
-test("an agent lists a routing table format only if all its edges read it too", () => {
-  const own = { version: "2", reads: ["open-records", "open-tables"] };
-  const edge = (reads: readonly string[]) => ({ version: "1", reads });
-  assert.deepEqual(reportedVersions(own, {}, []), { ...own, beside: {} });
-  // An edge that has not responded yet may run any version.
-  assert.deepEqual(reportedVersions(own, {}, ["a"]).reads, ["open-records"]);
-  const mixed = { "edge a": edge(["open-tables"]), "edge b": edge([]), "fencer pg-west": edge([]) };
-  assert.deepEqual(reportedVersions(own, mixed, ["a", "b"]), {
-    version: "2",
-    reads: ["open-records"],
-    beside: { "edge a": "1", "edge b": "1", "fencer pg-west": "1" },
-  });
-  const same = { "edge a": edge(["open-tables"]), "fencer pg-west": edge([]) };
-  assert.deepEqual(reportedVersions(own, same, ["a"]).reads, own.reads);
+  };
+  assert.equal(has({ [ownCertificates]: ["encrypted"], "edge a": ["encrypted"] }), true);
+  assert.equal(has({ [ownCertificates]: ["encrypted"], "edge a": [] }), false);
+  assert.equal(has({ [ownCertificates]: ["encrypted"] }), false);
+  assert.equal(has({ "edge a": ["encrypted"] }), false);
 });
 
-test("an agent lists singletons only if its edges and fencers do", () => {
-  const own = { version: "2", reads: ["singletons"] };
-  const older = { version: "1", reads: [] };
-  const readsWith = (edge: typeof own, fencer: typeof own) =>
-    reportedVersions(own, { "edge a": edge, "fencer pg-west": fencer }, ["a"]).reads;
-  assert.deepEqual([readsWith(own, own), readsWith(older, own), readsWith(own, older)], [own.reads, [], []]);
-});
-
-test("the reference lists each format capability, with its release", () => {
-  const page = readFileSync(new URL("../../../docs/reference/state-and-formats.md", import.meta.url), "utf8");
-  const rows = [...page.matchAll(/^\| `([a-z0-9-]+)` \| (\d+\.\d+\.\d+) \|/gm)].map((row) => row.slice(1));
-  assert.deepEqual(Object.fromEntries(rows), formats);
-});
-
-test("format names are short, because each agent reports all of them in every heartbeat", () => {
-  for (const name of Object.keys(formats)) assert.match(name, /^[a-z0-9-]{3,30}$/);
-});
-
-test("the version is that of the package", () => {
-  const text = readFileSync(new URL("../../../package.json", import.meta.url), "utf8");
-  assert.equal(version, (JSON.parse(text) as { readonly version: string }).version);
+test("a host may join with any patch version of the cluster's release, and with no earlier release", () => {
+  assert.equal(joinRefusal("0.10.3", "0.10.0"), null);
+  assert.equal(joinRefusal("0.9.0", "0.10.0"), null);
+  assert.match(joinRefusal("0.10.3", "0.9.0") ?? "", /install 0\.10\.0 or later/);
+  assert.notEqual(joinRefusal("0.9.0", undefined), null);
 });

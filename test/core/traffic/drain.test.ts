@@ -13,7 +13,6 @@ import {
   rankUpstreams,
 } from "../../../src/core/traffic/priority-levels.ts";
 import { hashOf } from "../../../src/core/traffic/rendezvous.ts";
-import { tableOfFirstVersion } from "../../formats/first-version.ts";
 import { compile, facts, sha256, topology } from "./tables.ts";
 
 const drain = (region: string, more: Partial<Drain> = {}): Drain => ({
@@ -146,7 +145,7 @@ test("a partly drained region keeps its share of requests, and gets all of them 
   assert.equal(share(["west"]), 100);
 });
 
-test("for any drains and outages, the next table is accepted, 0.1.0 can read it, and every service has a region", async () => {
+test("for any drains and outages, the next table is accepted, and every service has a region", async () => {
   const region = fc.constantFrom("west", "central", "east");
   const drains = fc.uniqueArray(
     fc.record({
@@ -165,7 +164,6 @@ test("for any drains and outages, the next table is accepted, 0.1.0 can read it,
       for (const day of story) {
         const next = compile({ previous: before, facts: { ...facts, ...day } });
         if (next !== before) assert.equal(accept(before, next, sha256).kind, "take");
-        assert.ok(tableOfFirstVersion.safeParse({ table: next, keyId: "k", signature: "s" }).success);
         assert.equal(next.services.orders?.mode, "rw");
         assert.notEqual(ways(next).length, 0);
         const isUp = (name: string) => day.health.orders[name] !== "down";

@@ -66,7 +66,6 @@ class Agents {
         topology,
         region,
         view: () => this.#view(region),
-        supportsSilences: () => true,
         recentHistory: {
           activeConditions: () =>
             [

@@ -5,7 +5,6 @@ import { test } from "node:test";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { compileFor } from "../../../src/agent/process/stored-topology.ts";
 import { initialState } from "../../../src/core/machine/state.ts";
-import { formats } from "../../../src/core/model/formats.ts";
 import type { LeaseRecord } from "../../../src/core/model/record.ts";
 import type { RolloutRecord } from "../../../src/core/model/rollout.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
@@ -60,13 +59,12 @@ function agentOf(
 ) {
   const clock = { ...systemClock, at: 100_000, now: () => clock.at, wall: () => clock.at };
   const seen = (name: string) => {
-    const record = agentRecord(name, { reads: agent.reads, topology: topology.digest });
+    const record = agentRecord(name, { topology: topology.digest });
     return [name, { record, revision: 1, seenAt: clock.at, aliveSince: 0 }] as const;
   };
   const agent = {
     clock,
     lastStoreWriteAt: clock.at,
-    reads: Object.keys(formats),
     changes: 0,
     isFull: false,
     whyNoStore: null as string | null,
@@ -153,32 +151,6 @@ test("a released cluster can be removed from the topology", async () => {
   assert.match(await apply("committed"), /pg-west is the primary .* would be removed/);
   assert.equal(await apply("released"), "answered");
 });
-
-const withNewFields = {
-  singletons: newText.replace(/^ {2}members:/m, "  singletons: [{ run: cron }]\n$&"),
-  "read-your-writes": newText
-    .replace(/^ {2}dataStores:/m, "  balance: { regions: writes-follow-primary, readYourWrites: true }\n$&")
-    .replace(/^ {2}tcp:/m, `  tcpReads: { ${topology.dataStores[0]?.name}: "127.0.0.1:7999" }\n$&`),
-};
-
-for (const [format, text] of Object.entries(withNewFields))
-  test(`a topology with ${format} is refused while an agent cannot read it`, async () => {
-    const apply = async (unread: string) => {
-      const { agent, rollout } = agentOf(1, ["west", "central"]);
-      agent.reads = agent.reads.filter((name) => name !== unread);
-      const body = {
-        act: "apply",
-        text,
-        after: topology.digest,
-        confirmWithinMs: 0,
-        by: "ann",
-        why: "",
-      } as const;
-      return [(await rollout.change(body, AbortSignal.timeout(5000))).kind, agent.written.length];
-    };
-    assert.deepEqual(await apply(format), ["refused", 0]);
-    assert.deepEqual(await apply(""), ["answered", 1]);
-  });
 
 test("an agent keeps its topology during a control store outage, because it could not renew a lease afterwards", async () => {
   const { agent, rollout } = agentOf(1);

@@ -89,7 +89,7 @@ async function deployment(fields = "", mode = "auto") {
   );
   let now = 0;
   const clock = { ...systemClock, now: () => now, wall: () => 1e12 + now } as AgentParts["clock"];
-  const agents = names.map((name) => [name, { record: agentRecord(name, { reads: ["drains"] }) }]);
+  const agents = names.map((name) => [name, { record: agentRecord(name) }]);
   let state: AgentState = {
     ...initialState({ self: "west", boot: "b", topology, at: 0 }),
     agents: Object.fromEntries(agents),

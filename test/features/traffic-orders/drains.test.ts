@@ -6,7 +6,6 @@ import { test } from "node:test";
 import { openStore } from "../../../src/adapters/adapters.ts";
 import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { type AgentState, initialState } from "../../../src/core/machine/state.ts";
-import { formats } from "../../../src/core/model/formats.ts";
 import type { DrainBody } from "../../../src/core/model/status.ts";
 import type { DrainRecord } from "../../../src/core/model/traffic/drain.ts";
 import { orderDrain, whyNoDrain } from "../../../src/features/traffic-orders/drains.ts";
@@ -33,12 +32,12 @@ const body: DrainBody = {
 const soon = () => AbortSignal.timeout(5000);
 const [first = ""] = threeRegions().regions.map(({ name }) => name);
 
-/** An agent that has read the store. `reads`: the formats that all agents support. */
-function stateWith(records: readonly DrainRecord[] = [], reads = Object.keys(formats)): AgentState {
+/** An agent that has read the store. */
+function stateWith(records: readonly DrainRecord[] = []): AgentState {
   const topology = threeRegions();
   const state = initialState({ self: first, boot: "b", topology, at: 0 });
   const agents = topology.regions.map(({ name }) => {
-    const record = agentRecord(name, { reads });
+    const record = agentRecord(name);
     return [name, { record, revision: 1, seenAt: 0, aliveSince: 0 }] as const;
   });
   const drains = records.map((record) => [record.region, { record, revision: 1 }] as const);
@@ -49,7 +48,6 @@ test("a drain is rejected while an agent cannot read it, or if there is nothing 
   const refusal = (region: string, more: Partial<DrainBody> = {}, state = stateWith()) =>
     whyNoDrain(state, region, { ...body, ...more })?.detail;
   assert.equal(refusal(first), undefined);
-  assert.match(String(refusal(first, {}, stateWith([], []))), /its version would ignore the drain/);
   assert.match(String(refusal("nowhere")), /no region nowhere in topology .*; known regions: /);
   assert.match(String(refusal(first, { service: "nothing" })), /no service nothing in /);
   assert.match(String(refusal(first, { percent: 0 })), /^west is not drained$/);
@@ -75,8 +73,6 @@ test("a canary needs a region that runs the version, agents that support it, and
       ?.detail;
   assert.equal(refusal("2"), undefined);
   assert.match(String(refusal("4")), /no version 4 of .* in west; versions there: 2, 3/);
-  const { agents } = stateWith([], ["drains"]);
-  assert.match(String(refusal("2", { agents })), /too old to split requests between two versions/);
   const order = { number: 1, percent: 100, by: "lead", why: "", at: 1, forMs: 0, ended: null, version: "2" };
   const record: DrainRecord = { schema: 1, region: first, service: name, order, before: [] };
   const drains = { [`${first}/${name}`]: { record, revision: 1 } };

@@ -110,6 +110,7 @@ test("a join that is killed at any step is completed by the next one", {
     ...there,
     topology,
     topologyText,
+    clusterVersion: () => "0.9.0",
     region: "west",
     log: (_, output) => void reached(/has joined/.test(output) ? "taken" : output),
   });

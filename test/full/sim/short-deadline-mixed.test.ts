@@ -9,10 +9,10 @@ import { run } from "../../../src/sim/run.ts";
 import { firstShortDeadlineSeed } from "../../../src/sim/short-deadline/plans.ts";
 import { planFor } from "../../../src/sim/swarm.ts";
 import type { WorldOptions } from "../../../src/sim/world.ts";
-import { loadRelease, version080, withRelease } from "../../sim/mixed-releases.ts";
+import { loadRelease, withRelease } from "../../sim/mixed-releases.ts";
 
 test("EARLY-5: without the gate, a sealed standby's downgrade to 0.8.0 loses no write", async () => {
-  const release = await loadRelease(version080);
+  const release = await loadRelease();
   // Both lost writes while an early seal counted for the promotion.
   for (const index of [109_163, 115_409]) {
     const plan = planFor(firstShortDeadlineSeed + index);
@@ -30,7 +30,7 @@ test("EARLY-5: without the gate, a sealed standby's downgrade to 0.8.0 loses no 
 });
 
 test("FENCER-6: the new primary's singletons wait, although its agent is downgraded to 0.8.0", async () => {
-  const release = await loadRelease(version080);
+  const release = await loadRelease();
   const plan = planFor(firstShortDeadlineSeed);
   const createAgent: WorldOptions["createAgent"] = (options) =>
     new Agent({ ...options, releaseIn: (life) => (life > 1 ? release : undefined) });
@@ -47,6 +47,6 @@ test("FENCER-6: the new primary's singletons wait, although its agent is downgra
 });
 
 test("PROMISE-2: a restarted agent keeps its forgotten promise, although the stored lease is shorter than its holder knows", async () => {
-  const release = await loadRelease(version080);
+  const release = await loadRelease();
   assert.equal(run(withRelease(planFor(firstShortDeadlineSeed + 238778), release, 0.25)).violation, null);
 });

@@ -125,6 +125,7 @@ test("an agent gives a host the secrets of its role only for an identity of this
   t.after(() => stop.abort());
   startJoinServer(timedRuntime({ clock: systemClock, log }, stop.signal), {
     topology,
+    clusterVersion: () => "0.9.0",
     topologyText: "running",
     region: "west",
     stateDir: own,

@@ -67,7 +67,7 @@ before(async () => {
       stateDir: home,
       secretsDir,
       log: (_level, text) => void logged.push(text),
-      featureLevel: () => ({ schema: 1, formats: { "feature-level": "0.5.0" }, hosts: [], withdrawn: [] }),
+      clusterVersion: () => "0.9.0",
       needs: () => Promise.reject(new Error("the control store does not answer")),
     },
   );

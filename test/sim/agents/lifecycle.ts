@@ -3,7 +3,7 @@
  * After each burst, protection must return without an operator, even while a maintenance is open or a declared host has not joined.
  */
 import type { UpgradeRecord } from "../../../src/core/model/database/major-upgrade.ts";
-import { allAgentsSupport } from "../../../src/core/model/formats.ts";
+import { isTlsRequired } from "../../../src/core/model/formats.ts";
 import { Random } from "../../../src/core/model/primitives/random.ts";
 import { type RequestRecord, recordKeys } from "../../../src/core/model/record.ts";
 import type { RolloutRecord } from "../../../src/core/model/rollout.ts";
@@ -138,7 +138,7 @@ export function lifecycle(stage: Stage, seed: number, completed: Set<string>): S
     },
     missing() {
       const isInstalled = stage.agents.every(
-        ({ state }) => state?.featureLevel && allAgentsSupport(state, "encrypted"),
+        ({ state }) => state?.featureLevel?.record.formats.encrypted && isTlsRequired(state),
       );
       if (burst === 0 && !isInstalled) return "the installation is not complete";
       // Checks that the archive's record is never ahead of its bucket.

@@ -1,7 +1,7 @@
 /** What must hold during and between operations. The simulator's own oracle checks the acknowledged writes. */
 
 import type { ArchiveRecord } from "../../../src/core/model/archive.ts";
-import { allAgentsSupport, isTlsRequired } from "../../../src/core/model/formats.ts";
+import { isTlsRequired } from "../../../src/core/model/formats.ts";
 import { type LeaseRecord, recordKeys } from "../../../src/core/model/record.ts";
 import { type Micros, seconds } from "../../../src/sim/kernel.ts";
 import { storeName } from "../../../src/sim/shapes.ts";
@@ -11,7 +11,7 @@ import type { Stage } from "./crash-run.ts";
 const repairedWithin = seconds(60);
 
 /**
- * Returns a check to call regularly, with the time at which the last fault ends. Formats and mandatory TLS may never lapse. The other
+ * Returns a check to call regularly, with the time at which the last fault ends. Mandatory TLS may never lapse. The other
  * properties may, until the agents have had time to repair them; the check returns those that are lapsed now.
  */
 export function watchProtection(stage: Stage): (calmFrom: Micros) => readonly string[] {
@@ -19,10 +19,8 @@ export function watchProtection(stage: Stage): (calmFrom: Micros) => readonly st
   return (calmFrom) => {
     const { now } = stage.world.kernel;
     for (const { state, region } of stage.agents) {
-      if (state && !isTlsRequired(state, true)) stage.violate("FORMAT-4", `${region} accepts plain text`);
-      for (const format of ["archives", "wal-copies", "drains", "encrypted"] as const)
-        if (state?.storeLoaded && !allAgentsSupport(state, format))
-          stage.violate("FORMAT-4", `${region} has disabled ${format}`);
+      if (state?.storeLoaded && !isTlsRequired(state))
+        stage.violate("FORMAT-4", `${region} accepts plain text`);
     }
     const lapsed: string[] = [];
     for (const [property, holds] of Object.entries(propertiesOf(stage))) {

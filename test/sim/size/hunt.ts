@@ -1,13 +1,13 @@
 /**
  * `node test/sim/size/hunt.ts FIRST COUNT`: runs plans for a large database, from the seed `firstSizeSeed + FIRST`. Every fifth
- * run has agents of version 0.7.0. With a COUNT of 1, it prints the story of the run.
+ * run has agents of the previous release. With a COUNT of 1, it prints the story of the run.
  */
 import { run } from "../../../src/sim/run.ts";
 import { firstSizeSeed, sizePlan } from "../../../src/sim/size/plans.ts";
-import { loadRelease, version070, withRelease } from "../mixed-releases.ts";
+import { loadRelease, withRelease } from "../mixed-releases.ts";
 
 const [first = 0, count = 1000] = process.argv.slice(2).map(Number);
-const release = await loadRelease(version070);
+const release = await loadRelease();
 const totals = { runs: 0, withOldAgents: 0, boundedOutages: 0, unprovable: 0, simulatedSeconds: 0 };
 const violations: Record<string, number> = {};
 for (let index = first; index < first + count; index++) {
@@ -21,11 +21,10 @@ for (let index = first; index < first + count; index++) {
   totals.simulatedSeconds += Math.round(span / 1e6);
   for (const line of story) console.log(Object.values(line).join(" "));
   if (violation) {
-    const kind = `${violation.invariant}${isMixed ? " with 0.7.0" : ""}`;
+    const kind = violation.invariant;
     violations[kind] = (violations[kind] ?? 0) + 1;
     console.log(`${index}: ${kind}: ${violation.text}`);
-    // The agents of 0.7.0 still cause their own outages.
-    if (kind !== "liveness with 0.7.0") process.exitCode = 1;
+    process.exitCode = 1;
   }
   if (totals.runs % 500 === 0 || totals.runs === count)
     console.log(JSON.stringify({ ...totals, violations }));

@@ -1,11 +1,9 @@
 /** A large database fails over as soon as its members' replay allows (SIZE-1, SIZE-2). */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Agent, type AgentOptions } from "../../../src/sim/agent.ts";
 import { run } from "../../../src/sim/run.ts";
 import { firstSizeSeed, sizePlan } from "../../../src/sim/size/plans.ts";
-import { isThorough, thoroughTest } from "../../thorough.ts";
-import { loadRelease, version070 } from "../mixed-releases.ts";
+import { isThorough } from "../../thorough.ts";
 import { asynchronousOutage, outages } from "./scenarios.ts";
 
 for (const [name, plan] of Object.entries(outages))
@@ -40,14 +38,4 @@ test("a standby that is killed during its restart streams again", () => {
 test("random sizes and faults break no rule", () => {
   for (let index = 0; index < (isThorough ? 500 : 10); index++)
     assert.equal(run(sizePlan(firstSizeSeed + index)).violation, null, `seed ${firstSizeSeed + index}`);
-});
-
-thoroughTest("the oracle finds each of these outages in the rules of version 0.7.0", {}, async (t) => {
-  const release = await loadRelease(version070);
-  const createAgent = (options: AgentOptions) => new Agent({ ...options, releaseIn: () => release });
-  for (const [name, plan] of Object.entries(outages)) {
-    const { violation } = run({ ...plan, world: { ...plan.world, createAgent } });
-    t.diagnostic(`${name}: ${violation?.text}`);
-    assert.match(violation?.invariant ?? "", /^SIZE-/, name);
-  }
 });

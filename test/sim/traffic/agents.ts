@@ -97,7 +97,6 @@ export class SimulatedAgents {
       isNeeded: false,
       shortage: "",
       percentMax: 100,
-      doAgentsReadDrains: true,
       ...limitFactsFromHistory({
         service,
         region,

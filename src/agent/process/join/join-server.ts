@@ -14,7 +14,6 @@ import { text } from "node:stream/consumers";
 import type { TLSSocket } from "node:tls";
 import { queryEtcdEndpoints } from "../../../adapters/adapters.ts";
 import { formatAddress } from "../../../core/config/decoding/units.ts";
-import type { FeatureLevel } from "../../../core/model/formats.ts";
 import { joinRefusal } from "../../../core/model/formats.ts";
 import type { RequirementsByStore } from "../../../core/model/host-requirements.ts";
 import { hostNamed } from "../../../core/model/hosts.ts";
@@ -24,7 +23,7 @@ import { version } from "../../../core/model/version.ts";
 import type { Admission } from "../../../features/installation/decisions.ts";
 import { loadTextIfAny } from "../../../host/files/text-file.ts";
 import { listenOnAll } from "../../../host/network/listen.ts";
-import { identityFile, isRestricted } from "../../../host/witness-secrets.ts";
+import { identityFile } from "../../../host/witness-secrets.ts";
 import type { Log } from "../../../runtime/log.ts";
 import type { Runtime } from "../../../runtime/runtime.ts";
 import { bindToData, setTiming } from "../etcd-settings.ts";
@@ -62,7 +61,8 @@ export interface InvitingHost {
   readonly secretsDir: string;
   readonly log: Log;
   readonly admit?: (guest: Guest) => Admission;
-  readonly featureLevel?: () => FeatureLevel | undefined;
+  /** The oldest version of Holdfast that any host runs. */
+  readonly clusterVersion: () => string;
   readonly requirements?: () => RequirementsByStore;
   /** Estimates the resources that a host of that region needs, if they are known. */
   readonly needs?: (region: RegionName) => Promise<HostNeeds | null>;
@@ -191,7 +191,7 @@ async function handleJoinRequest(
   host: InvitingHost,
   { secret, guest, step, version: installed, addresses }: JoinRequest,
 ): Promise<JoinResponse> {
-  const { stateDir, secretsDir, region } = host;
+  const { stateDir, region } = host;
   const directory = invitationsIn(stateDir);
   const refuse = (because: string): JoinResponse => ({
     kind: "refused",
@@ -204,13 +204,8 @@ async function handleJoinRequest(
   if (before !== null && before.guest !== guest)
     return refuse(`this invitation was used at ${timeOf(before.at)}, and can be used only once`);
   if (invitation.until < now) return refuse(`this invitation was valid until ${timeOf(invitation.until)}`);
-  const tooOld = joinRefusal(host.featureLevel?.(), installed);
+  const tooOld = joinRefusal(host.clusterVersion(), installed);
   if (tooOld !== null) return { kind: "refused", because: tooOld };
-  if (installed === undefined && isRestricted(secretsDir))
-    return {
-      kind: "refused",
-      because: "this installation needs Holdfast 0.5.0 or later: install it, then run the same command again",
-    };
   if (step !== "take") return viewFor(host, invitation.region);
   if (claimInvitation(directory, secret, guest, now).guest !== guest)
     return refuse("another host has just used this invitation, which can be used only once");
@@ -229,7 +224,7 @@ async function handleInstallRequest(
       because: `${host.region} does not accept this secrets file: check its dates, and the clocks`,
     };
   if (admission.kind !== "admits") return admission;
-  const tooOld = joinRefusal(host.featureLevel?.(), installed);
+  const tooOld = joinRefusal(host.clusterVersion(), installed);
   if (tooOld !== null) return { kind: "exists", because: tooOld };
   const installation = viewFor(host, guest.name);
   if (step === "take")

@@ -8,7 +8,6 @@
  * IDLE-3. After a pause, the lack of writes shows that the store is down only once a heartbeat has had time to complete.
  */
 import { effectiveProfile } from "../../lease/lease.ts";
-import { allAgentsSupport } from "../../model/formats.ts";
 import type { AgentRecord, MemberReport } from "../../model/record.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import type { DataStore } from "../../model/topology.ts";
@@ -38,7 +37,7 @@ export function allowedPauseMs({ at, state }: TransitionContext): SpanMs {
   const { changeSeenAt = startedAt, walSeenAt = startedAt } = heartbeat;
   if (at < changeSeenAt + alertForMs || renewalsDueAt(state) <= at || topology.profile.name === "fast")
     return 0;
-  if (!topology.dataStores.every(needsNoReports) || !allAgentsSupport(state, "heartbeat-pauses")) return 0;
+  if (!topology.dataStores.every(needsNoReports)) return 0;
   const pauseMs = at < walSeenAt + idlePauseMs ? topology.profile.renewMs : idlePauseMs;
   return timing.heartbeatMs < pauseMs ? pauseMs : 0;
 }

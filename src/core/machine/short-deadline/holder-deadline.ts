@@ -1,6 +1,6 @@
 /** Which short deadline a holder states in its lease, and which one its gate gets (SHORT-1, SHORT-2). */
 
-import { allAgentsSupport } from "../../model/formats.ts";
+import { clusterRuns } from "../../model/formats.ts";
 import { unloggedKey } from "../../model/member-diagnostic.ts";
 import { shortDeadlineOf } from "../../model/record.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
@@ -24,7 +24,7 @@ export function sendsDirectHeartbeats(state: AgentState, current: DataStoreState
     lease.record.durable.acknowledgements > 0 &&
     dataStore.replication === "synchronous" &&
     !dataStore.shared &&
-    allAgentsSupport(state, "short-deadline")
+    clusterRuns(state, "0.10.0")
   );
 }
 

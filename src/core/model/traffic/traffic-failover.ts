@@ -137,7 +137,6 @@ export type EvacuationBlocker =
   | "hold-down"
   | "daily-limit"
   | "operator"
-  | "upgrade"
   | "approval"
   | "advice";
 

@@ -10,6 +10,7 @@ export const pagingCodes: readonly string[] = [
   "two-primaries",
   "old-primary",
   "region-silent",
+  "unsupported-version",
   "control-store-silent",
   "store-member-silent",
   "disk",

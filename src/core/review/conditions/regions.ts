@@ -10,6 +10,7 @@ import { recoverCommand } from "../../model/pending-decision.ts";
 import { describeNames } from "../../model/primitives/describe.ts";
 import type { RegionView, StatusView } from "../../model/status.ts";
 import { hostViews } from "../../model/status.ts";
+import { isOlder, previousRelease } from "../../model/version.ts";
 import { unlessPlanned } from "./condition.ts";
 
 export function regionConditions(view: StatusView): readonly Diagnostic[] {
@@ -42,7 +43,7 @@ export function regionConditions(view: StatusView): readonly Diagnostic[] {
         diagnostic("awaits-restart", process, "notice", describePendingRestart(name, process, fields)),
       ),
     ),
-    ...hostViews(view).flatMap((host) => ofPlanes(host, view)),
+    ...hostViews(view).flatMap((host) => [...ofPlanes(host, view), ...ofVersion(host)]),
     ...links
       .filter(({ isBad }) => isBad)
       .map(({ from, to, lostPercent }) =>
@@ -85,6 +86,12 @@ function ofPlanes({ name: region, silentPlanes = [] }: RegionView, view: StatusV
       { causeKey: `outcomes-unknown/${name}` },
     ),
   );
+}
+
+function ofVersion({ name, version, agentAlive }: RegionView): readonly Diagnostic[] {
+  if (!agentAlive || !version || !isOlder(version, previousRelease)) return [];
+  const text = `${name} runs Holdfast ${version}, which cannot run beside the version of the other hosts`;
+  return [diagnostic("unsupported-version", name, "error", text, "stop Holdfast there, and upgrade it")];
 }
 
 const adviceOnLink = "check the network between their hosts";

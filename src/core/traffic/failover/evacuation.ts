@@ -72,7 +72,6 @@ export interface EvacuationLimitFacts {
    * has just ended a drain.
    */
   readonly operatorOrder: "none" | "stands" | "ended";
-  readonly doAgentsReadDrains: boolean;
   /** Omitted for a service that calls no other. */
   readonly callees?: CalleeFacts | undefined;
 }
@@ -241,7 +240,6 @@ function findBlocker(
   if (otherRegion) return ["hold-down", `traffic of ${otherRegion.name} moved within the last ${holdDown}`];
   if (rules.movesPerDay <= facts.movesToday)
     return ["daily-limit", `the service has reached its limit of ${rules.movesPerDay} moves in 24 h`];
-  if (!facts.doAgentsReadDrains) return ["upgrade", "an agent's version is unknown or lacks drain support"];
   if (mode === "approve") return ["approval", "the mode is approve, so the move waits for an operator"];
   if (mode === "advise") return ["advice", "the mode is advise; in mode auto the traffic would move now"];
   return null;

@@ -77,8 +77,6 @@ interface UpkeepFacts {
   readonly paused: readonly string[];
   /** 0 to 1: chooses the target time of a restore test. */
   readonly chance: number;
-  /** FORMAT-3 */
-  readonly mayBeIncremental?: boolean;
 }
 
 /** How long another agent's base backup is waited for. An agent that was downgraded meanwhile never reports its end. */
@@ -102,7 +100,7 @@ export function nextTask(record: ArchiveRecord, policy: ArchivePolicy, facts: Up
   if (check && yields && restorableFrom(record) !== null) return check;
   // A newer backup replaces an older one only when its WAL is archived, so retention counts from there.
   const keepMs = policy.keepMs + Math.max(0, now - (record.completeAt ?? 0));
-  const fullAfter = facts.mayBeIncremental ? fullBackupDueAfter(record, now, policy) : undefined;
+  const fullAfter = fullBackupDueAfter(record, now, policy);
   const task = { kind: "back-up", keepMs, dueAfter, walFrom, before: backups } as const;
   return isPaused ? null : { ...task, ...(fullAfter !== undefined && { fullAfter }) };
 }

@@ -1,7 +1,6 @@
 /** Whether a request may start or cancel a run. */
 import type { UpgradeBody, UpgradeRecord } from "../../../core/model/database/major-upgrade.ts";
 import { supportedMajors } from "../../../core/model/database/postgres.ts";
-import { allAgentsSupport } from "../../../core/model/formats.ts";
 import { type StoreFacts, unhealthyReason, withFailure } from "./phases.ts";
 
 /** The next record, or why the request is refused. `archiveProblem`: empty if there is none. */
@@ -24,8 +23,6 @@ export function admit(
   if (last && last.phase !== "done")
     return `another run (${last.action}, by ${last.by}) is in progress: watch its progress with "${command}", or add --cancel`;
   if (dataStore.shared) return `${name} uses active-active replication, which major upgrades do not support`;
-  if (!allAgentsSupport(state, "major-upgrades"))
-    return 'an agent or edge does not respond, or is too old for major upgrades: "holdfast upgrade" shows which';
   const unhealthy = unhealthyReason(facts);
   const lease = state.dataStores[name]?.lease?.record;
   if (unhealthy !== null || !lease)

@@ -346,7 +346,6 @@ class Model {
       now: record.completeAt ?? 0,
       uptimeMs: 0,
       unchangedMs: 0,
-      isSupported: true,
       keptBytes: 0,
       isHeard: () => true,
     };

@@ -57,7 +57,6 @@ const noBrakes: Omit<evacuation.EvacuationLimitFacts, "isSurge"> = {
   otherRegion: null,
   movesToday: 0,
   operatorOrder: "none",
-  doAgentsReadDrains: true,
 } as const;
 
 export function play(scenario: Scenario, seed: number, modules: Modules = production): Outcome {

@@ -37,7 +37,7 @@ import {
 } from "../../../../adapters/postgres/lab.ts";
 import { ok } from "../../../../contract/database.ts";
 import { eventually } from "../../../../eventually.ts";
-import { importRelease, version080 } from "../../../../sim/mixed-releases.ts";
+import { importRelease } from "../../../../sim/mixed-releases.ts";
 
 const day = 86_400_000;
 const alone = { acknowledgements: 0, standbys: [] };
@@ -252,7 +252,7 @@ test("every table is restored from incremental backups, whatever has happened si
 
   await step("release 0.8.0 skips it, restores from its base, and deletes neither", async () => {
     const parts = ["adapters/adapters.ts", "adapters/postgres/archive/prune.ts"];
-    const released = (await importRelease(version080, "src", parts)) as typeof current & {
+    const released = (await importRelease("a11552022", "src", parts)) as typeof current & {
       pruneArchive: typeof pruneArchive;
     };
     const theirs = released.openDestination(destination, "orders-db");
