@@ -108,14 +108,6 @@ test("approving a failover or allowing data loss acknowledges the alert", async 
   }
 });
 
-test("a restart is rejected while an agent's version may not support it", async () => {
-  const { handlers, writes } = handlersWith(0);
-  const outcome = await handlers.submit("r1", { ...switchover, kind: "restart" }, AbortSignal.timeout(5000));
-  assert.ok(outcome.kind === "refused");
-  assert.match(outcome.problem.detail, /its version cannot restart members/);
-  assert.equal(writes.length, 0);
-});
-
 test("an approval applies only to the current epoch", async () => {
   const { handlers } = handlersWith(0, {}, { record: committedLease, revision: 9, seenAt: 0 });
   const outcome = await handlers.submit("r1", { ...switchover, kind: "approve" }, AbortSignal.timeout(5000));

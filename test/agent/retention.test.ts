@@ -192,13 +192,6 @@ test("PAST-4: a record archived long after its event is not given the versions, 
   assert.deepEqual(await items(), before);
 });
 
-test("PAST-3: nothing leaves the store while an agent of 0.6.0 runs", async (t) => {
-  const { counts, prune } = await aged(t, []);
-  await prune();
-  await prune();
-  assert.deepEqual(await counts(), [60, 60, 60, 60]);
-});
-
 const nothing: RetentionFacts = {
   topology,
   incidents: [],

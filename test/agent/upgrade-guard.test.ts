@@ -1,3 +1,4 @@
+/** An upgrade that skips a release is refused while the old agents run. */
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";

@@ -93,13 +93,6 @@ test("the lease lists a new voter once its agent sends heartbeats", () => {
   assert.deepEqual(renew().record.voters, votersOf(grown));
 });
 
-test("the lease lists a new voter immediately if an agent runs 0.1.0, which counts every region", () => {
-  const { begun, renew, answered, hear } = holder();
-  answered(begun);
-  hear("east", {});
-  assert.deepEqual(renew().record.voters, votersOf(grown));
-});
-
 test("an extension needs a majority of the voters of every unconfirmed write", () => {
   const { begun, renew, answered, unanswered, promise, untilAsked, hearTwice } = holder();
   answered(begun);

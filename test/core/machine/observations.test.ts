@@ -49,8 +49,7 @@ test("every target is listed for agents that treat an unlisted one as unobserved
 });
 
 for (const [reported, more, isShort] of [
-  ["support the short format and have the same topology", {}, true],
-  ["run version 0.1.0", { reads: undefined }, false],
+  ["have the same topology", {}, true],
   ["have another topology", { topology: "another" }, false],
 ] as const)
   test(`a heartbeat lists ${isShort ? "only targets that are not up" : "every target"} if the other agents ${reported}`, () => {
@@ -58,10 +57,8 @@ for (const [reported, more, isShort] of [
     const agent = startAgent("west", plainShape, topology);
     agent.dispatch({ kind: "sighted", sees: { "s1/east": "down" }, unlisted: "up" });
     for (const region of ["west", "central", "east"]) {
-      const reads = ["unlisted-sights"];
       const record = agentRecord(region, {
         topology: topology.digest,
-        reads,
         ...(region !== "west" && more),
       });
       agent.dispatch({ kind: "record-changed", key: `agent/${region}`, revision: 5, record });

@@ -1,3 +1,4 @@
+/** The cluster's oldest version, and when TLS becomes mandatory. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import {
@@ -33,19 +34,22 @@ function cluster(reports: Record<string, Report>, before?: ClusterVersions): Clu
 const upgraded = { west: on("0.10.0"), central: on("0.10.0"), east: on("0.10.0") };
 
 test("FORMAT-3: the cluster runs a version once its last agent and its last edge do", () => {
-  for (const east of [on("0.9.0"), { agent: "0.10.0", edge: "0.9.0" }, { agent: "0.10.0" }])
-    assert.equal(clusterRuns(cluster({ ...upgraded, east }), "0.10.0"), false, JSON.stringify(east));
+  for (const central of [on("0.9.0"), { agent: "0.10.0", edge: "0.9.0" }, { agent: "0.10.0" }])
+    assert.equal(clusterRuns(cluster({ ...upgraded, central }), "0.10.0"), false, JSON.stringify(central));
   assert.ok(clusterRuns(cluster(upgraded), "0.10.0"));
   assert.equal(nextFeatureLevel(cluster(upgraded)), null);
 });
 
 test("FORMAT-4: only a downgrade lowers the version, and not a silent edge or a host that has yet to join", () => {
   const before = cluster(upgraded);
-  assert.ok(clusterRuns(cluster({ ...upgraded, east: { agent: "0.10.0" } }, before), "0.10.0"));
+  assert.ok(clusterRuns(cluster({ ...upgraded, central: { agent: "0.10.0" } }, before), "0.10.0"));
   assert.ok(clusterRuns(cluster({ west: on("0.10.0") }, before), "0.10.0"));
-  const downgraded = cluster({ ...upgraded, east: on("0.9.0") }, before);
+  const downgraded = cluster({ ...upgraded, central: on("0.9.0") }, before);
   assert.equal(clusterRuns(downgraded, "0.10.0"), false);
-  assert.equal(clusterRuns(cluster({ ...upgraded, east: { agent: "0.10.0" } }, downgraded), "0.10.0"), false);
+  assert.equal(
+    clusterRuns(cluster({ ...upgraded, central: { agent: "0.10.0" } }, downgraded), "0.10.0"),
+    false,
+  );
 });
 
 test("TLS is required once every host has certificates, and stays so while a host has yet to join", () => {

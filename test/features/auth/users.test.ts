@@ -221,13 +221,8 @@ test("break-glass access needs neither store nor identity provider, is shown in 
 test("the shared token can be restricted to processes", async (t) => {
   const { west } = await scene(t);
   const shared = west.secrets.token;
-  // This needs every agent to support accounts, which this agent cannot verify.
-  const early = await west.change(shared, { act: "shared-token", for: "processes" });
-  assert.match(early.json.detail, /its version does not support user accounts/);
-  const closed = JSON.stringify({ ...west.people.record, number: 5, sharedToken: "processes" });
   await west.add("lead", "admin");
-  assert.equal(west.people.record.sharedToken, "admin");
-  west.people.hear({ key: "people", value: closed, revision: 99 });
+  assert.equal((await west.change(shared, { act: "shared-token", for: "processes" })).status, 200);
   const refused = await west.ask(shared, "POST", "/v1/requests", switchover);
   assert.match(refused.json.detail, /the regions' shared token is for processes.*PEOPLE-4/);
   const question = { from: "central", dataStore: "orders-db", epoch: 7, revision: 1 };

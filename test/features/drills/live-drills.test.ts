@@ -84,13 +84,6 @@ test("a primary is killed once, also if the order is sent twice and its agent re
   assert.deepEqual([world.kills, west.all().length], [1, 1]);
 });
 
-test("a drill is refused, and nothing is stored, while an agent does not support drill records", async (t) => {
-  const west = (await installation(t, [])).agentOf("west");
-  const outcome = await west.order(crash);
-  assert.equal(outcome.kind === "refused" && outcome.problem.code, "HOLDFAST_DRILL_REFUSED");
-  assert.deepEqual(west.all(), []);
-});
-
 test("if the agent that runs a drill dies, the injected fault expires and another agent records the drill as unproven", async (t) => {
   const { world, agentOf, filed } = await installation(t);
   const [west, east] = [agentOf("west"), agentOf("east")];

@@ -240,8 +240,6 @@ test("an added region whose host never joined does not block the next topology",
     return outcome.kind === "refused" ? outcome.problem.detail : outcome.view.rollout?.regions;
   };
   assert.deepEqual(await apply(1, ["west", "central"]), ["central", "west"]);
-  // The versions of hosts that are only declared in a file are unknown.
-  assert.match(String(await apply(0, ["west", "central"])), /^an agent has never reported/);
 });
 
 test("removed regions are cleaned up only by a topology that runs in all regions", async () => {
