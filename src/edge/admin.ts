@@ -75,6 +75,8 @@ const gateCommandSchema = z.object({
   readsUntil: z.number().optional(),
   frozenAt: z.number().optional(),
   fencesAtHold: z.boolean().optional(),
+  keepsLocks: z.boolean().optional(),
+  locksAfter: z.number().optional(),
   lostRegions: z.array(z.string()).default([]),
 });
 

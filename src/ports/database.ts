@@ -197,10 +197,9 @@ export interface Database {
   ): Promise<Outcome<object>>;
   /**
    * Stops acknowledging commits until `thaw`. Takes milliseconds. Idempotent.
-   * A running statement looks like a running commit, and is terminated. With `sparesQueries` it continues, so a commit that was
-   * just completing may still be acknowledged.
+   * Running statements continue, so a commit that was just completing may still be acknowledged.
    */
-  freeze(signal: AbortSignal, sparesQueries?: boolean): Promise<Outcome<object>>;
+  freeze(signal: AbortSignal): Promise<Outcome<object>>;
   thaw(signal: AbortSignal): Promise<Outcome<object>>;
   /** Sets the agent's passwords in the database of a primary. */
   renewPasswords(signal: AbortSignal): Promise<Outcome<object>>;

@@ -68,8 +68,11 @@ export interface GateOrder {
   readonly readsUntil?: InstantMs;
   /** GATE-6. Since when PostgreSQL is frozen. */
   readonly frozenAt?: InstantMs;
-  /** GATE-7. Sessions that may hold an advisory lock end, and TCP routes stop, when the gate holds everything. */
+  /** GATE-7. TCP routes stop when the gate holds everything. */
   readonly fencesAtHold?: true;
+  readonly keepsLocks?: true;
+  /** GATE-8. Requests that may take a lock wait until then. */
+  readonly locksAfter?: InstantMs;
   /** Regions with unresponsive agents. The gate closes their sessions if their edges are unresponsive too. */
   readonly lostRegions?: readonly RegionName[];
 }

@@ -394,14 +394,12 @@ export class PostgresMember implements Database {
     return this.#file.recordPublication(epoch, publication);
   }
 
-  freeze(signal: AbortSignal, sparesQueries = false) {
+  freeze(signal: AbortSignal) {
     this.#operations.abort("the member was frozen in the meantime", ["setQuorum", "thaw", "release commits"]);
     return this.#operations.run("freeze", signal, async (operationSignal) => {
       // A stopped member has no commits to freeze, and neither has a standby.
       if (this.#server.hasProcesses() && this.#file.state.role === "primary")
-        await (sparesQueries
-          ? this.#commits.blockCommits(operationSignal)
-          : this.#commits.freeze(operationSignal));
+        await this.#commits.freeze(operationSignal);
       return {};
     });
   }

@@ -146,7 +146,7 @@ export async function runOp(
     case "set-quorum":
       return plain(await database.setQuorum(op, signal));
     case "freeze":
-      return plain(await database.freeze(signal, op.sparesQueries));
+      return plain(await database.freeze(signal));
     case "thaw":
       return plain(await database.thaw(signal));
     case "prepare-stop": {

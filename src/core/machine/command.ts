@@ -66,6 +66,9 @@ export type Command =
       readonly frozenAt?: InstantMs;
       /** GATE-7. */
       readonly fencesAtHold?: true;
+      readonly keepsLocks?: true;
+      /** GATE-8. */
+      readonly locksAfter?: InstantMs;
       /** Hosts whose agents have stopped sending heartbeats. */
       readonly lostRegions?: readonly RegionName[];
     }
@@ -200,8 +203,8 @@ export type MemberOp =
       readonly acknowledgements: number;
       readonly standbys: readonly MemberName[];
     }
-  /** Blocks commits. With `sparesQueries` it terminates no running statement, and leaves commits in flight to the gate. */
-  | { readonly kind: "freeze"; readonly sparesQueries?: true }
+  /** Blocks commits. It leaves those in flight to the gate. */
+  | { readonly kind: "freeze" }
   | { readonly kind: "thaw" }
   /**
    * Waits until no session of the gate has an open transaction. If some remain, it checks that `target` flushes WAL. `isUrgent`: the

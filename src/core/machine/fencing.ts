@@ -40,8 +40,7 @@ export function freeze(context: TransitionContext, draft: DataStoreDraft, why: "
   if (!holderState || holderState.frozen || fencingOp || draft.lease?.record.phase !== "committed") return;
   if (context.at < fencingRetryAt) return scheduleWakeUp(draft, fencingRetryAt);
   patchHolderState(draft, { frozen: why });
-  const op = { kind: "freeze", ...(why === "rpo" && { sparesQueries: true as const }) } as const;
-  runOp(context, draft, op, context.state.timing.endWithinMs);
+  runOp(context, draft, { kind: "freeze" }, context.state.timing.endWithinMs);
   note(
     context,
     "warning",
@@ -102,7 +101,7 @@ export function gateModeOf(holderState: HolderState): "open" | "hold" | "closed"
 }
 
 export function sendGateMode(context: TransitionContext, draft: DataStoreDraft, mode?: GateMode): void {
-  const { member, holderState } = draft;
+  const { member, holderState, previousLease } = draft;
   if (!holderState || !member) return;
   const { freezeAt, stopAt } = holderDeadlines(confirmedAt(holderState), profileOf(context, draft));
   if (!Number.isFinite(stopAt) && mode !== "closed") return;
@@ -119,7 +118,8 @@ export function sendGateMode(context: TransitionContext, draft: DataStoreDraft, 
     holdAt: wanted === "closed" ? context.at : holdAt,
     cutAt: wanted === "closed" ? context.at : stopAt,
     ...(wanted !== "closed" && holdAt < readsUntil && { readsUntil, ...confirmedFreezeOf(draft) }),
-    ...(wanted !== "closed" && shortAt !== NEVER && { fencesAtHold: true }),
+    ...(wanted !== "closed" && shortAt !== NEVER && { fencesAtHold: true, keepsLocks: true }),
+    ...(previousLease && context.at < previousLease.until && { locksAfter: previousLease.until }),
     ...(lostRegions.length > 0 && { lostRegions }),
   });
   if (holderState.gateOpen !== (wanted !== "closed"))

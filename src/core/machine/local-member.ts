@@ -279,7 +279,7 @@ function applyOperation(
       });
     case "freeze":
       patchInspection({ frozen: ok });
-      if (ok && op.sparesQueries) invalidateRouting(context);
+      if (ok && draft.holderState?.frozen === "rpo") invalidateRouting(context);
       return patchHolderState(draft, ok ? { frozenAt: context.at } : { frozen: "" });
     case "thaw":
       return patchInspection({ frozen: !ok });

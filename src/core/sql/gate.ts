@@ -9,8 +9,10 @@
  *   are, while they learn nothing from it.
  * - GATE-6. An order with `readsUntil` holds for the RPO: from `holdAt` until then, logins and reads pass, but no response that may
  *   acknowledge a write. An older gate ignores the field, and holds everything.
- * - GATE-7. With `fencesAtHold`, another member may take over as soon as the gate holds everything (SHORT-1). Sessions that may hold
- *   an advisory lock end then, and TCP routes stop. All other sessions continue if a later order arrives before `cutAt`.
+ * - GATE-7. With `fencesAtHold`, another member may take over as soon as the gate holds everything (SHORT-1), so TCP routes stop then.
+ *   Every session keeps its connection and its locks until `cutAt`, and continues if a later order arrives before that.
+ * - GATE-8. Until `locksAfter`, a session at the previous primary may still rely on a lock. So no request passes that may take an
+ *   advisory lock, or an explicit row or table lock. No later order shortens that wait.
  */
 import type { Epoch } from "../model/id.ts";
 import { type InstantMs, NEVER } from "../model/time.ts";
@@ -27,6 +29,8 @@ export interface GateState {
   readonly writeHold?: { readonly from: InstantMs; readonly frozenAt: InstantMs };
   /** GATE-7. */
   readonly fencesAtHold?: true;
+  /** GATE-8. */
+  readonly locksAfter?: InstantMs | undefined;
 }
 
 /** The part of a port's `GateOrder` that the rules need. */
@@ -39,6 +43,9 @@ export interface GateCommand {
   /** With `readsUntil`: since when PostgreSQL blocks all synchronous commits. Absent unless that is confirmed. */
   readonly frozenAt?: InstantMs | undefined;
   readonly fencesAtHold?: boolean | undefined;
+  /** With `fencesAtHold`: any successor obeys GATE-8. An agent of 0.9.0 does not ensure that, so its gate closes all sessions instead. */
+  readonly keepsLocks?: boolean | undefined;
+  readonly locksAfter?: InstantMs | undefined;
 }
 
 /** What a gate forwards. `pass`: everything. `finish`: only work in progress (a drain). `hold`: nothing. `cut`: it closes all sessions. */
@@ -59,6 +66,7 @@ export function applyCommand(state: GateState, command: GateCommand): GateOutcom
     };
   const risen = state.epoch < command.epoch;
   const { holdAt, readsUntil, frozenAt = NEVER } = command;
+  const locksAfter = Math.max(state.locksAfter ?? 0, command.locksAfter ?? 0);
   return {
     kind: "obeyed",
     closesSessions: risen || command.mode === "closed",
@@ -68,9 +76,10 @@ export function applyCommand(state: GateState, command: GateCommand): GateOutcom
       // A holder that renews its lease repeats `hold` during a drain: that must not stop the drain.
       draining: command.mode === "hold" && !risen && state.draining,
       holdAt: readsUntil ?? holdAt,
-      cutAt: command.cutAt,
+      cutAt: command.fencesAtHold && !command.keepsLocks ? (readsUntil ?? holdAt) : command.cutAt,
       ...(readsUntil !== undefined && { writeHold: { from: holdAt, frozenAt } }),
       ...(command.fencesAtHold && { fencesAtHold: true }),
+      ...(0 < locksAfter && { locksAfter }),
     },
   };
 }
@@ -85,6 +94,7 @@ export function isRenewal(state: GateState, command: GateCommand, now: InstantMs
     from <= command.holdAt &&
     state.holdAt <= (command.readsUntil ?? command.holdAt) &&
     state.cutAt <= command.cutAt &&
+    (command.locksAfter ?? 0) <= (state.locksAfter ?? 0) &&
     (command.frozenAt ?? NEVER) <= frozenAt
   );
 }
@@ -92,6 +102,11 @@ export function isRenewal(state: GateState, command: GateCommand, now: InstantMs
 /** GATE-6: whether responses that may acknowledge a write must wait, even if others are forwarded. */
 export function holdsWrites({ writeHold }: GateState, now: InstantMs): boolean {
   return writeHold !== undefined && writeHold.from <= now;
+}
+
+/** GATE-8: whether requests that may take a lock must wait. */
+export function holdsLocks({ locksAfter }: GateState, now: InstantMs): boolean {
+  return locksAfter !== undefined && now < locksAfter;
 }
 
 /** GATE-7: from when another member may be primary. */
@@ -102,7 +117,8 @@ export function fencedAt({ mode, holdAt, cutAt, fencesAtHold }: GateState): Inst
 
 /** Takes an epoch from a table or another gate. A gate with a lower one closes (SAFE-5). */
 export function observeEpoch(state: GateState, epoch: Epoch): GateState {
-  return epoch <= state.epoch ? state : { ...closedGate, epoch };
+  const { locksAfter } = state;
+  return epoch <= state.epoch ? state : { ...closedGate, epoch, ...(locksAfter && { locksAfter }) };
 }
 
 /** Holds an open gate, and lets sessions with something under way finish. A closed gate has none. */

@@ -27,12 +27,6 @@ export const sessionNotStarted = fatal(
   "the primary is changing: this session was not started",
   "Connect again in a moment.",
 );
-/** GATE-7. */
-export const advisoryLockLost = fatal(
-  "the primary may be changing, and this connection ends because it may hold an advisory lock: its locks are released",
-  "Connect again, and take the locks again. The outcome of a statement without a response is unknown.",
-  "08006",
-);
 /** SESSIONMOVE-4. PostgreSQL's response to a cancelled statement, with its ReadyForQuery. */
 export const cancelled = Buffer.concat([
   error("ERROR", "canceling statement due to user request", "It was waiting for the next primary.", "57014"),

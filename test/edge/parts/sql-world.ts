@@ -79,10 +79,10 @@ export class SqlWorld {
     assert.equal((await this.edge.post("/v1/roles", { dataStore: "orders-db", ...terms })).status, 200);
   }
 
-  /** Makes the next epoch's member primary. */
-  async open(): Promise<void> {
+  /** Makes the next epoch's member primary. Locks wait until `locksAfter` (GATE-8). */
+  async open(locksAfter = 0): Promise<void> {
     this.#epoch++;
-    await this.#order("open");
+    await this.#order("open", locksAfter);
     await this.#tell(false);
   }
 
@@ -167,17 +167,22 @@ export class SqlWorld {
     });
   }
 
-  /** The short deadline passes in a moment (GATE-7), or without `fencesAtHold` the freeze. `cancel` ends the hold. */
-  async holdSoon({ fencesAtHold }: { readonly fencesAtHold: boolean }): Promise<void> {
+  /** The short deadline passes in a moment (GATE-7). `cancel` ends the hold. */
+  async holdSoon({ byPreviousRelease = false } = {}): Promise<void> {
     const holdAt = monotonicNow() + 50;
     const order = { member: this.#member, epoch: this.#epoch, holdAt, cutAt: holdAt + 600_000 };
-    await this.gate.order({ ...order, mode: "open", ...(fencesAtHold && { fencesAtHold }) });
+    await this.gate.order({
+      ...order,
+      mode: "open",
+      fencesAtHold: true,
+      ...(!byPreviousRelease && { keepsLocks: true }),
+    });
     await sleep(Math.max(0, holdAt + 20 - monotonicNow()));
   }
 
-  async #order(mode: "open" | "hold" | "closed"): Promise<void> {
+  async #order(mode: "open" | "hold" | "closed", locksAfter = 0): Promise<void> {
     const forEver = { holdAt: Number.POSITIVE_INFINITY, cutAt: Number.POSITIVE_INFINITY };
-    await this.gate.order({ member: this.#member, epoch: this.#epoch, mode, ...forEver });
+    await this.gate.order({ member: this.#member, epoch: this.#epoch, mode, locksAfter, ...forEver });
   }
 
   async #tell(changing: boolean): Promise<void> {

@@ -111,7 +111,7 @@ export async function promoteMember(
     }
   } else {
     await writeEpochRow(server, epoch, member.name);
-    await commits.blockCommits(signal);
+    await commits.freeze(signal);
     await commits.unfreezeWithQuorum(quorum, signal);
   }
   const rows = await server.query<{ timeline: number; position: string }>(

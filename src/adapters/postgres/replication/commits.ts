@@ -1,7 +1,6 @@
 /** Controls what a primary's commits wait for: nothing, a quorum of standbys, or a name that no standby has, which freezes writes. */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import { isAsleep } from "../server/process/process-tree.ts";
 import type { Server } from "../server/server.ts";
 import type { PreparedQuery, Session } from "../server/session.ts";
 import {
@@ -44,13 +43,6 @@ const syncRepWaitQuery: PreparedQuery = {
   text: "select wait_event = 'SyncRep' as waits from pg_stat_activity where pid = $1",
 };
 
-const clientActivityQuery: PreparedQuery = {
-  name: "what-clients-do",
-  text: `select pid, wait_event is not distinct from 'ClientRead' and state like 'idle%' as idle,
-                wait_event is not distinct from 'SyncRep' as waits
-           from pg_stat_activity where backend_type = 'client backend' and usename is distinct from 'holdfast'`,
-};
-
 /**
  * How PostgreSQL 15 to 18 confirms commits (syncrep.c), and what follows from it:
  *
@@ -60,10 +52,8 @@ const clientActivityQuery: PreparedQuery = {
  *   pg_stat_replication when it has read a new setting; with 0 it releases none.
  * COMMIT-3. The priority is the same for `ANY 1 (a, b)` and `ANY 2 (a, b)`. So each change passes through the frozen state
  *   (all at 0).
- * COMMIT-4. A backend that was released just before a freeze may not have responded to its client yet. Such a backend is
- *   awake, because a release makes it runnable before the sender continues. So the freeze waits until each backend was seen
- *   asleep in the SyncRep wait, or waiting for its client's next message with nothing left to send. A backend that was seen
- *   in neither state in time is terminated, because a running statement looks like a running commit.
+ * COMMIT-4. A backend that was released just before a freeze may still respond to its client. The gate holds that response. The
+ *   freeze terminates no backend, because it must be reversible.
  * COMMIT-5. After `unfreeze`, the next reply of a standby releases the waiting commits. Writing a little WAL causes that reply at
  *   once.
  */
@@ -184,14 +174,8 @@ export class Commits {
     return namesNoStandby(names) ? "" : names;
   }
 
-  /** Once this resolves, no commit is acknowledged until `unfreeze`. */
+  /** Once this resolves, every commit waits until `unfreeze`, except those that were just released (COMMIT-4). */
   async freeze(signal: AbortSignal): Promise<void> {
-    await this.blockCommits(signal);
-    await this.#awaitClientsBlocked(signal);
-  }
-
-  /** Like `freeze`, without waiting for the commits that were just released (COMMIT-4). */
-  async blockCommits(signal: AbortSignal): Promise<void> {
     this.#closeBridge();
     // An operator may have cleared `synchronous_standby_names`, which also clears the flag.
     if (this.#isSyncRepDefined && (await this.syncStandbyNames()) === "") this.#isSyncRepDefined = false;
@@ -210,7 +194,7 @@ export class Commits {
     const current = await this.syncStandbyNames();
     if (current === blockAllCommitsNames) return;
     if (current === syncStandbyNamesFor(quorum) && this.#isSyncRepDefined === (current !== "")) return;
-    if (quorum.acknowledgements !== 0) await this.blockCommits(signal);
+    if (quorum.acknowledgements !== 0) await this.freeze(signal);
     await this.#applyQuorum(quorum, signal);
   }
 
@@ -224,7 +208,7 @@ export class Commits {
   async #applyQuorum(quorum: Quorum, signal: AbortSignal): Promise<void> {
     const names = syncStandbyNamesFor(quorum);
     if (names === "") this.#isSyncRepDefined = false;
-    else if (!this.#isSyncRepDefined) await this.blockCommits(signal);
+    else if (!this.#isSyncRepDefined) await this.freeze(signal);
     const standbyNames =
       names === "" ? [] : quorum.standbys.map((member) => standbyName(member, quorum.epoch));
     await this.#applyNames(names, new Set(standbyNames), signal);
@@ -270,7 +254,7 @@ export class Commits {
       await this.#confirmSyncRepDefined(AbortSignal.any([signal, AbortSignal.timeout(confirmTimeoutMs)]));
     } catch {
       signal.throwIfAborted();
-      await this.blockCommits(signal);
+      await this.freeze(signal);
       await this.unfreezeWithQuorum(quorum, signal);
     }
     await this.#awaitStandbys(signal);
@@ -327,34 +311,6 @@ export class Commits {
       signal,
     );
     this.#isSyncRepDefined = true;
-  }
-
-  /** COMMIT-4 */
-  async #awaitClientsBlocked(signal: AbortSignal): Promise<void> {
-    // The polls before backends are terminated last several times as long as a released commit takes on a busy machine, and a fraction
-    // of the time that a lease leaves for a freeze.
-    let roundsLeft = 40;
-    let unconfirmedPids: ReadonlySet<number> | null = null;
-    await until(
-      async () => {
-        const rows: readonly { pid: number; idle: boolean; waits: boolean }[] =
-          await this.#server.query(clientActivityQuery);
-        const unblockedPids = rows
-          .filter((row) => !row.idle && !(row.waits && isAsleep(row.pid)))
-          .map((row) => row.pid);
-        // Backends that appeared after the first poll started under the freeze.
-        const before: ReadonlySet<number> = unconfirmedPids ?? new Set(unblockedPids);
-        unconfirmedPids = new Set(unblockedPids.filter((pid) => before.has(pid)));
-        if (unconfirmedPids.size === 0) return true;
-        roundsLeft -= 1;
-        if (roundsLeft <= 0)
-          for (const pid of unconfirmedPids)
-            await this.#server.query("select pg_terminate_backend($1)", [pid]);
-        return undefined;
-      },
-      2,
-      signal,
-    );
   }
 
   /** Closes the session, which may not be needed for a while. */

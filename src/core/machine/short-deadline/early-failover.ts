@@ -5,8 +5,8 @@
  *   stalled processes, so those get the whole lease. Safety does not depend on this.
  * EARLY-2. An early claim needs a proof that no write is lost. Two independent things then stop the old primary: its gate holds, and
  *   the sealed standbys confirm no commit (EARLY-5). Any other claim waits until the lease has expired.
- * EARLY-3. Until then, every write of the new lease states how long the old one has left. So singletons and claims that may lose
- *   writes also wait after a restart, or a further change of primary.
+ * EARLY-3. Until then, every write of the new lease states how long the old one has left. So locks (GATE-8), singletons and
+ *   claims that may lose writes also wait after a restart, or a further change of primary.
  */
 
 import { expiresAt, type ObservedLease } from "../../lease/lease.ts";

@@ -24,6 +24,7 @@ export function sendsDirectHeartbeats(state: AgentState, current: DataStoreState
     lease.record.durable.acknowledgements > 0 &&
     dataStore.replication === "synchronous" &&
     !dataStore.shared &&
+    // As the successor, 0.9.0 would grant locks at once (GATE-8).
     clusterRuns(state, "0.10.0")
   );
 }

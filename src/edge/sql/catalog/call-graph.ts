@@ -19,6 +19,8 @@ export const anyDdl = "(any ddl)";
 /** With these prefixes, the name of a table stands for its inserts, or for its other writes. */
 export const insertInto = "(insert into) ";
 const writeTo = "(write to) ";
+/** With this prefix, the name of a table stands for what its foreign keys cascade to. */
+const cascadeFrom = "(cascade from) ";
 
 const keywords = new Map([
   [anyWrite, ["insert", "update", "delete", "merge", "copy", "truncate"]],
@@ -33,6 +35,21 @@ const insertFires: Aliases = () => [];
 const anyWriteOrUseFires: Aliases = (identifier) => [
   ...anyWriteFires(identifier),
   ...anyUseOfTableFires(identifier),
+];
+
+const ddlFires: Aliases = (identifier) => (identifier === anyDdl ? anyWriteFires(identifier) : []);
+const writeOrCascadeFires: Aliases = (identifier) => anyUseOfTableFires(identifier.replace(cascadeFrom, ""));
+
+/** GATE-8. Dynamic SQL may name any table or view, and so reach any trigger. TRUNCATE follows every foreign key. */
+const locking = [
+  ...sessionLockFunctions,
+  ...transactionLockFunctions,
+  marker.locksExplicitly,
+  marker.runsUnknownCode,
+  marker.computesNames,
+  fact.unknownCode,
+  fact.dynamicSql,
+  "truncate",
 ];
 
 export type IdentifiersByEffect = Readonly<ReturnType<CallGraph["identifiersByEffect"]>>;
@@ -55,6 +72,7 @@ export class CallGraph {
     const callee = lowerCase(value ?? "");
     if (what === "on-insert") this.#addCall(caller(insertInto), callee);
     else if (what === "on-write") this.#addCall(caller(writeTo), callee);
+    else if (what === "cascades") this.#addCall(caller(cascadeFrom), callee);
     else this.#addCall(caller(), callee);
     if (what === "contains") this.#addCall(caller(insertInto), insertInto + callee);
   }
@@ -94,7 +112,6 @@ export class CallGraph {
         ...(opaque.some((one) => this.#callers.has(one)) ? [fact.dynamicSql] : []),
       ]),
       setsHiddenState: this.#reaching(anyWriteFires, [marker.setsHiddenState, fact.unknownCode]),
-      runsUnknownCode: this.#reaching(anyWriteFires, [marker.runsUnknownCode, fact.unknownCode]),
       hidesWarnings: this.#reaching(anyWriteFires, [marker.hidesWarnings]),
       changesMessageLevel: this.#reaching(anyWriteFires, [marker.changesMessageLevel]),
       commitsAsynchronously: this.#reaching(anyWriteFires, [commitsAsynchronously]),
@@ -118,7 +135,10 @@ export class CallGraph {
       // A replay requires that the client has seen no write but inserts, so only their triggers count (CONTINUITY-11).
       locks: this.#reaching(insertFires, [fact.locks, fact.sideEffect, computesNames]),
       takesAdvisoryLock: this.#reaching(anyUseOfTableFires, transactionLockFunctions),
-      takesSessionLock: this.#reaching(anyWriteOrUseFires, sessionLockFunctions),
+      /** GATE-8. What locks in any statement, and what locks only in one that also uses something of `mayWrite`. */
+      takesLock: this.#reaching(ddlFires, locking),
+      locksOnWrite: this.#reaching(writeOrCascadeFires, locking),
+      mayWrite: new Set([...modifies, ...anyWriteFires(anyWrite), "alter"]),
       readsTable,
       /** A function may copy rows or return a cursor. */
       keepsSnapshot: this.#reaching(insertFires, [fact.keepsSnapshot, ...copying]),

@@ -21,13 +21,7 @@ const scanMaxAgeMs: SpanMs = 600_000;
 const never = Number.NEGATIVE_INFINITY;
 
 /** What a session keeps after the object that caused it is dropped, renamed or replaced. */
-const lastingEffects = [
-  "setsHiddenState",
-  "runsUnknownCode",
-  "usesProcessId",
-  "changesSession",
-  "takesSessionLock",
-] as const;
+const lastingEffects = ["setsHiddenState", "usesProcessId", "changesSession"] as const;
 type LastingEffect = (typeof lastingEffects)[number];
 
 export class CatalogCache {

@@ -37,6 +37,9 @@ const hasSideEffects = `provolatile = 'v' and 'internal'::regtype <> all(proargt
 /** Whether a stored expression calls `pg_backend_pid`. */
 const usesProcessId = (tree: string): string => `${tree} like '%:funcid 2026 %'`;
 
+/** A condition on `pg_constraint`: a foreign key that changes its own table when the referenced rows change. */
+const cascades = "contype = 'f' and (confdeltype in ('c', 'n', 'd') or confupdtype in ('c', 'n', 'd'))";
+
 /**
  * Temporary objects concern only their own session, which cannot move and whose gate has seen them defined. They are left out, so that
  * they cause no new analysis. Triggers, rules and policies are included even on a temporary table.
@@ -78,6 +81,7 @@ select 'version', concat_ws(' ', current_setting('server_version_num'), count(*)
   union all select concat(oid, xmin), 0 from pg_policy
   union all select concat(oid, relname, relpersistence), 0 from pg_class where oid >= 16384 and relpersistence <> 't'
     and (relpersistence = 'u' or relkind = 'f' or relhasrules or relhastriggers or relhassubclass or relrowsecurity)
+  union all select concat(oid, xmin), 0 from pg_constraint where ${cascades} and ${isPermanent()}
   union all select concat(inhrelid, xmin), 0 from pg_inherits where inhrelid not in (select oid from temporary_tables)
   union all select concat(oid, xmin), 0 from pg_attrdef where ${isPermanent()} and adbin::text like '%:funcid %'
   union all select concat(objid, xmin), 0 from pg_depend
@@ -131,7 +135,8 @@ union all select distinct 'calls', case classid::regclass::text
 
 /**
  * What relations reach, and PostgreSQL's own functions with side effects. A row of kind `contains` has a view or parent and one of its
- * tables. Rows of kind `on-insert` and `on-write` have a table and what such a statement, or a policy, reaches.
+ * tables. Rows of kind `on-insert` and `on-write` have a table and what such a statement, or a policy, reaches. A row of kind
+ * `cascades` has a table and one that references it. Any write to a table with a rule counts as locking.
  *
  * Stored expressions are searched as trees, because printing them is slow and locks their tables.
  */
@@ -147,6 +152,7 @@ uses (kind, relation, class, id) as (
   select 'contains', inhparent, 'pg_class'::regclass::oid, inhrelid from pg_inherits
   union all select case when tgtype & 4 <> 0 then 'on-insert' else 'on-write' end, tgrelid, 'pg_proc'::regclass, tgfoid
     from pg_trigger where tgfoid >= 16384
+  union all select 'cascades', confrelid, 'pg_class'::regclass, conrelid from pg_constraint where ${cascades} and ${isPermanent()}
   union all select 'on-insert', refobjid, classid, objid from pg_depend
     where classid = 'pg_class'::regclass and deptype = 'i' and objid in (select seqrelid from pg_sequence)
   union all select kind, relation, refclassid, refobjid from (
@@ -160,7 +166,10 @@ union select kind, caller, '${marker.usesProcessId}', null from trees where ${us
 union select 'calls', relname::text, '${marker.usesProcessId}', null from pg_rewrite join pg_class c on c.oid = ev_class
   where ev_type <> '1' and ${usesProcessId("ev_action::text")}
 union select kind, caller, name, null from trees, string_to_table(tree, ':funcid ') part join built_in on id = split_part(part, ' ', 1)
-union select kind, caller, '${fact.locks}', null from trees where tree like '%:hasForUpdate true%'
+union select kind, caller, effect, null from trees, unnest(array['${fact.locks}', '${marker.locksExplicitly}']) effect
+  where tree like '%:hasForUpdate true%'
+union select 'on-write', relname::text, '${marker.locksExplicitly}', null from pg_rewrite join pg_class c on c.oid = ev_class
+  where ev_type <> '1' and c.oid >= 16384
 union select kind, caller, 'pg_notify', null from trees where tree like '%{NOTIFY%'
 union select kind, (select relname::text from pg_class where oid = relation), case class
     when 'pg_class'::regclass then (select relname::text from pg_class where oid = id)

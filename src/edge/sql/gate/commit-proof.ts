@@ -72,8 +72,8 @@ export interface ProvenSession {
   readonly history: StatementHistory;
   readonly query: InternalQuery;
   readonly catalog: CatalogCache;
-  /** Whether this session replaces one at another member. */
-  readonly hasMoved: boolean;
+  /** Whether the session must not go on without this member's catalog. */
+  readonly needsCatalogFirst: boolean;
   /** GATE-6: whether writes are held now, and if so, whether the last transaction began after PostgreSQL was frozen. */
   readonly writeHold: "none" | "held" | "frozen";
   /** Forwards the held response. */
@@ -265,8 +265,7 @@ export class CommitProof {
   async #refreshCatalog(): Promise<boolean> {
     const { catalog, query } = this.#session;
     const { user } = this.#startup;
-    // SESSION-10 needs the catalog of this member before the first statement of a moved session.
-    if (this.#session.hasMoved && !this.hasCheckedCatalog)
+    if (this.#session.needsCatalogFirst && !this.hasCheckedCatalog)
       while (catalog.pendingRead !== null) await catalog.pendingRead;
     this.hasCheckedCatalog = true;
     if (!catalog.needsRefresh(user, monotonicNow())) return true;

@@ -41,14 +41,12 @@ import { bufferedMaxBytes } from "../protocol/resend-buffer.ts";
 import { originIn, parseStartup, withApplicationName } from "../protocol/startup-packet.ts";
 import { send } from "../send.ts";
 import {
-  advisoryLockLost,
   backendExited,
   closeGracefully,
   lingerMs,
   uncheckedWalPosition,
   unloggedDataLost,
 } from "../session-end.ts";
-import { advisoryLockScope } from "./advisory-locks.ts";
 import { CommitProof } from "./commit-proof.ts";
 import { GateClient } from "./gate-client.ts";
 import { forwarding } from "./gate-control.ts";
@@ -59,6 +57,7 @@ import {
   isQueuedPrePromotionLogin,
   phaseAfterResponse,
 } from "./gate-phase.ts";
+import { LockWait } from "./lock-wait.ts";
 import { type RespondingSession, ResponseQueue } from "./response-queue.ts";
 import { SessionIdentity } from "./session-identity.ts";
 import type { SessionOwner } from "./session-owner.ts";
@@ -93,7 +92,8 @@ export class GateSession implements ReportedSession, RespondingSession {
   #reporter: StateReporter | null = null;
   /** This connection carries a cancel request, which waits until its session is found. */
   #isRoutingCancel = false;
-  readonly #connectedAt: InstantMs = monotonicNow();
+  /** GATE-8. Null once locks need not wait any longer. */
+  #lockWait: LockWait | null = new LockWait();
   /** When the current or last transaction began. */
   startedAt: InstantMs = monotonicNow();
   /** When the transaction before that one began. */
@@ -187,21 +187,6 @@ export class GateSession implements ReportedSession, RespondingSession {
     });
   }
 
-  /**
-   * Closes the session if it may hold an advisory lock (GATE-7), and returns whether it did. The error acknowledges nothing, so it may
-   * follow the deadline. After a mere reset, the edge would keep its client while it tries to recover the session.
-   */
-  closeIfLockHolder(): boolean {
-    const { isBusy, isBetweenResponses, hasAllResponses } = this.#protocol;
-    if (!isLoggedIn(this.#phase) || this.forwardedBytes === 0 || !this.identity.runsSql) return false;
-    const scope = advisoryLockScope(this.history, this.catalog, this.#connectedAt);
-    if (scope === null || (scope === "transaction" && !isBusy)) return false;
-    // A client that waits for a response does not use its transaction's lock, and its edge may still recover a commit.
-    const isTold = isBetweenResponses && (scope === "session" || hasAllResponses);
-    this.closeBy(monotonicNow() + lingerMs, isTold ? advisoryLockLost : null);
-    return true;
-  }
-
   /** SESSION-7. Closes the session, and sends nothing after `deadline`. */
   closeBy(deadline: InstantMs, finalError = this.#finalError()): void {
     if (finalError === null || this.isClosed) return this.destroy();
@@ -253,6 +238,13 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   get hasMoved(): boolean {
     return this.identity.clientCancelKey !== null;
+  }
+
+  /** SESSION-10 and GATE-8 need this member's catalog before the session's first statement. */
+  get needsCatalogFirst(): boolean {
+    return (
+      (this.hasMoved && this.isActive) || (this.#lockWait?.hasPending === true && this.#owner.holdsLocks())
+    );
   }
 
   get writeHold(): "none" | "held" | "frozen" {
@@ -388,7 +380,7 @@ export class GateSession implements ReportedSession, RespondingSession {
 
   #fromClient(chunk: Buffer): void {
     if (this.isClosed) return;
-    if (this.#phase !== "opening") this.#requests.add(chunk);
+    if (this.#phase !== "opening") this.#addRequests(chunk);
     else {
       this.#client.startupParser.append(chunk);
       const { bytes } = this.#client.startupParser;
@@ -406,6 +398,12 @@ export class GateSession implements ReportedSession, RespondingSession {
         return this.destroy();
     }
     this.#flushToServer();
+  }
+
+  #addRequests(chunk: Buffer): void {
+    if (this.#lockWait && !this.#owner.isBeforePromotion && !this.#owner.holdsLocks()) this.#lockWait = null;
+    if (this.identity.runsSql) this.#lockWait?.received(chunk);
+    this.#requests.add(chunk);
   }
 
   #clientEnded(): void {
@@ -441,19 +439,11 @@ export class GateSession implements ReportedSession, RespondingSession {
     }
     for (let next = this.#requests.next; next !== null; next = this.#requests.next) {
       const isPassword = !this.#protocol.isLoginComplete && next[0] === passwordMessage;
-      if ((!mayForward && !isPasswordMessage(next)) || (!isPassword && this.#mustWait())) {
-        this.#client.socket.pause();
-        return;
-      }
+      if (!mayForward && !isPasswordMessage(next)) return void this.#client.socket.pause();
       const { hasAllResponses, isIdle } = this.#protocol;
-      // SESSION-10. After a pre-promotion login, no response was checked yet. The check reads the catalog, and then resumes forwarding.
-      if (
-        isIdle &&
-        this.hasMoved &&
-        this.isActive &&
-        this.proof?.hasCheckedCatalog === false &&
-        !this.proof.mayForward(false)
-      )
+      // No response was checked yet. The check reads the catalog, and then resumes forwarding.
+      const isCheckDue = isIdle && this.proof?.hasCheckedCatalog === false && this.needsCatalogFirst;
+      if ((isCheckDue && !this.proof?.mayForward(false)) || (!isPassword && this.#mustWait()))
         return void this.#client.socket.pause();
       if (isIdle) {
         this.previousStartedAt = this.startedAt;
@@ -480,8 +470,15 @@ export class GateSession implements ReportedSession, RespondingSession {
     return this.#emptied && this.history.uses(this.#emptied) ? unloggedDataLost : null;
   }
 
-  /** Whether the next message of the client must wait for a response. */
-  readonly #mustWait = (): boolean => this.#mustAwaitWalReplay() || this.#mustAwaitCommitProof();
+  /** Whether the next message of the client must wait. */
+  readonly #mustWait = (): boolean =>
+    this.#mustAwaitWalReplay() || this.#mustAwaitCommitProof() || this.#mustAwaitOldLease();
+
+  /** GATE-8 */
+  #mustAwaitOldLease(): boolean {
+    if (this.#lockWait === null || !this.#owner.holdsLocks()) return false;
+    return !this.#lockWait.tryRelease(this.catalog.latest?.identifiersByEffect);
+  }
 
   /** STATEQUERY-2. The gate cannot query inside a transaction, and PostgreSQL does not respond to an incomplete request. */
   #mustAwaitWalReplay(): boolean {
@@ -559,7 +556,7 @@ export class GateSession implements ReportedSession, RespondingSession {
     if (this.identity.hostName !== null) this.#owner.edgeConnected(this.identity.hostName);
     this.#server?.write(withApplicationName(startup.serverPacket, this.identity.origin));
     this.#owner.awaitsServer(this);
-    if (rest.length > 0) this.#requests.add(rest);
+    if (rest.length > 0) this.#addRequests(rest);
   }
 
   #flushToClient(): void {

@@ -9,11 +9,11 @@ import {
   applyCommand,
   closedGate,
   type ForwardingMode,
-  fencedAt,
   forwardingModeAt,
   type GateCommand,
   type GateOutcome,
   type GateState,
+  holdsLocks,
   holdsWrites,
   mayLogIn,
   observeEpoch,
@@ -82,7 +82,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
   /** Why sessions cannot move in this drain. Each reason is logged once. */
   readonly #loggedMoveRefusals = new Set<string>();
   #state: GateState = closedGate;
-  /** Closes idle sessions at the deadline. Busy ones are stopped by the check before each write. */
+  /** Ends the wait for locks, and closes idle sessions at the deadline. Busy ones are stopped by the check before each write. */
   #deadlineTimer: NodeJS.Timeout | null = null;
 
   constructor(options: SessionGroupOptions) {
@@ -238,6 +238,10 @@ export class SessionGroup implements SessionOwner<GateSession> {
     return writeHold && holdsWrites(this.#state, monotonicNow()) ? writeHold : null;
   }
 
+  holdsLocks(): boolean {
+    return holdsLocks(this.#state, monotonicNow());
+  }
+
   sendDeadline(): InstantMs {
     const { mode, holdAt, cutAt } = this.#state;
     return mode === "closed" ? Number.NEGATIVE_INFINITY : Math.min(holdAt, cutAt);
@@ -335,13 +339,6 @@ export class SessionGroup implements SessionOwner<GateSession> {
     this.activityChanged();
   }
 
-  /** GATE-7. The next primary would grant their locks a second time. */
-  #closeLockHolders(): void {
-    const holders = [...this.#sessions].filter((session) => session.closeIfLockHolder());
-    if (holders.length > 0)
-      logEvent({ event: "lock-holders-closed", member: this.#options.member, sessions: holders.length });
-  }
-
   #applyState(): void {
     this.#options.onState?.();
     // Other primaries may have changed the catalog, and a moved session must know its unlogged tables (SESSION-10).
@@ -355,10 +352,9 @@ export class SessionGroup implements SessionOwner<GateSession> {
       return;
     }
     const now = monotonicNow();
-    const isFenced = fencedAt(this.#state) <= now;
-    if (isFenced) this.#closeLockHolders();
+    const { cutAt, locksAfter = now } = this.#state;
     // setTimeout takes 2^31 ms at most; an infinite deadline needs no timer.
-    const inMs = (isFenced ? this.#state.cutAt : fencedAt(this.#state)) - now;
+    const inMs = (now < locksAfter ? Math.min(locksAfter, cutAt) : cutAt) - now;
     if (inMs < 2 ** 31)
       this.#deadlineTimer = setTimeout(() => this.#applyState(), Math.max(1, Math.ceil(inMs)));
     if (this.mayLogIn()) this.#abandoned.close();

@@ -20,6 +20,8 @@ export interface SessionOwner<Session> extends ReporterOwner {
   mayLogIn(): boolean;
   /** GATE-6. Null unless writes are held at this instant. `frozenAt` is infinite until PostgreSQL is frozen. */
   writeHold(): { readonly frozenAt: InstantMs } | null;
+  /** GATE-8. Whether requests that may take a lock must wait at this instant. */
+  holdsLocks(): boolean;
   catalogOf(database: string): CatalogCache;
   /** Invalidates the database's cached catalog in all processes of the gate. */
   catalogChanged(database: string): void;

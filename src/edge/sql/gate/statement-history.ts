@@ -26,29 +26,18 @@ import {
   temporaryWords,
   unknownEffects,
 } from "../text/effects.ts";
-import { sessionLockFunctions, transactionLockFunctions } from "../text/functions.ts";
+import { firstUserOid } from "../text/functions.ts";
 
 const reportComment = `-- ${reportRequest}`;
 const settingNamesMax = 50;
 /** This many identifiers take about 300 KB. */
 const identifiersMax = 5000;
 /** These are never evicted, so that their absence proves something in any session. */
-const permanentIdentifiers: ReadonlySet<string> = new Set([
-  anyStatement,
-  ...unknownEffects.identifiers,
-  ...sessionLockFunctions,
-  ...transactionLockFunctions,
-]);
+const permanentIdentifiers: ReadonlySet<string> = new Set([anyStatement, ...unknownEffects.identifiers]);
 /** The period number of identifiers that always count as used, such as those of a named prepared statement. */
 const everyPeriod = 2 ** 30 - 1;
-/** The OIDs of `setseed` and `set_config`, and the first OID that is not PostgreSQL's own. */
+/** The OIDs of `setseed` and `set_config`. */
 const settingFunctions = [1599, 2078];
-const firstUserOid = 16_384;
-/** The ranges of the OIDs of PostgreSQL's functions for advisory locks. */
-const advisoryLockOids = [
-  [2880, 2891],
-  [3089, 3096],
-] as const;
 const messageLevelName = new RegExp(messageLevelSetting, "i");
 
 export class StatementHistory implements MessageObserver {
@@ -116,11 +105,6 @@ export class StatementHistory implements MessageObserver {
     return false;
   }
 
-  /** Like `uses`, but an identifier that may have been evicted counts as used. */
-  mayUse(identifiers: ReadonlySet<string>): boolean {
-    return this.uses(identifiers) || [...identifiers].some((identifier) => this.#mayBeEvicted(identifier));
-  }
-
   /** Like `uses`, but only for identifiers that no prepared statement has. */
   isRunning(identifiers: Iterable<string>): boolean {
     return [...identifiers].some((identifier) => this.#lastUsedIn.get(identifier) === this.#busyPeriod);
@@ -175,11 +159,8 @@ export class StatementHistory implements MessageObserver {
 
   /** Records a FunctionCall message. */
   #call(oid: number): void {
-    if (firstUserOid <= oid) this.#recordUse(marker.runsUnknownCode, this.#busyPeriod);
     if (firstUserOid <= oid || settingFunctions.includes(oid))
       this.#recordUse(marker.setsHiddenState, this.#busyPeriod);
-    else if (advisoryLockOids.some(([first, last]) => first <= oid && oid <= last))
-      this.#recordUse("pg_advisory_lock", this.#busyPeriod);
   }
 
   /** `statement` is the statement name in a Parse message, or null for a simple query. */

@@ -36,6 +36,8 @@ export const marker = {
   commitsAsynchronously: "(commits asynchronously)",
   /** The SQL may store the backend's process ID, or compare it with a stored one. */
   usesProcessId: "(uses process id)",
+  /** The SQL has LOCK, or a clause such as FOR UPDATE. */
+  locksExplicitly: "(locks explicitly)",
 } as const;
 
 /** PREPARE, EXECUTE or DEALLOCATE. An empty name stands for all statements. */
@@ -89,6 +91,8 @@ const callingObjects = setOf("function procedure routine aggregate extension vie
 const routines = setOf("function procedure routine aggregate");
 /** In PL/pgSQL, a statement also begins after these. */
 const blockKeywords = setOf("begin then else loop");
+/** FOR UPDATE, FOR NO KEY UPDATE, FOR SHARE and FOR KEY SHARE. */
+const beforeLockStrength = setOf("for key");
 /** GRANT EXECUTE ON, and the action of a trigger. */
 const afterStaticExecute = setOf("on function procedure");
 /** The maximum nesting depth of code in strings. Each level reads the text once more. */
@@ -219,6 +223,8 @@ class Analysis implements BodyEffects {
         this.identifiers.add(marker.writes).add(marker.computesNames);
       }
       for (const name of sequenceNamedAt(tokens, at)) this.identifiers.add(name);
+      if ((token === "update" || token === "share") && beforeLockStrength.has(tokens[at - 1] ?? ""))
+        this.identifiers.add(marker.locksExplicitly);
       this.changesCatalog ||= token === "unlogged";
       if (!hasWriteTag && (writingWords.has(word) || beginsInnerWrite(tokens, at)))
         this.identifiers.add(marker.writes);
@@ -254,6 +260,7 @@ class Analysis implements BodyEffects {
     if (keyword === "set" || keyword === "reset") this.#addAssignment(parseSet(tokens, at));
     else if (keyword === "discard" && tokens[at + 1] === "all")
       this.identifiers.add(marker.changesMessageLevel);
+    else if (keyword === "lock") this.identifiers.add(marker.locksExplicitly);
     else if (keyword === "load" && tokens[at + 1]?.[0] === "'") this.#addUnknownCode();
     else if (isPrepareTransaction(tokens)) this.identifiers.add(marker.writes);
     else if (keyword === "prepare") this.definesPrivateCode = true;

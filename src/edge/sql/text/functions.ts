@@ -30,6 +30,14 @@ export const transactionLockFunctions = setOf(
   "pg_advisory_xact_lock pg_advisory_xact_lock_shared pg_try_advisory_xact_lock pg_try_advisory_xact_lock_shared",
 );
 
+/** The first OID that is not PostgreSQL's own. */
+export const firstUserOid = 16_384;
+
+/** Whether this is the OID of one of PostgreSQL's functions for advisory locks. */
+export function isAdvisoryLockOid(oid: number): boolean {
+  return (2880 <= oid && oid <= 2891) || (3089 <= oid && oid <= 3096);
+}
+
 /** Volatile functions that are safe to call twice. */
 export const repeatableFunctions = setOf(
   `pg_sleep pg_sleep_for pg_sleep_until random random_normal clock_timestamp timeofday gen_random_uuid uuidv4 uuidv7 uuid_generate_v4

@@ -1,129 +1,129 @@
-/** At the short deadline, a gate closes the sessions that may hold an advisory lock, and only holds the others (GATE-7). */
+/** A hold at the short deadline frees no lock (GATE-7), and the successor grants none while the old lease lasts (GATE-8). */
 import assert from "node:assert/strict";
-import { after, afterEach, before, test } from "node:test";
-import type { Client } from "pg";
+import { after, before, test } from "node:test";
+import type { Client, QueryConfig } from "pg";
+import { monotonicNow } from "../../../../src/host/monotonic.ts";
 import { until } from "../../../edge/parts/edges.ts";
 import { SqlWorld } from "../../../edge/parts/sql-world.ts";
+
+const trigger = (name: string, body: string) =>
+  `create function ${name}() returns trigger language plpgsql as $$ begin ${body}; return new; end $$`;
 
 const world = new SqlWorld();
 before(async () => {
   await world.start();
   await world.observer.query(`
-    create function become_leader() returns bool language sql as $$ select pg_try_advisory_lock(7) $$;
-    create function lock_row() returns trigger language plpgsql as $$ begin perform pg_advisory_xact_lock(7); return new; end $$;
-    create function run_sql(sql text) returns void language plpgsql as $$ begin execute sql; end $$;
     create role copier login replication password 'secret';
-    create table jobs (id int); grant all on jobs to app;
-    create trigger locks before insert on jobs for each row execute function lock_row()`);
+    set role app;
+    create table jobs (id int); insert into jobs values (1);
+    create function become_leader() returns bool language sql as $$ select pg_try_advisory_lock(7) $$;
+    create function next_job() returns int language plpgsql as $$ begin return (select id from jobs for update skip locked); end $$;
+    create function atomic_job() returns int begin atomic select id from jobs for key share; end;
+    create function run_sql(sql text) returns void language plpgsql as $$ begin execute sql; end $$;
+    create view claimed as select id from jobs for share;
+    create table accounts (id int primary key); create table teams (id int primary key, account int references accounts on delete cascade);
+    create table seats (team int references teams on delete set null);
+    ${trigger("lock_seat", "perform pg_advisory_xact_lock(8)")};
+    create trigger locks before update on seats for each row execute function lock_seat();
+    create table ruled (id int); create rule locks as on insert to ruled do also select pg_advisory_xact_lock(9);
+    create table notes (id int primary key, at timestamptz); create table remarks (note int references notes on delete cascade);
+    ${trigger("touch", "new.at := now()")};
+    create trigger touch before insert or update on notes for each row execute function touch();
+    reset role`);
 });
-afterEach(() => world.cancel());
 after(() => world.end());
+
+type Statement = string | QueryConfig;
+
+async function run(client: Client, statements: readonly Statement[]): Promise<Client> {
+  for (const statement of statements) await client.query(statement);
+  return client;
+}
 
 const countLocks = async () =>
   (await world.observer.query("select from pg_locks where locktype = 'advisory'")).rowCount;
 
-async function sessionAfter(statements: readonly string[]): Promise<Client> {
-  const client = await world.connect();
-  for (const sql of statements) await client.query(sql);
-  return client;
-}
-
-/** More identifiers than a gate keeps for a session. Drivers use new ones for cursors and prepared statements. */
-const manyNames = Array.from(
-  { length: 6 },
-  (_, part) => `select ${Array.from({ length: 1000 }, (_, index) => `1 as name_${part}_${index}`)}`,
-);
-
-const ways: Readonly<Record<string, readonly string[]>> = {
-  "a session lock": ["select pg_advisory_lock(7)", "select 1"],
-  "a session lock of a function": ["select become_leader()", "select 1"],
-  "a session lock of dynamic SQL": ["do $$ begin execute lower('SELECT PG_ADVISORY' || '_LOCK(7)'); end $$"],
-  "a session lock of a function's dynamic SQL": ["select run_sql('select pg_advisory_lock(7)')"],
-  "a session lock of query_to_xml": ["select query_to_xml('select pg_try_advisory_lock(7)', true, true, '')"],
-  "a session lock of a function, and many names since": ["select become_leader()", ...manyNames],
-  "a transaction lock": ["begin", "select pg_advisory_xact_lock(7)", "select 1"],
-  "a transaction lock of a trigger": ["begin", "insert into jobs values (1)"],
-};
-
-for (const [way, statements] of Object.entries(ways))
-  test(`an idle client with ${way} loses its connection`, async () => {
-    const client = await sessionAfter(statements);
-    const codes: unknown[] = [];
-    client.on("error", ({ code }: Error & { code?: string }) => codes.push(code));
-    assert.equal(await countLocks(), 1);
-    await world.holdSoon({ fencesAtHold: true });
-    await until(() => codes.length === 2, "the client gets an error, and its connection ends");
-    assert.equal(codes[0], "08006");
-    await until(async () => (await countLocks()) === 0, "the lock is free");
-  });
-
-test("a client with a session lock and a statement in flight loses its connection", async () => {
-  const client = await sessionAfter(["select become_leader()"]);
-  client.on("error", () => undefined);
-  const failed = assert.rejects(client.query("select pg_sleep(2)"), { code: "08006" });
-  await world.holdSoon({ fencesAtHold: true });
-  await failed;
-  await until(async () => (await countLocks()) === 0, "the lock is free");
-});
-
-test("other sessions get no response during the hold, and continue after it", async () => {
-  const clients = [
-    await sessionAfter(["select pg_advisory_xact_lock(7)"]),
-    await sessionAfter(["begin", "select 1"]),
+test("during a hold no session gets a response, and afterwards each continues with its locks", async () => {
+  const sessions = [
+    ["select pg_advisory_lock(7)"],
+    ["begin", "select pg_advisory_xact_lock(8)"],
+    ["select run_sql('select 1')", "begin", "select from jobs for update"],
   ];
-  await world.holdSoon({ fencesAtHold: true });
+  const clients = await Promise.all(
+    sessions.map(async (statements) => run(await world.connect(), statements)),
+  );
+  await world.holdSoon();
   let responses = 0;
   const reads = clients.map((client) => client.query("select 1").then(() => responses++));
-  for (let trips = 0; trips < 50; trips++) await countLocks();
+  for (let trips = 0; trips < 50; trips++) assert.equal(await countLocks(), 2);
   assert.equal(responses, 0);
   await world.cancel();
   await Promise.all(reads);
+  assert.equal(await countLocks(), 2);
   await Promise.all(clients.map((client) => client.end()));
 });
 
-const withoutLocks: Readonly<Record<string, readonly string[]>> = {
-  "the settings of pg_dump": [
-    "select set_config(name, 'view, foreign-table', false) from pg_settings where name = 'restrict_nonsystem_relation_kind'",
-    "begin",
-  ],
-  "a random seed": ["select setseed(0.5)"],
-  "many custom settings": Array.from({ length: 60 }, (_, index) => `set app.name_${index} = 1`),
-};
-
-async function assertSurvivesHold(client: Client, sql = "select 1"): Promise<void> {
+test("for an agent of 0.9.0, whose successor may grant locks at once, the gate closes its sessions at the hold", async () => {
+  const client = await run(await world.connect(), ["select pg_advisory_lock(7)"]);
   client.on("error", () => undefined);
-  await world.holdSoon({ fencesAtHold: true });
-  await world.cancel();
-  assert.equal((await client.query(sql)).rows.length, 1);
-  await client.end();
-}
-
-for (const [what, statements] of Object.entries(withoutLocks))
-  test(`a session with ${what} continues after the hold`, async () =>
-    assertSurvivesHold(await sessionAfter(statements)));
-
-test("a physical replication connection, as of pg_basebackup, continues after the hold", async () => {
-  const client = await world.connect({ user: "copier", database: "replication", replication: "true" });
-  await client.query("IDENTIFY_SYSTEM");
-  await assertSurvivesHold(client, "IDENTIFY_SYSTEM");
-});
-
-test("where no function takes a lock, a session with many names is closed only if it has taken one", async () => {
-  await world.observer.query("create database plain");
-  const [bystander, holder] = await Promise.all([1, 2].map(() => world.connect({ database: "plain" })));
-  assert.ok(bystander && holder);
-  holder.on("error", () => undefined);
-  for (const sql of ["select 1", "begin", "select pg_advisory_xact_lock(7)", ...manyNames])
-    await holder.query(sql);
-  for (const sql of manyNames) await bystander.query(sql);
-  await assertSurvivesHold(bystander);
+  await world.holdSoon({ byPreviousRelease: true });
   await until(async () => (await countLocks()) === 0, "the lock is free");
+  await world.cancel();
 });
 
-test("without a short deadline, a hold closes no lock holder", async () => {
-  const client = await sessionAfter(["select pg_advisory_lock(7)"]);
-  await world.holdSoon({ fencesAtHold: false });
-  await world.cancel();
-  assert.equal((await client.query("select pg_advisory_unlock(7) as held")).rows[0].held, true);
-  await client.end();
+const takeJob = { name: "take", text: "select id from jobs where id = $1 for update", values: [2] };
+
+const waiting: readonly (readonly Statement[])[] = [
+  ["select pg_try_advisory_lock(7)"],
+  ["select pg_advisory_xact_lock_shared(6)"],
+  ["select become_leader()"],
+  ["begin", "select id from jobs for no key update skip locked", "commit"],
+  ["begin", "lock table jobs in share mode", "commit"],
+  ["update jobs set id = 1 where id = (select id from jobs FOR /* one */ UPDATE SKIP LOCKED)"],
+  ["select next_job()"],
+  ["select atomic_job()"],
+  ["table claimed"],
+  ["update seats set team = null"],
+  ["delete from accounts"],
+  ["insert into ruled values (1)"],
+  ["select run_sql('select 1')"],
+  ["do $$ begin lock jobs in row share mode; end $$"],
+  [`select '${"x".repeat(300_000)}'`],
+  [takeJob],
+  ["prepare own as select from jobs for share", "execute own"],
+];
+
+const passing: readonly (readonly Statement[])[] = [
+  ["select * from jobs, seats, accounts"],
+  ["begin", "insert into notes values (1)", "update notes set id = 2", "commit"],
+  ["insert into notes values (3) on conflict (id) do update set at = now()", "delete from notes"],
+  [{ name: "plain", text: "select 'for update', $1::text as lock", values: ["y".repeat(300_000)] }],
+  ["prepare own as select from jobs for share", "listen news"],
+];
+
+test("at the successor, whatever may take a lock waits for the old lease, and nothing else does", async () => {
+  // A pooled session that has prepared such a statement moves to the successor.
+  const moved = await run(await world.connect(), [takeJob]);
+  await world.drain();
+  const locksAfter = monotonicNow() + 6000;
+  await world.open(locksAfter);
+  const finish = async (client: Client, statements: readonly Statement[]) => {
+    await run(client, statements);
+    return { hasWaited: locksAfter <= monotonicNow(), client };
+  };
+  const start = async (statements: readonly Statement[]) => finish(await world.connect(), statements);
+  const copier = await world.connect({ user: "copier", database: "replication", replication: "true" });
+  const [waited, passed] = await Promise.all([
+    Promise.all(waiting.map(start)),
+    Promise.all([...passing.map(start), finish(moved, ["select 1"]), finish(copier, ["IDENTIFY_SYSTEM"])]),
+  ]);
+  assert.deepEqual(
+    waiting.filter((_, index) => !waited[index]?.hasWaited),
+    [],
+  );
+  assert.deepEqual(
+    passed.map(({ hasWaited }) => hasWaited),
+    passed.map(() => false),
+  );
+  await Promise.all([...waited, ...passed].map(({ client }) => client.end()));
 });
