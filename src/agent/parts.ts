@@ -5,6 +5,7 @@ import type { EdgeName, MemberName } from "../core/model/id.ts";
 import type { ActiveTopologyView } from "../core/model/rollout.ts";
 import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
 import type { CertificateView, LinkView, RevocationListView } from "../core/model/status.ts";
+import type { SpanMs } from "../core/model/time.ts";
 import type { AlertParts } from "../features/alerts/controller.ts";
 import type { ArchiveParts } from "../features/archive/controller.ts";
 import type { AccessStatus } from "../features/auth/handlers.ts";
@@ -65,6 +66,8 @@ export interface AgentParts
   readonly people?: () => UsersRecord;
   /** The records in the audit log. If omitted, old records stay in the control store. */
   readonly kept?: KeptRecords;
+  /** Measures how long the agent runs or waits for a CPU. If omitted, every delay counts as a stall. */
+  readonly watchCpuDemand?: () => () => SpanMs;
   /** Receives spans for a collector. If omitted, spans are not exported. */
   readonly spans?: (span: Span) => void;
   /** Returns the number of log records that have not reached a collector. */

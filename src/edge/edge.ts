@@ -10,6 +10,7 @@ import { version } from "../core/model/version.ts";
 import { fencedAt } from "../core/sql/gate.ts";
 import { RelayClient } from "../host/instances/relay-client.ts";
 import { monotonicNow } from "../host/monotonic.ts";
+import { StallWatch } from "../host/stalls.ts";
 import { failoverFields } from "../host/telemetry/failover-trace.ts";
 import { logResource } from "../host/telemetry/log-resource.ts";
 import { MetricsExporter } from "../host/telemetry/metrics-exporter.ts";
@@ -145,6 +146,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     );
   });
 
+  const stalls = new StallWatch();
   const epochs = new Map<string, number>();
   /** Logs each change of primary, with the same ids as the agents' logs and spans. */
   const logPrimaryChanges = ({ stores }: RoutingTable): void => {
@@ -205,6 +207,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
       edge: config.name,
       region: config.region,
       ...ownVersionInfo,
+      stalledMs: gates.byMember.size > 0 ? stalls.recentMs : undefined,
       reads: ownVersionInfo.reads.filter(
         (name) => name !== hasCertificates || certificate.live.credentials !== null,
       ),
@@ -287,6 +290,7 @@ export async function startEdge(initialConfig: EdgeConfig, file: string | null =
     await acmeOrders.close();
     await exporter?.close(metricsFlushTimeoutMs);
     routes.close();
+    stalls[Symbol.dispose]();
     await frontend.close();
     sqlTls?.close();
     await logSink?.end(logFlushTimeoutMs);

@@ -12,21 +12,22 @@ const measureEveryMs = 250;
  * but does not starve Holdfast's processes where they have their higher priority.
  */
 export function watchCpuOverload(): () => boolean {
-  let last = { at: monotonicNow(), waitedMs: waitedForCpuMs(), isOverloaded: false };
+  let last = { at: monotonicNow(), waitedMs: scheduledMs().waited, isOverloaded: false };
   return () => {
     const at = monotonicNow();
     if (at < last.at + measureEveryMs) return last.isOverloaded;
-    const waitedMs = waitedForCpuMs();
+    const waitedMs = scheduledMs().waited;
     last = { at, waitedMs, isOverloaded: waitingShareMax * (at - last.at) < waitedMs - last.waitedMs };
     return last.isOverloaded;
   };
 }
 
-/** The time that the main thread has spent on a run queue, or 0 if the kernel does not report it. */
-function waitedForCpuMs(): number {
+/** The time that the main thread has spent on a CPU, and on a run queue. Both are 0 if the kernel does not report them. */
+export function scheduledMs(): { readonly ran: number; readonly waited: number } {
   try {
-    return Number(readFileSync("/proc/self/schedstat", "latin1").split(" ")[1]) / 1e6;
+    const [ran = 0, waited = 0] = readFileSync("/proc/self/schedstat", "latin1").split(" ").map(Number);
+    return { ran: ran / 1e6, waited: waited / 1e6 };
   } catch {
-    return 0;
+    return { ran: 0, waited: 0 };
   }
 }

@@ -20,11 +20,13 @@ import { createDuplicateAgentWatch } from "../core/machine/observers/duplicate-a
 import { isLimitedByProgress } from "../core/machine/progress/progress.ts";
 import { type AgentState, initialState } from "../core/machine/state.ts";
 import { ownVersionInfo } from "../core/model/formats.ts";
+import type { MemberInspection } from "../core/model/inspection.ts";
 import type { Random } from "../core/model/primitives/random.ts";
 import { inspectEveryMs } from "../core/model/profile.ts";
 import { recordKeys } from "../core/model/record.ts";
 import type { SignedTable } from "../core/model/routing.ts";
 import type { Topology } from "../core/model/topology.ts";
+import { previousRelease } from "../core/model/version.ts";
 import { emptyWindow, observe, type Window } from "../core/observe/window.ts";
 import type { Fencer } from "./fencer.ts";
 import type { Host } from "./host.ts";
@@ -223,7 +225,8 @@ export class Agent {
   }
 
   #reportEdges(): void {
-    const { version, reads } = this.#release.ownVersionInfo;
+    const version = this.#site.gate?.isPreviousRelease ? previousRelease : ownVersionInfo.version;
+    const { reads } = ownVersionInfo;
     const edges = this.#topologyIn(this.boots).edges.map(({ name }) => [`edge ${name}`, { version, reads }]);
     this.dispatch({ kind: "neighbours-heard", neighbours: Object.fromEntries(edges) });
   }
@@ -333,11 +336,30 @@ export class Agent {
   #inspect(life: number, member: Postgres | null, onDone: () => void): void {
     if (!member) return;
     const hangs = member.process.alive && (member.process.stopped || member.isUnreadable);
-    const delayMs = hangs ? 1000 : this.#random.chance(0.1) ? this.#random.skewed(5, 300) : 0;
+    const { load } = member;
+    // Like `adapters/postgres/inspect.ts`.
+    const known = Object.values(this.state?.dataStores ?? {}).find((one) => one.member === member.name)?.local
+      .inspection;
+    const waitMaxMs = !member.isPrimary ? 30_000 : known?.state === "primary" ? 5000 : 250;
+    const loadMs = Math.min(load?.waitMs ?? 0, waitMaxMs);
+    const delayMs = hangs ? 1000 : loadMs || (this.#random.chance(0.1) ? this.#random.skewed(5, 300) : 0);
     const startedAt = this.#host.monotonicMs();
     const isMeasured = this.state?.topology.storageFailover && !member.isWalCopy;
-    const report = (inspection: ReturnType<typeof member.inspect>, at: number) =>
+    const report = (actual: MemberInspection, at: number) =>
       this.process.deliverTo(life, () => {
+        const isUnqueried =
+          actual.state === "primary" && (loadMs === waitMaxMs || load?.kind === "connections-used-up");
+        const inspection: MemberInspection = isUnqueried
+          ? {
+              ...actual,
+              position: known?.position ?? 0,
+              inserted: 0,
+              frozen: false,
+              replicas: [],
+              waitsFor: null,
+              ...(0 < loadMs && { isBusy: true }),
+            }
+          : actual;
         const runs =
           inspection.state === "primary" || inspection.state === "standby" || inspection.state === "hung";
         const seen =

@@ -70,6 +70,20 @@ export class FaultInjector {
     });
   }
 
+  /** Like `agent/loop/announce-stop.ts`, which a reachable control store satisfies within this time. */
+  #restartAgent(site: Site, lasts: Micros): void {
+    const { agent } = site;
+    const { life } = agent.process;
+    agent.dispatch({ kind: "stop-announced" });
+    this.#undoAfter(millis(500), () => {
+      if (life !== agent.process.life) return;
+      agent.kill();
+      this.#undoAfter(this.#healed ? 0 : lasts, () => {
+        if (site.host.up && !agent.process.alive) agent.start();
+      });
+    });
+  }
+
   #onMoment(moment: string): void {
     const count = (this.#moments.get(moment) ?? 0) + 1;
     this.#moments.set(moment, count);
@@ -164,6 +178,24 @@ export class FaultInjector {
         agent.kill();
         return this.#undoAfter(fault.lasts, () => {
           if (site.host.up && !agent.process.alive) agent.start();
+        });
+      case "restart-agent":
+        return this.#restartAgent(site, fault.lasts);
+      case "saturated":
+      case "spinning":
+      case "connections-used-up":
+        if (!postgres || postgres.load) return;
+        postgres.load = {
+          kind: fault.kind,
+          waitMs: fault.kind === "spinning" ? Number.POSITIVE_INFINITY : fault.size,
+        };
+        return this.#undoAfter(fault.lasts, () => {
+          postgres.load = null;
+        });
+      case "datagram-loss":
+        network.datagramLoss = fault.size;
+        return this.#undoAfter(fault.lasts, () => {
+          network.datagramLoss = 0;
         });
       case "pause-agent":
         agent.stop();

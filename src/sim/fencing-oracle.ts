@@ -1,7 +1,8 @@
 /**
  * Checks SAFE-6 on the simulated processes. From the claim of an epoch on, for every primary of an earlier one that still runs:
  *
- * - Its gate passes no read and no acknowledgement, keeps no advisory lock, and its TCP routes have stopped.
+ * - Its gate passes no read and no acknowledgement, and its TCP routes have stopped.
+ * - No later primary's gate grants a lock while its sessions may still rely on theirs (GATE-8).
  * - It runs only because its lease had a short deadline. The claim loses no write, and from the promotion on, too many of its standbys
  *   are sealed for a commit.
  * - No agent starts a singleton, because its fencer kills the old ones only together with it.
@@ -81,8 +82,24 @@ export class FencingOracle {
       const claimed = `epoch ${this.#claimedEpoch} is claimed, and the gate of ${postgres.name}`;
       if (!["hold", "cut"].includes(forwardingModeAt(gate.state, now)))
         this.#violate(`${claimed} is still open`);
-      else if (now < fencedAt(gate.state))
-        this.#violate(`${claimed} keeps its advisory locks and TCP routes`);
+      else if (now < fencedAt(gate.state)) this.#violate(`${claimed} keeps its TCP routes`);
+    }
+    this.#checkLocks();
+  }
+
+  #checkLocks(): void {
+    const { siteList, options, kernel } = this.#world;
+    if (options.ablation.gate) return;
+    const primaries = siteList.filter(({ postgres, gate }) => postgres?.isPrimary && gate?.process.running);
+    for (const { gate: old, postgres } of primaries.length < 2 ? [] : primaries) {
+      const next = primaries.find(
+        ({ gate }) => old?.keepsLocks && gate?.admits() && old.state.epoch < gate.state.epoch,
+      );
+      if (next?.gate?.grantsLocks)
+        this.#violate(
+          `${next.postgres?.name} grants locks while sessions of ${postgres?.name} still hold theirs`,
+        );
+      else if (next) kernel.hit("locks waited for the old lease");
     }
   }
 
@@ -90,6 +107,7 @@ export class FencingOracle {
   onTransition(agent: Agent, state: AgentState): void {
     const current = state.dataStores[this.#world.storeName];
     if (!current?.holderState) return;
+    this.#checkLocks();
     const { epoch } = current.holderState;
     const [old] = this.#survivors(epoch);
     const site = old && this.#world.siteList.find(({ region }) => region === agent.region);

@@ -3,9 +3,11 @@ import {
   applyCommand,
   closedGate,
   type ForwardingMode,
+  fencedAt,
   forwardingModeAt,
   type GateCommand,
   type GateState,
+  holdsLocks,
   holdsWrites,
   observeEpoch,
   startDrain,
@@ -21,6 +23,8 @@ export class Gate {
   state: GateState = closedGate;
   /** Ablation: the gate follows commands, but does not check its own clock. */
   readonly disabled: boolean;
+  /** The gate of 0.9.0 grants locks at once, and closes the holders of advisory locks at its own short deadline. */
+  isPreviousRelease = false;
   readonly #kernel: Kernel;
   readonly #host: Host;
   #held: { readonly session: number; readonly pass: () => void }[] = [];
@@ -53,8 +57,24 @@ export class Gate {
     return mode !== "cut" && holdsWrites(this.state, now) ? "hold" : mode;
   }
 
+  /** Whether a client could take a lock now (GATE-8). */
+  get grantsLocks(): boolean {
+    return this.admits() && !holdsLocks(this.state, this.#host.monotonicMs());
+  }
+
+  /** Whether a client may still rely on a lock that it took here. */
+  get keepsLocks(): boolean {
+    return (
+      this.#host.monotonicMs() < (this.isPreviousRelease ? fencedAt(this.state) : this.state.cutAt) &&
+      this.state.mode !== "closed"
+    );
+  }
+
   order(command: GateCommand): void {
-    const outcome = applyCommand(this.state, command);
+    // A gate closes its sessions at the deadline by a timer, also if it holds no reply.
+    if (this.state.mode !== "closed" && this.verdict() === "cut") this.#closeSessions();
+    const understood = this.isPreviousRelease ? { ...command, keepsLocks: true, locksAfter: 0 } : command;
+    const outcome = applyCommand(this.state, understood);
     if (outcome.kind === "refused") {
       this.#kernel.hit("gate refused an older epoch");
       return;

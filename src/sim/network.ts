@@ -10,6 +10,8 @@ const retransmitTimeoutMin = millis(200);
 const retransmitsMax = 15;
 
 export class Network {
+  /** The share of the datagrams that is lost on every link. */
+  datagramLoss = 0;
   readonly #kernel: Kernel;
   readonly #random: Random;
   readonly #regions: readonly string[];
@@ -89,7 +91,7 @@ export class Network {
 
   /** Like `send`, but a lost packet is not sent again. */
   sendDatagram(from: string, to: string, action: () => void): void {
-    const share = this.lossShare(from, to);
+    const share = Math.max(this.datagramLoss, this.lossShare(from, to));
     if (share === 0 || !this.#random.chance(share)) this.send(from, to, action);
   }
 

@@ -210,7 +210,10 @@ export class Oracle {
       after.phase === "committed" || (after.phase === "vacant" && after.epoch === this.evidence?.epoch);
     if (isEvidence) this.evidence = after;
     if (after.phase === "committed") {
-      this.#renewedAt = kernel.now;
+      this.#writtenAt = kernel.now;
+      // LEASE-11
+      const graceMs = (after.leaseMs ?? 0) - longestLease(this.#world.options.shape).leaseMs;
+      this.#renewedAt = kernel.now + millis(Math.max(0, graceMs));
       this.#fencing.onRenewed(after);
       this.#checkDurable(after);
       checkSurvival(this.#world, this.#wipes === 0 ? before : null, after);
@@ -429,7 +432,7 @@ export class Oracle {
    */
   #checkFreeze(site: RegionParts): void {
     const { kernel, options } = this.#world;
-    if (this.#promisedAt > this.#renewedAt) return;
+    if (this.#promisedAt > this.#writtenAt) return;
     // LEASE-8: its guards may still have a deadline of the file before.
     const { freezeMs, stopMs } = longestLease(options.shape);
     const limit =
@@ -441,6 +444,8 @@ export class Oracle {
       );
   }
 
+  #writtenAt: Micros = 0;
+  /** From when the guards' deadlines count. */
   #renewedAt: Micros = 0;
   #promisedAt: Micros = 0;
 

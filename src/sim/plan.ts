@@ -27,6 +27,8 @@ export interface Plan {
   readonly minority?: readonly number[];
   /** The last fault strikes just before `healAt`, and its outage is compared with the shortest possible one (`size/oracle.ts`). */
   readonly boundsOutage?: boolean;
+  /** From this time on, the gate of the first primary closes no session. */
+  readonly keepsSessionsFrom?: number;
   /** An event that must have been counted by the end of the run. */
   readonly expects?: { readonly rule: string; readonly event: string };
 }

@@ -68,6 +68,9 @@ export class Postgres {
   rejoining = false;
   /** Reads of the disk hang too, so PostgreSQL responds to no query. */
   isUnreadable = false;
+  /** What keeps a running member from responding to its agent. `waitMs`: how long a query waits. */
+  load: { readonly kind: "saturated" | "spinning" | "connections-used-up"; readonly waitMs: number } | null =
+    null;
   readonly volume: Volume;
   diskSlowness = 1;
   /** Null while the database is so small that replay and checkpoints take no time. */
@@ -241,7 +244,7 @@ export class Postgres {
 
   /** A client's write. `acknowledge` is called when the commit returns, which may be never. */
   commit(acknowledge: (timeline: Timeline, position: number) => void): void {
-    if (!this.isPrimary || this.#stopping || this.diskFull) return;
+    if (!this.isPrimary || this.#stopping || this.diskFull || this.load?.kind === "spinning") return;
     this.#written += walBytesOfWrite;
     this.#waitingCommits.push({ position: this.#written, acknowledge });
     this.#flushSoon();
@@ -492,6 +495,7 @@ export class Postgres {
       replicas,
       waitsFor: primary ? { acknowledgements: disk.acknowledgements, standbys: disk.standbys } : null,
       problem: "",
+      ...(up && this.process.stopped && { isSuspended: true }),
       ...(this.diskFull && { full: true }),
       ...(disk.damage && { damaged: disk.damage }),
       ...(this.#hasPendingLowerSetting &&

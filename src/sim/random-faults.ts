@@ -24,6 +24,11 @@ export const excludedFaults: ReadonlySet<FaultKind> = new Set([
   "storage-slow",
   "storage-overloaded",
   "cpu-starved",
+  "restart-agent",
+  "saturated",
+  "spinning",
+  "connections-used-up",
+  "datagram-loss",
 ]);
 const lastsLong: ReadonlySet<FaultKind> = new Set(["kill-region", "isolate", "cut", "store-down"]);
 

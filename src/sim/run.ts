@@ -49,6 +49,7 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
   }
   if (plan.world.shape.mode === "approve" || hasNonVotingRegion(world.topology))
     scheduleApprovals(world, injector);
+  if (plan.keepsSessionsFrom !== undefined) expectSessionsKept(world, plan.keepsSessionsFrom, plan.healAt);
   if (plan.resumesWithin !== null) expectWrites(world, plan.resumesWithin.after, plan.resumesWithin.span);
   try {
     kernel.run(plan.healAt);
@@ -106,6 +107,16 @@ function expectWrites(world: World, after: Micros, span: Micros): void {
     if (oracle.lastAckAt <= after + millis(100))
       kernel.violate("P1", `no write was acknowledged within ${span / 1000} ms of the fault`);
     else kernel.hit("writes resumed in time");
+  });
+}
+
+function expectSessionsKept({ kernel, siteList: [first] }: World, from: Micros, until: Micros): void {
+  kernel.at(from, () => {
+    const sessions = first?.gate?.sessions;
+    kernel.at(until, () => {
+      if (first?.gate?.sessions !== sessions)
+        kernel.violate("GATE-7", "the primary's gate closed its sessions");
+    });
   });
 }
 

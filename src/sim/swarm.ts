@@ -14,6 +14,7 @@ import { plainShape, type Shape } from "./shapes.ts";
 import { firstShortDeadlineSeed, shortDeadlinePlan } from "./short-deadline/plans.ts";
 import { firstSizeSeed, sizePlan } from "./size/plans.ts";
 import { withStorageFaults } from "./storage-plans.ts";
+import { firstTroubleSeed, troublePlan, troubleSeeds } from "./troubles/plans.ts";
 import { firstTwoRegionSeed, twoRegionPlan } from "./two-regions/plans.ts";
 import type { WorldOptions } from "./world.ts";
 
@@ -24,6 +25,7 @@ export function planFor(seed: number, tellStory = false, profile?: ProfileName):
   if (firstTwoRegionSeed <= seed) return twoRegionPlan(seed, tellStory);
   if (firstHostSeed <= seed) return hostPlan(seed, tellStory);
   if (firstShortDeadlineSeed <= seed) return shortDeadlinePlan(seed, tellStory);
+  if (firstTroubleSeed <= seed && seed < firstTroubleSeed + troubleSeeds) return troublePlan(seed, tellStory);
   const random = new Random(seed, "plan");
   const ablation = ablationFor(random);
   const baseShape = shapeFor(random);

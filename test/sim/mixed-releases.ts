@@ -41,10 +41,13 @@ export async function importRelease(
   }
 }
 
-/** Each start of an agent draws its release, so a restart may be an upgrade or a downgrade. Only safety is checked. */
+/** Each start of an agent draws its release, so a restart may be an upgrade or a downgrade. Each gate draws once. Only safety is checked. */
 export function withRelease(plan: Plan, release: Release, share = 0.5): Plan {
   const createAgent: Plan["world"]["createAgent"] = (options) => {
     const random = new Random(plan.world.seed, `release ${options.site.region}`);
+    const { gate } = options.site;
+    if (gate)
+      gate.isPreviousRelease = new Random(plan.world.seed, `gate ${options.site.region}`).chance(share / 2);
     return new Agent({ ...options, releaseIn: () => (random.chance(share) ? release : undefined) });
   };
   return { ...plan, ...noTimingGuarantees, boundsOutage: false, world: { ...plan.world, createAgent } };

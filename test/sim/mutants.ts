@@ -5,6 +5,7 @@
 import { hostMutants } from "./host-mutants.ts";
 import { rpoMutants } from "./rpo-mutants.ts";
 import { shortDeadlineMutants } from "./short-deadline-mutants.ts";
+import { troubleMutants } from "./trouble-mutants.ts";
 
 export interface Mutant {
   readonly name: string;
@@ -819,4 +820,5 @@ export const mutants: readonly Mutant[] = [
   ...hostMutants,
   ...rpoMutants,
   ...shortDeadlineMutants,
+  ...troubleMutants,
 ];

@@ -10,10 +10,16 @@ export const shortDeadlineMutants = [
     replace: "const readsUntil = freezeAt;",
   },
   {
-    name: "short: the gate keeps advisory locks and TCP routes",
+    name: "short: the gate keeps its TCP routes",
     file: "machine/fencing.ts",
-    find: "{ fencesAtHold: true }",
+    find: "{ fencesAtHold: true, keepsLocks: true }",
     replace: "{}",
+  },
+  {
+    name: "short: a lock is granted early",
+    file: "machine/fencing.ts",
+    find: "{ locksAfter: previousLease.until }",
+    replace: "{ locksAfter: previousLease.until - 1000 }",
   },
   {
     name: "short: a vote before the deadline",

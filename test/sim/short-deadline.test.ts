@@ -129,6 +129,7 @@ test("DIRECT-3: after an announced stop, the gate outlasts a restart of its agen
   world.run(faultAt + seconds(2.4));
   assert.ok(gate && host.monotonicMs() < fencedAt(gate.state));
   assert.ok(writeGapMs(world) < 500);
+  world.run(faultAt + seconds(14));
   assert.equal(shortDeadlineOf(leaseOf(world)), 1200);
 });
 

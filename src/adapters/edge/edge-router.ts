@@ -68,7 +68,8 @@ export class EdgeRouter implements Router {
       version = firstVersion,
       reads = [],
       certificates = [],
-    } = body as Partial<Pick<VersionInfo, "version" | "reads">> & {
+      stalledMs,
+    } = body as Partial<Pick<VersionInfo, "version" | "reads" | "stalledMs">> & {
       readonly table: TableIdentity | null;
       readonly isUnconfirmed?: boolean;
       readonly certificates?: readonly { readonly certFile: string; readonly notAfter: string | null }[];
@@ -80,7 +81,12 @@ export class EdgeRouter implements Router {
     return {
       table: identity,
       drift: isUnconfirmed ? ["it has restarted, and holds the clients of external data stores"] : [],
-      speaks: { version, reads, ...(expiries.length > 0 && { certificates: Object.fromEntries(expiries) }) },
+      speaks: {
+        version,
+        reads,
+        ...(stalledMs && { stalledMs }),
+        ...(expiries.length > 0 && { certificates: Object.fromEntries(expiries) }),
+      },
     };
   }
 

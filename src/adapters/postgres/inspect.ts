@@ -114,6 +114,8 @@ const settingsEveryMs = 6000;
 const passwordsEveryMs = 5000;
 const accessRepairEveryMs = 1000;
 const settingsApartMs = 2000;
+/** How long the last inspection of a busy primary stands while the next one waits. Stalled storage is noticed that much later. */
+const busyAfterMs = 5000;
 
 /** Inspects one member, and keeps the last result for the time when nothing answers. */
 export class Inspector {
@@ -147,6 +149,9 @@ export class Inspector {
   #lastTimeline = 0;
   #stall: CommitStall | null = null;
   #inspections = 0;
+  #wasPrimary = false;
+  /** The queries of the last inspection that was reported as busy. They may still be running. */
+  #overdue: Promise<unknown> | null = null;
   #checkSettingsAt: number;
   #checkPasswordsAt = 0;
   #accessRepairedAt = Number.NEGATIVE_INFINITY;
@@ -190,8 +195,9 @@ export class Inspector {
       this.tails.refresh();
       // About once a minute.
       if (this.#inspections % 256 === 0) rotateLogIfLarge(this.#server.logFile);
-      const inspection = await this.#inspectOnce(timeoutMs, activity);
+      const inspection = await this.#inspectEvenIfBusy(timeoutMs, activity);
       const isRunning = inspection.state === "primary" || inspection.state === "standby";
+      this.#wasPrimary = inspection.state === "primary";
       // Not awaited, because DNS may be slow. The next check retries a failure.
       if (isRunning && activity === "" && this.#inspections % inspectionsPerAddressCheck === 0)
         void this.#server.files.followAddresses().catch(() => undefined);
@@ -230,6 +236,25 @@ export class Inspector {
     return { ...inspection, storage: isPending ? { ...storage, isCommitPending: true } : storage };
   }
 
+  /**
+   * The queries wait while the server works (BUSY-1). A primary is then reported as busy, without what only a query can show: soon if
+   * its agent does not know that it is primary, because the lease is renewed only after that.
+   */
+  async #inspectEvenIfBusy(timeoutMs: number, activity: string): Promise<MemberInspection> {
+    let isAbandoned = false;
+    const inspect = async () => (isAbandoned ? this.#blank() : this.#inspectOnce(timeoutMs, activity));
+    const queried = this.#overdue?.then(inspect) ?? inspect();
+    this.#overdue = null;
+    if (this.#file.state.role !== "primary") return queried;
+    const { promise: late, resolve } = Promise.withResolvers<null>();
+    const timer = setTimeout(resolve, timeoutMs + (this.#wasPrimary ? busyAfterMs : 0), null);
+    const inspection = await Promise.race([queried, late]).finally(() => clearTimeout(timer));
+    if (inspection !== null || !this.#server.work.hasWorked) return inspection ?? queried;
+    isAbandoned = true;
+    this.#overdue = queried.catch(() => undefined);
+    return { ...this.#fromMemberFile("PostgreSQL is busy, and responds late to its agent"), isBusy: true };
+  }
+
   async #inspectOnce(timeoutMs: number, activity: string, isRetry = false): Promise<MemberInspection> {
     const { state } = this.#file;
     // ADOPT-2: Holdfast sends no query to a cluster that is not its own.
@@ -261,7 +286,12 @@ export class Inspector {
     if (typeof postmaster === "string")
       return { ...this.#stopped(activity), problem: activity || postmaster };
     if (isStopped(postmaster.pid))
-      return { ...this.#blank(), state: "hung", problem: "PostgreSQL is frozen (SIGSTOP or a debugger)" };
+      return {
+        ...this.#blank(),
+        state: "hung",
+        isSuspended: true,
+        problem: "PostgreSQL is frozen (SIGSTOP or a debugger)",
+      };
     try {
       const [row] = (await this.#server.monitoringQuery<Row>(inspectQuery, timeoutMs)) as [Row];
       this.#damage.update(state.incarnation, Number(row.checksum_failures ?? 0));

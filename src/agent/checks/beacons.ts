@@ -74,6 +74,7 @@ const datagram = z.union([
       boot: z.string(),
       id: z.number(),
       epochs: z.record(z.string(), z.number()),
+      isStarved: z.boolean().optional(),
     }),
   }),
   beacon,

@@ -1,5 +1,6 @@
-/** Withdraws an agent's short deadlines before it stops, so that its gates outlast a restart (DIRECT-3). */
+/** Withdraws an agent's short deadlines and lengthens its leases before it stops, so that its primaries outlast a restart (DIRECT-3, LEASE-11). */
 import { holdsShortDeadline } from "../../core/machine/direct-heartbeats/direct-heartbeats.ts";
+import { awaitsRestartLease } from "../../core/machine/lease-write.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { sleep } from "../../runtime/waiting.ts";
@@ -15,5 +16,6 @@ export async function announceStop(
 ): Promise<void> {
   controller.dispatch({ kind: "stop-announced" });
   const until = clock.now() + withdrawWithinMs;
-  while (holdsShortDeadline(controller.state()) && clock.now() < until) await sleep(clock, 10);
+  const isPending = () => holdsShortDeadline(controller.state()) || awaitsRestartLease(controller.state());
+  while (isPending() && clock.now() < until) await sleep(clock, 10);
 }

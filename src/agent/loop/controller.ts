@@ -12,7 +12,7 @@ import type { AgentEvent, AgentEventBody } from "../../core/machine/event.ts";
 import { transition } from "../../core/machine/machine.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { invariant } from "../../core/model/primitives/invariant.ts";
-import type { InstantMs } from "../../core/model/time.ts";
+import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Clock } from "../../ports/clock.ts";
 
 export interface ControllerOptions {
@@ -22,6 +22,8 @@ export interface ControllerOptions {
   readonly perform: (command: Command) => void;
   /** Called after every event with its result, before the commands run. */
   readonly record: (event: AgentEvent, commands: readonly Command[], state: AgentState) => void;
+  /** The time since its previous call in which this process ran or waited for a CPU. */
+  readonly cpuDemand?: (() => SpanMs) | undefined;
   /** LOOP-3. */
   readonly onBug: (error: unknown, event: AgentEvent) => void;
 }
@@ -35,6 +37,8 @@ export interface Controller {
 
 /** After a longer pause the loop was stopped, or had no CPU time: LOOP-2. */
 const pausedMs = 100;
+/** An agent needs a few milliseconds of CPU time between two timers. */
+const starvedMinMs = 50;
 
 export function createController(options: ControllerOptions): Controller {
   const { clock, hasher, perform, record } = options;
@@ -46,7 +50,14 @@ export function createController(options: ControllerOptions): Controller {
   const waiting: AgentEventBody[] = [];
 
   const step = (body: AgentEventBody) => {
-    const event: AgentEvent = { ...body, at: clock.now(), wall: clock.wall() };
+    const at = clock.now();
+    const starvedMs = body.kind === "woken" ? Math.round(options.cpuDemand?.() ?? 0) : 0;
+    const event: AgentEvent = {
+      ...body,
+      ...(starvedMinMs <= starvedMs && { starvedMs }),
+      at,
+      wall: clock.wall(),
+    };
     lastAt = event.at;
     try {
       const result = transition(state, event, hasher);

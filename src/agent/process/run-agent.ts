@@ -31,6 +31,7 @@ import { createAlertLinks } from "../../features/alerts/links.ts";
 import { createAlertPage } from "../../features/alerts/page.ts";
 import type { Rollout } from "../../features/rollout/controller.ts";
 import type { OrderTimes } from "../../features/traffic-orders/orders.ts";
+import { watchCpuDemand } from "../../host/stalls.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
 import { MetricsExporter } from "../../host/telemetry/metrics-exporter.ts";
 import { SpanExporter } from "../../host/telemetry/span-exporter.ts";
@@ -165,6 +166,7 @@ export async function runAgent(options: RunAgentOptions): Promise<RunningAgent> 
     }),
   );
   const parts: AgentParts = {
+    watchCpuDemand,
     ...(spans && { spans: (span) => spans.push(span) }),
     droppedLogs: options.droppedLogs,
     clock: systemClock,

@@ -49,6 +49,7 @@ export function startMachine(wiring: Wiring) {
     clock: parts.clock,
     hasher: { digest: parts.digest },
     initial: initialState(start),
+    cpuDemand: parts.watchCpuDemand?.(),
     perform: (command) => performer.perform(command),
     record: (event, commands, state) => {
       counters.transitions++;

@@ -1,5 +1,5 @@
 /**
- * The one policy for every move away from a running primary. Detectors (`storage.ts`, `usability.ts`) return findings, and
+ * The one policy for every move away from a running primary. Detectors (such as `storage.ts` and `usability.ts`) return findings, and
  * `decideMove` chooses the successor and applies the proof, the mode and the limits that `rules` lists for the cause.
  *
  * MOVE-1. The primary moves only if a standby can take over, and would not have the same fault.
@@ -15,6 +15,7 @@ import type { StorageMove, StoragePolicy } from "../model/database/storage.ts";
 import type { MemberName, RegionName } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import { targetName } from "../model/survival.ts";
+import type { SpanMs } from "../model/time.ts";
 import type { PolicyMode } from "../model/topology.ts";
 import { hasProof, type Successor, type SuccessorFacts, successorsOf } from "./successors.ts";
 
@@ -44,6 +45,8 @@ export interface Finding {
   readonly finalPosition?: Lsn;
   /** Whether the fault began so long after the last move that this move has helped. */
   readonly hasLastMoveHelped?: boolean;
+  /** How long ago the primary took over in a failover, if the hold-down counts from that (BUSY-2). */
+  readonly tookOverAgoMs?: SpanMs;
 }
 
 export type MoveDecision =
@@ -106,6 +109,7 @@ const rules = {
   "gate-down": { switchover: "if-asynchronous", limit: "probation", isOutage: true },
   "replication-down": { switchover: "never", limit: "probation" },
   stalled: { switchover: "never", setting: "onStall", limit: "storage-moves", needsVotes: true },
+  unresponsive: { switchover: "never" },
   // Rare flaps take long to add up, so their late finding does not show that the last move helped.
   "gate-flaps": { switchover: "if-asynchronous", setting: "onSlow", limit: "probation" },
   "replication-flaps": { switchover: "never", setting: "onSlow", limit: "probation" },
@@ -181,7 +185,7 @@ function blockTakeover({ needsVotes }: Rule, facts: MoveFacts): Blocker | null {
 /** Why a failover needs an operator's approval (MOVE-2, MOVE-3). */
 function blockAutomaticFailover(
   { setting, limit }: Rule,
-  { finalPosition = Number.POSITIVE_INFINITY }: Finding,
+  { finalPosition = Number.POSITIVE_INFINITY, tookOverAgoMs = Number.POSITIVE_INFINITY }: Finding,
   successors: readonly Successor[],
   facts: MoveFacts,
 ): Blocker | null {
@@ -190,6 +194,11 @@ function blockAutomaticFailover(
     return ["would-lose-writes", "a failover would lose the writes that no standby has"];
   const blocker = blockByPolicy(facts, setting);
   if (blocker) return blocker;
+  if (tookOverAgoMs < facts.policy.holdDownMs)
+    return [
+      "hold-down",
+      `it took over less than ${describeSpan(facts.policy.holdDownMs)} ago, so the cause may follow the primary`,
+    ];
   if (limit === "probation" && facts.lease.abandoned)
     return ["did-not-help", "the previous primary was unusable too, so a move did not help"];
   // A stall is an outage, which an earlier move for a fault of the network must not prolong.

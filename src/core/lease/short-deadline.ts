@@ -7,7 +7,9 @@
  *   the shortest one that may be in the control store.
  * SHORT-3. An agent may vote once that time, plus drift, has passed since the last renewal that it saw and the last heartbeat that it
  *   acknowledged. As in LEASE-1, the holder has started to count earlier.
- * SHORT-4. A silence of the holder's host or its links lengthens the deadline, by the factors that fit a lease (FIT-1).
+ * SHORT-4. A silence of the holder's host or its links lengthens the deadline, by the factors that fit a lease (FIT-1). So does a stall
+ *   of its agent or edge, which looks the same from inside. A wait for a CPU does not: the kernel still accepts the other agents'
+ *   connections then, so they would not have voted (EARLY-1).
  */
 import { type LeaseProfile, leaseProfiles, shortDeadlineMinMs } from "../model/profile.ts";
 import { shortDeadlineOf } from "../model/record.ts";
@@ -17,7 +19,7 @@ import type { ObservedLease } from "./lease.ts";
 
 /** Five in a row may be lost. */
 export const directHeartbeatEveryMs: SpanMs = 200;
-/** Time for the gate's timers to close lock holders and TCP routes. The shortest lease leaves the fencer as much. */
+/** Time for the gate's timers to stop TCP routes. The shortest lease leaves the fencer as much. */
 const closeWithinMs: SpanMs = 100;
 
 /** SHORT-2. It is part of the stamp, because an older version would copy a field into its writes without obeying it. */

@@ -11,6 +11,7 @@ import { effectiveProfile } from "../lease/lease.ts";
 import { fitShortDeadline } from "../lease/short-deadline.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 import type { TransitionContext } from "./context.ts";
+import type { AgentEvent } from "./event.ts";
 import type { AgentState } from "./state.ts";
 import { fittedTiming } from "./timing.ts";
 
@@ -36,16 +37,29 @@ function electionDelayMs({ storeTerm }: AgentState, at: InstantMs): SpanMs {
  * Records how late the current timer or write is (FIT-2). Runs before the event is handled, so that a renewal in the
  * same transition already states the longer lease.
  */
-export function measureLateness(context: TransitionContext): void {
+export function measureLateness(context: TransitionContext, event: AgentEvent): void {
   const { at, state } = context;
+  const starvedMs = event.kind === "woken" ? (event.starvedMs ?? 0) : 0;
+  if (starvedMs > 0) state.starvedAt = at;
   if (state.delays === undefined || isStartingUp(context)) return;
   const stallMs = Math.max(0, at - state.wakeAt);
   state.delays = withDelay(state.delays, at, stallMs);
-  if (state.silences) state.silences = withDelay(state.silences, at, stallMs);
+  const neighbours = event.kind === "neighbours-heard" ? Object.values(event.neighbours) : [];
+  // SHORT-4
+  const silenceMs = Math.max(stallMs - starvedMs, ...neighbours.map(({ stalledMs = 0 }) => stalledMs));
+  if (state.silences) state.silences = withDelay(state.silences, at, silenceMs);
   if (at < (state.storeTerm?.since ?? Number.NEGATIVE_INFINITY) + afterElectionMs) return;
   const lateMs = at - oldestWriteAt(state, at) - Math.max(0, (state.heartbeat.usualMs ?? 0) - 2 * stallMs);
   if ((state.storeDelayMs ?? 0) < lateMs) state.storeDelayMs = lateMs;
 }
+
+/** SHORT-4. Whether this agent was just short of CPU time, which explains a late heartbeat or acknowledgement. */
+export function isStarved({ at, state }: TransitionContext): boolean {
+  return state.starvedAt !== undefined && at < state.starvedAt + starvedForMs;
+}
+
+/** Longer than a heartbeat's round trip between continents. */
+const starvedForMs: SpanMs = 1000;
 
 /** FIT-2. Delays are ignored during startup, when this agent and often other processes load and compile their code. */
 export function isStartingUp({ at, state }: TransitionContext): boolean {

@@ -17,7 +17,7 @@ import type {
 } from "../model/record.ts";
 import type { SignedTable } from "../model/routing.ts";
 import type { LossyLinks } from "../model/status.ts";
-import type { InstantMs, WallMs } from "../model/time.ts";
+import type { InstantMs, SpanMs, WallMs } from "../model/time.ts";
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
 import type { Observation } from "../observe/window.ts";
@@ -27,8 +27,11 @@ import type { MemberOp } from "./command.ts";
 export type AgentEvent = { readonly at: InstantMs; readonly wall: WallMs } & AgentEventBody;
 
 export type AgentEventBody =
-  /** A timer fired: `wakeAt` has passed, or the caller is checking for overdue work. */
-  | { readonly kind: "woken" }
+  /**
+   * A timer fired: `wakeAt` has passed, or the caller is checking for overdue work. `starvedMs`: the agent has run or waited for
+   * a CPU this long since the previous such event, if that is unusually long.
+   */
+  | { readonly kind: "woken"; readonly starvedMs?: SpanMs }
   /**
    * A record as of `revision`. `record` is null if the key was deleted. For each key, events come in the order of
    * revisions.

@@ -38,6 +38,7 @@ import { nextRenewalAt, writeLease } from "./lease-write.ts";
 import { movesToRecord } from "./moves/history.ts";
 import { reportHeldMove, watchPrimary } from "./moves/moves.ts";
 import { isBlockedByStorage, recordedStallOf } from "./moves/storage.ts";
+import { isHangHeldDown } from "./moves/unresponsive.ts";
 import { afterProbation } from "./moves/usability.ts";
 import { relinquish } from "./relinquish.ts";
 import { advanceQuorum, publishedPosition, withFlushed } from "./replication-quorum.ts";
@@ -182,6 +183,7 @@ function watchRole(context: TransitionContext, draft: DataStoreDraft): void {
       if (local.storage?.report.condition === "stalled") patchHolderState(draft, { hungSince: context.at });
       return;
     }
+    if (isHangHeldDown(context, draft)) return;
     const until = since + context.state.timing.hungMs;
     if (context.at < until) return scheduleWakeUp(draft, until);
     return giveUpLease(draft, `${draft.member} has not answered for ${Math.round(context.at - since)} ms`);
@@ -246,6 +248,7 @@ function advancePromotion(context: TransitionContext, draft: DataStoreDraft, rec
     // Clients may authenticate while the commit is in flight.
     sendGateMode(context, draft, "login");
     if (record.primary) patchHolderState(draft, { formerPrimary: record.primary.member });
+    if (record.primary && !record.durable.final) patchHolderState(draft, { tookOverAt: context.at });
     invalidateRouting(context);
     return writeLease(context, draft, "commit", {
       ...record,
@@ -373,7 +376,8 @@ function advancePrimary(context: TransitionContext, draft: DataStoreDraft, recor
   if (!inspection || inspection.state === "unknown") return;
   const renew = () => {
     if (inspection.state === "primary" || isStopping(draft)) renewIfDue(context, draft);
-    if (isBlockedByStorage(context, draft, record)) renewIfDue(context, draft);
+    if (isBlockedByStorage(context, draft, record) || isHangHeldDown(context, draft))
+      renewIfDue(context, draft);
   };
   // A restarted agent first finds out whether it still holds the lease.
   if (draft.holderState?.renewedAt === Number.NEGATIVE_INFINITY) renew();

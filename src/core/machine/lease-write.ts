@@ -7,6 +7,7 @@ import { fittedLeaseMsToWrite, leaseMsToWrite, writeStampOf } from "../lease/lea
 import { withShortDeadline } from "../lease/short-deadline.ts";
 import { listsHosts } from "../model/hosts.ts";
 import type { HostName } from "../model/id.ts";
+import { restartLeaseMs } from "../model/profile.ts";
 import { type LeaseRecord, recordKeys, shortDeadlineOf } from "../model/record.ts";
 import { standbysAndFollowers } from "../model/survival.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
@@ -15,6 +16,7 @@ import { fittedLeaseOf } from "./adaptive-timing.ts";
 import {
   type DataStoreDraft,
   isAlive,
+  isGivingUpLease,
   nextId,
   patchHolderState,
   scheduleWakeUp,
@@ -24,7 +26,7 @@ import type { WriteOutcome } from "./event.ts";
 import { confirmedAt } from "./fencing.ts";
 import { previousLeaseAt } from "./short-deadline/early-failover.ts";
 import { keepsLongLease, shortDeadlineToWrite } from "./short-deadline/holder-deadline.ts";
-import type { LeaseWrite } from "./state.ts";
+import type { AgentState, LeaseWrite } from "./state.ts";
 
 /**
  * Sends a compare-and-swap against the revision that this agent last saw. The caller must ensure that no other write is in
@@ -54,7 +56,8 @@ export function writeLease(
     ...(previousLease && { previousLease }),
   };
   const superseded = draft.write?.record;
-  draft.write = { id, sentAt: context.at, record, purpose };
+  const graceMs = outlastsRestart(context.state, unstamped) && restartLeaseMs - topology.profile.leaseMs;
+  draft.write = { id, sentAt: context.at, record, purpose, ...(graceMs && { graceMs }) };
   context.commands.push({
     kind: "write",
     id,
@@ -76,10 +79,31 @@ function leaseDurationFor(
   const { startedAt, topology } = context.state;
   const fitted = fittedLeaseOf(context);
   const before = lease?.record;
+  if (outlastsRestart(context.state, { phase })) return Math.max(restartLeaseMs, before?.leaseMs ?? 0);
   if (!fitted) return leaseMsToWrite(before, phase, topology.profile, context.at - startedAt);
   const since = Math.max(startedAt, holderState ? confirmedAt(holderState) : startedAt);
   const wantedMs = keepsLongLease(context, draft) ? topology.profile.leaseMs : fitted.leaseMs;
   return fittedLeaseMsToWrite(before, phase, topology.profile, wantedMs, context.at - since);
+}
+
+/** LEASE-11 */
+function outlastsRestart(
+  { isStopping, topology }: AgentState,
+  { phase }: Pick<LeaseRecord, "phase">,
+): boolean {
+  return isStopping === true && phase === "committed" && topology.profile.name === "fitted";
+}
+
+/** LEASE-11. Whether this agent holds a lease that would not outlast its restart yet. */
+export function awaitsRestartLease(state: AgentState): boolean {
+  return Object.values(state.dataStores).some(
+    ({ holderState, lease }) =>
+      holderState &&
+      lease &&
+      !isGivingUpLease(holderState) &&
+      outlastsRestart(state, lease.record) &&
+      (lease.record.leaseMs ?? 0) < restartLeaseMs,
+  );
 }
 
 /** The voters that the next write lists (VOTER-2, VOTER-3). */
@@ -167,7 +191,9 @@ export function confirmRenewal(draft: DataStoreDraft, write: LeaseWrite): void {
   const { holderState } = draft;
   if (!holderState || holderState.epoch !== write.record.epoch) return;
   // All other unconfirmed writes expected an earlier revision, so none of them can succeed any more (TRAP-8).
-  patchHolderState(draft, { renewedAt: Math.max(holderState.renewedAt, write.sentAt) });
+  patchHolderState(draft, {
+    renewedAt: Math.max(holderState.renewedAt, write.sentAt + (write.graceMs ?? 0)),
+  });
   patchHolderState(draft, { unconfirmedWrites: [] });
 }
 

@@ -91,7 +91,7 @@ export function transition(state: AgentState, event: AgentEvent, hasher: Hasher)
     commands: [],
     hasher,
   };
-  measureLateness(context);
+  measureLateness(context, event);
   handleEvent(context, event);
   adaptTiming(context, state);
   advanceRouting(context);

@@ -73,6 +73,8 @@ export interface AgentState {
   readonly delays?: Delays;
   /** How long this agent, or its links as a holder, were silent (SHORT-4). Absent with a fixed profile. */
   readonly silences?: Delays;
+  /** SHORT-4. When this agent last found that it had been short of CPU time. */
+  readonly starvedAt?: InstantMs;
   /** The last direct heartbeats that this agent sent, oldest first. */
   readonly directHeartbeats?: readonly { readonly id: number; readonly sentAt: InstantMs }[];
   /** The agent is about to stop or to be replaced (DIRECT-3). */
@@ -290,6 +292,8 @@ export interface ObservedClaim {
 }
 
 export interface LeaseWrite {
+  /** LEASE-11. How much later than usual the guards may act once this write is confirmed. */
+  readonly graceMs?: SpanMs;
   readonly id: number;
   readonly sentAt: InstantMs;
   readonly record: LeaseRecord;
@@ -332,6 +336,10 @@ export interface HolderState {
   /** The final WAL position after a clean shutdown. */
   readonly finalPosition: Lsn | null;
   readonly hungSince: InstantMs | null;
+  /** BUSY-2. When this member became primary without a handover. */
+  readonly tookOverAt?: InstantMs;
+  /** BUSY-3. While the primary is busy: the highest position of any member, and since when that has not advanced. */
+  readonly busy?: { readonly sent: Lsn; readonly since: InstantMs } | undefined;
   /** Since when the member's disk has been full. */
   readonly diskFullSince: InstantMs | null;
   /** Changes of primary caused by storage, with their ages at `since`. */

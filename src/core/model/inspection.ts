@@ -13,6 +13,10 @@ export interface MemberInspection extends MemberFacts {
   readonly inserted: Lsn;
   /** The WAL that the member must replay before it can be promoted. A stopped member begins at its last checkpoint. */
   readonly backlog?: WalBacklog | undefined;
+  /** BUSY-1. This primary works, but has not responded in time. Its position is an old one, and its standbys are unknown. */
+  readonly isBusy?: true;
+  /** This hung member is stopped by a signal or a debugger. */
+  readonly isSuspended?: true;
   /** Whether a freeze is in force. */
   readonly frozen: boolean;
   /** The revision that the member is sealed against, which survives restarts; 0 once it follows a primary again. */

@@ -209,6 +209,8 @@ export interface DirectHeartbeat {
   readonly boot: string;
   readonly id: number;
   readonly epochs: Readonly<Record<StoreName, Epoch>>;
+  /** SHORT-4. This acknowledgement may be late because its sender was short of CPU time. */
+  readonly isStarved?: boolean | undefined;
 }
 
 /** An agent's heartbeat, with its votes and its reports on local members. Also rewritten after urgent changes. */

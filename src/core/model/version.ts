@@ -10,6 +10,8 @@ export interface VersionInfo {
   readonly reads: readonly string[];
   /** Edges only: changed topology fields that take effect at the next restart. */
   readonly awaits?: readonly string[];
+  /** Edges with a gate only: their longest recent stall (SHORT-4). */
+  readonly stalledMs?: number | undefined;
   /** Edges only: the expiry time of each client-facing certificate, by file. */
   readonly certificates?: Readonly<Record<string, number>>;
 }

@@ -15,7 +15,7 @@ import { findTree, killOrphans, killTree } from "./process/process-tree.ts";
 import { ServerProgress } from "./process/progress.ts";
 import { awaitStart, RecoveryStuck, type StartMode, startUntilReady } from "./process/starting.ts";
 import { shutDownServer } from "./process/stopping.ts";
-import { type PreparedQuery, Session } from "./session.ts";
+import { type Patience, type PreparedQuery, Session } from "./session.ts";
 import { startsWithRaisedSettings } from "./settings/configuration.ts";
 import { terminateUntrusted } from "./settings/member-tls.ts";
 import { isLogPlain, plainLog } from "./settings/plain-log.ts";
@@ -36,11 +36,12 @@ const terminateUntrustedEveryMs: SpanMs = 5000;
 const statementTimeoutMs = 2000;
 /** Enough for the kernel to free hundreds of gigabytes of shared memory. */
 const exitTimeoutMs: SpanMs = 60_000;
-/** An inspection query that has no response after this time is considered lost. */
+/** An inspection query is considered lost after this time, unless the server works. */
 const inspectionLostAfterMs: SpanMs = 1000;
 
 import { hasLostPrivileges } from "./process/connection-errors.ts";
 import { activeSandboxFile } from "./process/sandbox.ts";
+import { WorkWatch } from "./process/work-watch.ts";
 
 export type MonitoringQuery = Server["monitoringQuery"];
 
@@ -49,6 +50,7 @@ export class Server {
   readonly dataDir: string;
   readonly logFile: string;
   readonly progress: ServerProgress;
+  readonly work: WorkWatch;
   /** The session for operations. */
   readonly #session: Session;
   /** The session for `inspect`, which must not wait for an operation. */
@@ -71,15 +73,13 @@ export class Server {
     this.files = new ServerFiles(context);
     this.dataDir = context.conf.member.dataDir;
     this.progress = new ServerProgress(this.dataDir);
+    this.work = new WorkWatch(this.dataDir);
     this.logFile = join(context.stateDir, "postgresql.log");
     this.#session = this.openSession("holdfast-agent");
-    this.#inspectionSession = this.openSession(
-      "holdfast-watch",
-      undefined,
-      "",
-      () => this.onLost(),
-      inspectionLostAfterMs,
-    );
+    this.#inspectionSession = this.openSession("holdfast-watch", undefined, "", () => this.onLost(), {
+      dropAfterMs: inspectionLostAfterMs,
+      work: this.work,
+    });
   }
 
   /** If `database` is omitted, the session uses the first database that accepts the agent (CANARY-1). */
@@ -88,7 +88,7 @@ export class Server {
     database?: string,
     options = "",
     onLost?: () => void,
-    dropAfterMs?: SpanMs,
+    patience?: Patience,
     user = "holdfast",
   ): Session {
     const candidates = () =>
@@ -97,7 +97,7 @@ export class Server {
         application_name: name,
         options: `${agentOptions(this.context.binaries.major)} ${options}`,
       }));
-    return new Session(candidates, onLost, dropAfterMs);
+    return new Session(candidates, onLost, patience);
   }
 
   /** How the agent logs in, as the superuser unless another role is named. */

@@ -1,8 +1,11 @@
 /** A persistent administrative connection to PostgreSQL. It is closed when a query times out. */
+
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Client, QueryResultRow } from "pg";
 import type { SpanMs } from "../../../core/model/time.ts";
 import { TaskQueue } from "../../../host/task-queue.ts";
 import { type PrivilegedConfig, privilegedClient } from "./client.ts";
+import type { WorkWatch } from "./process/work-watch.ts";
 
 /**
  * A frequent query, planned once a session under a unique name. A query of PostgreSQL's activity views then takes 0.05 ms, and
@@ -13,29 +16,38 @@ export interface PreparedQuery {
   readonly text: string;
 }
 
+/** How a session that only reads treats late responses. */
+export interface Patience {
+  /** How long a query may overrun before its connection is closed. A new login takes longer than any query, and would be late too. */
+  readonly dropAfterMs: SpanMs;
+  /** While the server works, a query does not time out. */
+  readonly work: Pick<WorkWatch, "watch">;
+}
+
+/** The longest wait for a server that works. Among a thousand busy backends on one core, a login takes about 10 s. */
+const busyWaitMaxMs: SpanMs = 30_000;
+
 export class Session {
   readonly #candidates: () => readonly PrivilegedConfig[];
   #connected: Promise<Client> | null = null;
   #currentClient: Client | null = null;
   readonly #onLost: () => void;
-  readonly #dropAfterMs: SpanMs;
+  readonly #patience: Patience | undefined;
   /** When the oldest unanswered query was sent. */
   #pendingSince: number | null = null;
   #queue = new TaskQueue();
 
   /**
    * `candidates` returns the connection options to try, in order: the next is used if a database is missing or disallows
-   * connections. `onLost` is called when the server closes an open connection. `dropAfterMs` is how long a read-only query may
-   * overrun before its connection is closed: on a busy host, reconnecting takes longer than any query, and would time out
-   * too.
+   * connections. `onLost` is called when the server closes an open connection.
    */
   constructor(
     candidates: () => readonly PrivilegedConfig[],
     onLost: () => void = () => undefined,
-    dropAfterMs: SpanMs = 0,
+    patience?: Patience,
   ) {
     this.#onLost = onLost;
-    this.#dropAfterMs = dropAfterMs;
+    this.#patience = patience;
     this.#candidates = candidates;
   }
 
@@ -49,16 +61,24 @@ export class Session {
     timeoutMs: number,
   ): Promise<readonly R[]> {
     let hasTimedOut = false;
+    let isSettled = false;
     let timer: NodeJS.Timeout | undefined;
     const timeout = new Promise<never>((_, reject) => {
-      timer = setTimeout(() => {
+      const expire = () => {
         hasTimedOut = true;
         reject(new Error(`no answer after ${timeoutMs} ms`));
-      }, timeoutMs);
+      };
+      const work = this.#patience?.work;
+      timer = work
+        ? setTimeout(
+            () => void this.#whileWorking(work, timeoutMs / 2, () => isSettled).then(expire),
+            timeoutMs / 2,
+          )
+        : setTimeout(expire, timeoutMs);
     });
     const run = async (): Promise<readonly R[]> => {
       this.#pendingSince ??= performance.now();
-      this.#connected ??= this.#connect(Math.max(timeoutMs, this.#dropAfterMs));
+      this.#connected ??= this.#connect(this.#patience ? busyWaitMaxMs : timeoutMs);
       const client = await this.#connected;
       const result = this.#queue.run(async () => {
         if (hasTimedOut) throw new Error("the caller cancelled the query");
@@ -81,11 +101,20 @@ export class Session {
       const isConnectionUsable =
         typeof code === "string" && /^[0-4][0-9A-Z]{4}$/.test(code) && code !== "42704";
       const pendingMs = performance.now() - (this.#pendingSince ?? performance.now());
-      if (!isConnectionUsable && !(hasTimedOut && pendingMs < this.#dropAfterMs)) this.drop();
+      if (!isConnectionUsable && !(hasTimedOut && pendingMs < (this.#patience?.dropAfterMs ?? 0)))
+        this.drop();
       throw error;
     } finally {
+      isSettled = true;
       clearTimeout(timer);
     }
+  }
+
+  /** Resolves after at least `forMs`, once the server shows no sign of work. */
+  async #whileWorking(work: Patience["work"], forMs: SpanMs, isSettled: () => boolean): Promise<void> {
+    const until = performance.now() + busyWaitMaxMs;
+    const watch = () => work.watch(forMs, this.backendPid).catch(() => sleep(forMs, false));
+    while ((await watch()) && !isSettled() && performance.now() < until);
   }
 
   /** Process id of the backend behind the open connection. */

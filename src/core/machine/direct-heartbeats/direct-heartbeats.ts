@@ -14,7 +14,7 @@ import type { HostName } from "../../model/id.ts";
 import { type DirectHeartbeat, shortDeadlineOf } from "../../model/record.ts";
 import { type InstantMs, NEVER } from "../../model/time.ts";
 import { votersOf } from "../../model/voters.ts";
-import { isStartingUp } from "../adaptive-timing.ts";
+import { isStartingUp, isStarved } from "../adaptive-timing.ts";
 import { type DataStoreDraft, nextId, patchHolderState, type TransitionContext } from "../context.ts";
 import { extendGateDeadlines, heardAt } from "../fencing.ts";
 import { hasVoted, mayHaveForgottenVote } from "../lease-extension.ts";
@@ -71,7 +71,12 @@ export function handleDirectHeartbeat(
   }
   context.state.dataStores = dataStores;
   if (Object.keys(epochs).length === 0) return;
-  const acknowledgement = { ...heartbeat, kind: "acknowledgement", epochs } as const;
+  const acknowledgement = {
+    ...heartbeat,
+    kind: "acknowledgement",
+    epochs,
+    ...(isStarved(context) && { isStarved: true }),
+  } as const;
   context.commands.push({ kind: "send-heartbeat", regions: [from], heartbeat: acknowledgement });
 }
 
@@ -79,7 +84,7 @@ function handleAcknowledgement(
   context: TransitionContext,
   draft: DataStoreDraft,
   from: HostName,
-  { boot, id }: DirectHeartbeat,
+  { boot, id, isStarved: isPeerStarved }: DirectHeartbeat,
 ): void {
   const { state } = context;
   const { holderState } = draft;
@@ -90,7 +95,7 @@ function handleAcknowledgement(
   const before = { ...draft };
   patchHolderState(draft, { acknowledgedBy: { ...acknowledgedBy, [from]: sentAt } });
   if (majorityAcknowledgedAt(state, draft) <= heardAt(state, before)) return;
-  if (shortDeadlineToObey(context, before) !== undefined) recordSilence(context, before);
+  if (shortDeadlineToObey(context, before) !== undefined && !isPeerStarved) recordSilence(context, before);
   patchHolderState(draft, { roundTripMs: Math.min(holderState.roundTripMs ?? NEVER, context.at - sentAt) });
   if (holderState.gateOpen) extendGateDeadlines(context, draft);
 }
@@ -100,15 +105,15 @@ export function recordSilence(context: TransitionContext, current: DataStoreStat
   const { at, state } = context;
   const roundTripMs = current.holderState?.roundTripMs;
   const silenceMs = at - heardAt(state, current) - directHeartbeatEveryMs - (roundTripMs ?? NEVER);
-  if (state.silences && Number.isFinite(silenceMs) && !isStartingUp(context))
+  if (state.silences && Number.isFinite(silenceMs) && !isStartingUp(context) && !isStarved(context))
     state.silences = withDelay(state.silences, at, silenceMs);
 }
 
-/** DIRECT-3. Makes a renewal due that states no short deadline. The gate may also obey one that no write has stated yet. */
+/** DIRECT-3, LEASE-11. Makes a renewal due, which states no short deadline. The gate may also obey one that no write has stated yet. */
 export function withdrawShortDeadline(context: TransitionContext, draft: DataStoreDraft): void {
   if (!draft.holderState) return;
-  if (shortDeadlineToObey(context, draft) !== undefined) patchHolderState(draft, { nextRenewAt: context.at });
-  else if (draft.holderState.gateOpen) extendGateDeadlines(context, draft);
+  patchHolderState(draft, { nextRenewAt: context.at });
+  if (draft.holderState.gateOpen) extendGateDeadlines(context, draft);
 }
 
 /** DIRECT-3. Whether a gate of this agent would hold soon after it stops. */

@@ -24,6 +24,7 @@ import { approvalFor } from "../requests.ts";
 import { detectFullDisk, withFullDiskTime } from "./disk-space.ts";
 import { recentMoves } from "./history.ts";
 import { detectBadStorage } from "./storage.ts";
+import { detectUnresponsive } from "./unresponsive.ts";
 import { detectUnusable } from "./usability.ts";
 
 const lossDelayMs: SpanMs = 10_000;
@@ -32,7 +33,7 @@ const lossDelayMs: SpanMs = 10_000;
 export function watchPrimary(context: TransitionContext, draft: DataStoreDraft, lease: LeaseRecord): void {
   const { holderState } = draft;
   if (!holderState || isGivingUpLease(holderState) || lease.phase !== "committed") return;
-  const findings = [detectFullDisk, detectUnusable, detectBadStorage].flatMap(
+  const findings = [detectFullDisk, detectUnusable, detectBadStorage, detectUnresponsive].flatMap(
     (detect) => detect(context, draft, lease) ?? [],
   );
   const move = findings.length === 0 ? null : chooseMove(findings, moveFacts(context, draft, lease));

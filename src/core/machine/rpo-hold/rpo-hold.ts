@@ -23,6 +23,8 @@ export function trackWrites(context: TransitionContext, draft: DataStoreDraft): 
   const { dataStore, local, holderState } = draft;
   const { inspection, inspectionStartedAt } = local;
   if (!holderState || isGivingUpLease(holderState) || inspection?.state !== "primary") return;
+  // An old position would hide the writes since then.
+  if (inspection.isBusy) return;
   const bound = publishedBoundOf(draft);
   const rpoMs = Math.max(dataStore.rpoMs, bound?.maxMs ?? 0);
   if (rpoMs === 0) return;

@@ -160,7 +160,9 @@ interface ProcessStat {
   readonly startedAt: string;
   readonly isDead: boolean;
   readonly isExiting: boolean;
-  readonly isAsleep: boolean;
+  /** It runs, or waits for a CPU. */
+  readonly isRunnable: boolean;
+  readonly cpuMs: number;
   readonly isStopped: boolean;
 }
 
@@ -182,7 +184,9 @@ function readStat(pid: number): ProcessStat | null {
     isDead: state === "Z" || state === "X" || state === "x",
     // PF_EXITING in the flags.
     isExiting: (Number(fields[6]) & 4) !== 0,
-    isAsleep: state === "S",
+    isRunnable: state === "R",
+    // utime and stime, in hundredths of a second.
+    cpuMs: 10 * (Number(fields[11]) + Number(fields[12])),
     isStopped: state === "T" || state === "t",
   };
 }
@@ -263,9 +267,10 @@ export function killCommandOf(pid: number, paths: TreePaths): void {
     if (each?.session === pid && ![each.pid, each.parent].includes(pid)) send("SIGKILL", each.pid, paths);
 }
 
-/** Whether the process sleeps, so that nothing has woken it. False without /proc, where it is unknown. */
-export function isAsleep(pid: number): boolean {
-  return process.platform === "linux" && readStat(pid)?.isAsleep === true;
+/** Without /proc, every process seems idle. */
+export function cpuUseOf(pid: number): Pick<ProcessStat, "isRunnable" | "cpuMs"> {
+  const { isRunnable = false, cpuMs = 0 } = readStat(pid) ?? {};
+  return { isRunnable, cpuMs };
 }
 
 /** Whether the process is currently stopped by SIGSTOP or traced. */
