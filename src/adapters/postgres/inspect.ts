@@ -246,10 +246,15 @@ export class Inspector {
     const queried = this.#overdue?.then(inspect) ?? inspect();
     this.#overdue = null;
     if (this.#file.state.role !== "primary") return queried;
-    const { promise: late, resolve } = Promise.withResolvers<null>();
-    const timer = setTimeout(resolve, timeoutMs + (this.#wasPrimary ? busyAfterMs : 0), null);
-    const inspection = await Promise.race([queried, late]).finally(() => clearTimeout(timer));
-    if (inspection !== null || !this.#server.work.hasWorked) return inspection ?? queried;
+    let waitMs = timeoutMs + (this.#wasPrimary ? busyAfterMs : 0);
+    // The queries time out unless the server works, so this loop ends.
+    do {
+      const { promise: late, resolve } = Promise.withResolvers<null>();
+      const timer = setTimeout(resolve, waitMs, null);
+      const inspection = await Promise.race([queried, late]).finally(() => clearTimeout(timer));
+      if (inspection !== null) return inspection;
+      waitMs = timeoutMs / 4;
+    } while (!this.#server.work.hasWorked);
     isAbandoned = true;
     this.#overdue = queried.catch(() => undefined);
     return { ...this.#fromMemberFile("PostgreSQL is busy, and responds late to its agent"), isBusy: true };
