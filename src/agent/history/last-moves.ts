@@ -1,7 +1,7 @@
 /** Remembers the latest change of primary of each data store, from the incidents in the control store. */
 import type { AgentState } from "../../core/machine/state.ts";
 import type { MemberName, StoreName } from "../../core/model/id.ts";
-import { unloggedKey } from "../../core/model/member-diagnostic.ts";
+import { hasUnloggedTables } from "../../core/model/member-diagnostic.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { DataStoreView } from "../../core/model/status.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
@@ -25,7 +25,7 @@ export function watchLastMoves({ listeners }: Runtime, state: () => AgentState) 
     const isWithinRegion = from !== to && regionOf(from) === regionOf(to);
     const lossAt = state().dataStores[store.name]?.lease?.record.lossAt ?? 0;
     // The new primary has the same unlogged tables, without their rows.
-    const hasUnlogged = store.members.some(({ remarks }) => remarks?.some(({ key }) => key === unloggedKey));
+    const hasUnlogged = hasUnloggedTables(store);
     const lastMove = {
       kind: isRestore ? "restore" : kind === "failover" ? kind : "switchover",
       from: isWithinRegion ? from : regionOf(from),

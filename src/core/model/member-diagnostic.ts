@@ -42,6 +42,10 @@ const legacyKeys = Object.keys(legacyFields) as readonly KnownDiagnostic[];
 /** The key of the diagnostic about unlogged tables, whose rows do not survive a failover. */
 export const unloggedKey = "unlogged";
 
+export function hasUnloggedTables({ members }: { readonly members: readonly DiagnosedMember[] }): boolean {
+  return members.some(({ remarks }) => remarks?.some(({ key }) => key === unloggedKey));
+}
+
 /** The key of the diagnostic about roles whose cancelled commits the gate cannot always detect. */
 export const unfencedRolesKey = "unfenced-roles";
 

@@ -6,6 +6,7 @@
 import type { UsersRecord } from "../model/access/users.ts";
 import { type Diagnostic, diagnostic, type Severity } from "../model/diagnostic.ts";
 import type { RegionName, StoreName } from "../model/id.ts";
+import { hasUnloggedTables } from "../model/member-diagnostic.ts";
 import { describeNames, describeSize, describeSpan } from "../model/primitives/describe.ts";
 import { percentile } from "../model/primitives/percentile.ts";
 import { profileForLease } from "../model/profile.ts";
@@ -385,5 +386,7 @@ function lossText({ dataStores }: Topology, affectedStores: readonly DataStoreVi
     return behind.length === 0 ? [] : [Math.min(...behind)];
   });
   const bytes = Math.max(0, ...lacking);
-  return bytes === 0 ? "nothing lost" : `the last ${describeSize(bytes)} of changes lost`;
+  if (bytes > 0) return `the last ${describeSize(bytes)} of changes lost`;
+  const isBypassed = affectedStores.some((store) => store.early !== undefined || hasUnloggedTables(store));
+  return isBypassed ? "writes that bypass the standbys lost" : "nothing lost";
 }

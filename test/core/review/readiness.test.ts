@@ -162,6 +162,12 @@ function readiness(change: Partial<ReadinessFacts> = {}) {
   return { ...found, textOf, keys: found.findings.map(({ key }) => key) };
 }
 
+test("a forecast names the loss of writes that bypass the standbys", () => {
+  const dataStores = view.dataStores.map((store) => ({ ...store, early: "commits of 1 session" }));
+  const { textOf } = readiness({ view: { ...view, dataStores } });
+  assert.match(textOf("region/west") ?? "", /writes that bypass the standbys lost/);
+});
+
 test("recently measured failures each get a one-line forecast, and are graded proven", () => {
   const { grade, textOf, findings, forecasts } = readiness();
   assert.deepEqual(findings, []);
