@@ -82,7 +82,9 @@ export function observeStorage(
     0,
     Math.min(policy.slowForMs, (before?.slowMs ?? 0) + (isSlowNow ? stepMs : -stepMs)),
   );
-  const isSlow = before?.isSlow ? 0 < slowMs : policy.slowForMs <= slowMs;
+  // After syncs of 2 s, the average stays high for another 10 s. Storage that has recovered meanwhile is no reason for a move.
+  const becomesSlow = policy.slowForMs <= slowMs && policy.slowAboveMs <= sample.syncMs;
+  const isSlow = before?.isSlow ? 0 < slowMs : becomesSlow;
 
   const unflushedMs = sample.isCommitPending && !hasFlushed ? (before?.unflushedMs ?? 0) + stepMs : 0;
   const unconfirmed = unconfirmedOf(before?.unconfirmed ?? null, seen, stepMs);

@@ -78,6 +78,12 @@ test("storage is slow after a minute, unless load or a lack of CPU time explains
   assert.equal(reportAfter(300_000, slow({ controlMs: 100 }))?.condition, "ok");
 });
 
+test("storage that recovers shortly before the minute is over does not become slow", () => {
+  const seenAt = (at: number) =>
+    leadingInspection({ storage: { ...healthy, syncMs: at < 55_000 ? 2000 : 1 } });
+  assert.equal(reportAfter(65_000, seenAt)?.condition, "ok");
+});
+
 test("slow storage recovers only after it has been fast for a minute", () => {
   const recovering = (at: number) =>
     leadingInspection({ storage: { ...healthy, syncMs: at < 100_000 ? 800 : 1 } });
