@@ -24,6 +24,7 @@ RUN mkdir -p /etc/postgresql-common/createcluster.d \
  && ln -s /var/lib/holdfast/config /etc/holdfast
 
 COPY --from=package /package/usr /usr
+RUN /usr/lib/holdfast/bin/node /usr/lib/holdfast/dist/src/host/bundles/code-caches-main.js
 
 ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 USER 10001:10001

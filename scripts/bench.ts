@@ -1,6 +1,7 @@
 /** `npm run bench -- NAME [FLAG...]` runs the benchmark of that name in bench/. Without a name it lists the benchmarks. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
+import { useCheckoutBuild } from "./build/checkout.ts";
 
 const folder = new URL("../bench/", import.meta.url);
 const names = readdirSync(folder)
@@ -10,6 +11,7 @@ const [name, ...flags] = process.argv.slice(2);
 
 if (name === undefined || name === "--help" || name === "-h") console.log(listing());
 else if (names.includes(name)) {
+  if (!flags.includes("--help")) await useCheckoutBuild();
   // Benchmarks read their own process's arguments and start copies of their own file, so the process is replaced.
   const file = fileURLToPath(new URL(`${name}/main.ts`, folder));
   process.execve?.(process.execPath, [process.execPath, file, ...flags], process.env);

@@ -1,7 +1,6 @@
-/** Compiles the package into `dist`. A checkout runs its sources, and does not use `dist`. */
+/** Builds the package into `dist`. A checkout never runs `dist`: see `build/checkout.ts`. */
 import { execFileSync } from "node:child_process";
 import {
-  cpSync,
   existsSync,
   mkdirSync,
   readFileSync,
@@ -13,6 +12,7 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { writeLicenses } from "./build/licenses.ts";
 import { buildSdk } from "./sdk.mjs";
 
 const root = realpathSync(fileURLToPath(new URL("..", import.meta.url)));
@@ -38,30 +38,18 @@ if (!existsSync(tsc))
     stdio: "inherit",
   });
 
-// `npm run check` checks the types. Old output is removed, or renamed files would be packed twice.
-rmSync(join(root, "dist"), { recursive: true, force: true });
-execFileSync(tsc, ["-p", join(root, "tsconfig.build.json"), "--noCheck"], { stdio: "inherit" });
-await buildSdk(join(root, "dist", "sdk"));
-for (const file of [
-  "src/adapters/etcd/generated/etcd_pb.js",
-  "src/lab/drivers/clients",
-  "src/console/style.css",
-  "src/cli/manual.txt",
-])
-  cpSync(join(root, file), join(root, "dist", file), { recursive: true });
-// Imported late, because `npm ci` may only just have installed it.
-const { consoleScript } = await import("./console.mjs");
-writeFileSync(join(root, "dist", "src", "console", "console.js"), await consoleScript(root));
+// Old output is removed, or renamed files would be packed twice.
+const directory = join(root, "dist");
+rmSync(directory, { recursive: true, force: true });
+// Imported late, because `npm ci` may only just have installed esbuild.
+const { buildPrograms } = await import("./build/programs.ts");
+writeLicenses(root, directory, await buildPrograms({ root, directory, isPackaged: true }));
+await buildSdk(join(directory, "sdk"));
 const manual = execFileSync(process.execPath, [join(root, "scripts", "manual-site.ts")], {
   cwd: root,
   maxBuffer: 32 * 1024 * 1024,
 });
-writeFileSync(join(root, "dist", "src", "console", "manual.json"), manual);
-// The licenses of the bundled libraries.
-for (const file of ["preact/LICENSE", "htm/LICENSE", "minisearch/LICENSE.txt"])
-  cpSync(join(root, "node_modules", file), join(root, "dist", "src", "console", file));
-await (await import("./bundle-zod.mjs")).bundleZod(root);
-await (await import("./bundle-edge.mjs")).bundleEdge(root);
+writeFileSync(join(directory, "src", "console", "manual.json"), manual);
 // A packed `prepare` never runs, but npm warns of it at each installation.
 if (env.npm_lifecycle_event === "prepack") rename("prepare", "prepared");
 

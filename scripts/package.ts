@@ -211,8 +211,8 @@ async function addManual(folder: string): Promise<void> {
     "usr/share/doc/holdfast/copyright",
     `Holdfast is under the Apache License 2.0: /usr/share/common-licenses/Apache-2.0
 
-It brings Node (/usr/lib/holdfast/licenses), and packages of npm, each with its licence in its folder below
-/usr/lib/holdfast/node_modules or /usr/lib/holdfast/dist.
+It brings Node (/usr/lib/holdfast/licenses), and packages of npm, whose licences are in
+/usr/lib/holdfast/dist/LICENSES.txt and below /usr/lib/holdfast/node_modules.
 `,
   );
   for (const [file, source] of Object.entries(packageSettings))

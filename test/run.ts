@@ -7,9 +7,11 @@ import { accessSync, constants, existsSync, mkdirSync, readFileSync, rmSync, wri
 import { join, relative } from "node:path";
 import { spec as Spec, type TestEvent } from "node:test/reporters";
 import { fileURLToPath } from "node:url";
+import { useCheckoutBuild } from "../scripts/build/checkout.ts";
 import { readCommandLine } from "./runner/command-line.ts";
 import { watchIdle } from "./runner/idle.ts";
 import { endLeftBehind } from "./runner/left-behind.ts";
+import { needsBuild } from "./runner/needs.ts";
 import { addEvent, hasFailed, noOutcome, type Outcome, sumOf } from "./runner/outcome.ts";
 import { giveOwnNetworks } from "./runner/own-network.ts";
 import { capacity, type Job, planOf } from "./runner/plan.ts";
@@ -22,6 +24,9 @@ process.chdir(root);
 
 const { selection, title, allowsSkips, savesDurations, countsFile } = readCommandLine(root);
 const jobs = planOf(root, selection);
+
+// A build takes some seconds, which a few files of the fast tier would not win back.
+if (jobs.some(({ files }) => files.some(needsBuild))) await useCheckoutBuild();
 
 const folder = makeRunFolder();
 

@@ -13,13 +13,13 @@ import { join, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { describeSize } from "../../src/core/model/primitives/describe.ts";
 import { textIn } from "../../src/host/files/best-effort.ts";
+import { useBuild } from "../../src/host/program-file.ts";
 import { dataStoreName } from "../../src/lab/layout.ts";
 import { linksWithRoundTrip } from "../../src/lab/net/hub.ts";
 import { cut } from "../../src/lab/scenarios/cut.ts";
 import type { Lab, startLab } from "../../src/lab/scenarios/lab.ts";
 import { saveLogs } from "../../src/lab/scenarios/save-logs.ts";
 import { describeResources, Resources, residentBytes } from "../../src/lab/soak/resources.ts";
-import { compiled } from "../shared/compiled.ts";
 import { benchFlags, numberFlag } from "../shared/flags.ts";
 import { primaryRegionOf } from "../shared/lab.ts";
 import { writeResults } from "../shared/results.ts";
@@ -111,11 +111,9 @@ async function loseRegion(lab: Lab) {
 }
 
 const node = execFileSync(values.node, ["--version"], { encoding: "utf8" }).trim();
-const labFile = "src/lab/scenarios/lab.js";
-// The compiled lab starts the compiled programs, with the Node that `execPath` names.
-const built: { startLab: typeof startLab } = await import(
-  values.package ? join(resolve(values.package), "dist", labFile) : compiled(labFile)
-);
+if (values.package) useBuild(join(resolve(values.package), "dist"));
+// Imported only now, because the lab locates its programs when it loads. It starts them with the Node that `execPath` names.
+const built: { startLab: typeof startLab } = await import("../../src/lab/scenarios/lab.ts");
 process.execPath = values.node;
 const lab = await built.startLab({
   topology: { profile: "fitted", witness: true, replication: "synchronous", rpo: 0 },

@@ -3,10 +3,10 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { programFile } from "../../src/host/program-file.ts";
 import type { DrillReport } from "../../src/lab/report/report.ts";
 
-export const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
+export const cli = programFile("src/cli/cli.ts");
 
 export interface Figures {
   readonly fault: string;

@@ -1,7 +1,7 @@
 /**
  * `npm run bench -- footprint`: the memory and CPU use of an idle region, compared with Patroni's leader.
  *
- * Our programs are compiled first, as users install them (`--program src/cli/cli.ts`: the sources, about 10 MB more per process).
+ * Our programs are bundled first, as users install them (`--program src/cli/cli.ts`: the sources, about 10 MB more per process).
  * `--beside FILE` measures the compiled command line of another version too.
  *
  * Memory is the proportional set size (pages that processes share are divided among them); CPU use is a share of one core, PostgreSQL
@@ -13,8 +13,8 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { programFile } from "../../src/host/program-file.ts";
 import { patroni } from "../peers/patroni.ts";
-import { compiled } from "../shared/compiled.ts";
 import { benchFlags, numberFlag } from "../shared/flags.ts";
 import { processorSeconds } from "../shared/processor.ts";
 import { writeResults } from "../shared/results.ts";
@@ -32,7 +32,7 @@ const values = benchFlags(import.meta.url, {
 });
 const seconds = numberFlag("seconds", values.seconds);
 const settle = numberFlag("settle", values.settle);
-const program = values.program ?? compiled("src/cli/cli.js");
+const program = values.program ?? programFile("src/cli/cli.ts");
 
 interface Row {
   readonly system: string;

@@ -15,8 +15,8 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import { seededRandom } from "../../src/core/model/primitives/random.ts";
+import { programFile } from "../../src/host/program-file.ts";
 import { benchFlags, refuse } from "../shared/flags.ts";
 import { writeResults } from "../shared/results.ts";
 
@@ -87,7 +87,7 @@ writeFileSync(
   documents.map((text) => `apiVersion: holdfast/v1\nkind: ${text}\n`).join("---\n"),
 );
 
-const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 function start(region: string, ...command: string[]): void {
   const args = [
     "--topology",

@@ -1,11 +1,12 @@
 /** How clients reach a peer: a proxy and the service in each region, and the URLs of those entry points. */
-import { fileURLToPath } from "node:url";
+
+import { programFile } from "../../src/host/program-file.ts";
 import { addProxy, type Checks } from "./haproxy.ts";
 import { untilRow } from "./peer-database.ts";
 import { type PeerLab, ports } from "./peer-lab.ts";
 import type { SystemRegion } from "./system.ts";
 
-const serviceMain = fileURLToPath(new URL("../../examples/orders/main.ts", import.meta.url));
+const serviceMain = programFile("examples/orders/main.ts");
 
 export function systemRegions(lab: PeerLab): SystemRegion[] {
   return lab.regions.map(({ name, member, dataDir, address }) => ({

@@ -7,12 +7,12 @@ import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { fileURLToPath } from "node:url";
 import type { RoutingTable, SignedTable } from "../../src/core/model/routing.ts";
 import type { Address } from "../../src/core/model/topology.ts";
 import type { ServiceRules } from "../../src/core/model/traffic/rules.ts";
 import { digestOf } from "../../src/core/traffic/accept.ts";
 import { sha256, signTable } from "../../src/edge/table/signature.ts";
+import { programFile } from "../../src/host/program-file.ts";
 import { end } from "./server.ts";
 
 const pair = generateKeyPairSync("ed25519");
@@ -20,7 +20,7 @@ const privateKey = pair.privateKey.export({ type: "pkcs8", format: "pem" }) as s
 /** The public keys that verify `signed` tables. */
 export const keys = { bench: pair.publicKey.export({ type: "spki", format: "der" }).toString("base64") };
 export const adminToken = "only-for-this-benchmark";
-const sources = fileURLToPath(new URL("../../src/edge/main.ts", import.meta.url));
+const sources = programFile("src/edge/main.ts");
 
 export interface BenchEdge {
   readonly httpPort: number;

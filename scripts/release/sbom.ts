@@ -16,14 +16,14 @@ export interface Lockfile {
   readonly packages: Readonly<Record<string, { name?: string; version?: string; dev?: boolean }>>;
 }
 
-/** Development dependencies whose code is in `dist`. */
-const bundled = /^node_modules\/(zod|preact|htm|minisearch)$/;
-
-/** `npm sbom --omit=dev` would also drop the shipped packages that a development tool depends on. */
-export function withoutDevPackages(sbom: Sbom, lock: Lockfile): Sbom {
+/**
+ * `bundled`: the lock file's keys of the development dependencies whose code is in `dist`. `npm sbom --omit=dev` would drop them,
+ * and also the shipped packages that a development tool depends on.
+ */
+export function withoutDevPackages(sbom: Sbom, lock: Lockfile, bundled: readonly string[]): Sbom {
   const shipped = new Set(
     Object.entries(lock.packages)
-      .filter(([path, { dev }]) => !dev || bundled.test(path))
+      .filter(([path, { dev }]) => !dev || bundled.includes(path))
       .map(([path, { name, version }]) => `${name ?? path.split("node_modules/").at(-1)}@${version}`),
   );
   return {

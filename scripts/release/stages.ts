@@ -16,6 +16,7 @@ import { layouts } from "../../src/core/config/starter.ts";
 import { version } from "../../src/core/model/version.ts";
 import { packagedDrivers } from "../../src/lab/drivers/workload.ts";
 import { remainder, select, shardsOf } from "../../test/runner/tiers.ts";
+import { bundledListFile } from "../build/licenses.ts";
 import type { Stage } from "./progress.ts";
 import { summarizeChaos } from "./results.ts";
 import { type Lockfile, type Sbom, withoutDevPackages } from "./sbom.ts";
@@ -155,6 +156,7 @@ function buildArtifacts(directory: string): void {
   const sbom = withoutDevPackages(
     JSON.parse(outputOf(root, "npm", "sbom", "--sbom-format=cyclonedx", "--package-lock-only")) as Sbom,
     JSON.parse(readFileSync(join(root, "package-lock.json"), "utf8")) as Lockfile,
+    JSON.parse(readFileSync(join(root, "dist", bundledListFile), "utf8")) as string[],
   );
   writeFileSync(join(directory, `holdfast-${version}.cdx.json`), JSON.stringify(sbom, null, 2));
   writeFileSync(join(directory, "SHA256SUMS"), outputOf(directory, "sha256sum", ...readdirSync(directory)));

@@ -39,7 +39,7 @@ export { EdgeRouter } from "./edge/edge-router.ts";
 export { TcpPortProbe } from "./edge/port-probe.ts";
 export { EtcdCluster } from "./etcd/members.ts";
 export { FencerClient } from "./fencer/fencer-client.ts";
-export { fencerArguments, fencerEnvironment } from "./fencer/fencer-command.ts";
+export { fencerArguments } from "./fencer/fencer-command.ts";
 export { AgentClient } from "./http/agent-client.ts";
 export { openOutcomeSources } from "./http/outcomes-client.ts";
 export { PeersClient } from "./http/peers-client.ts";
@@ -137,7 +137,6 @@ export { timeCommits, timeReads } from "./survey/store.ts";
 export { createAdminKey, renewalKeyFor } from "./system/admin-key.ts";
 export { FileAuditCopy } from "./system/audit-file.ts";
 export {
-  canIssue,
   createCa,
   extendCertificate,
   issueLeaf,

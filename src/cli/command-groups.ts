@@ -79,11 +79,8 @@ export const commands = {
   whoami: () => import("./commands/whoami.ts"),
 } as const;
 
-/** Adds the wanted commands, or all. */
-export async function registerIn(
-  program: Command,
-  isWanted: (name: string) => boolean = () => true,
-): Promise<void> {
-  for (const [name, load] of Object.entries(commands)) if (isWanted(name)) (await load()).register(program);
+/** Adds all commands. */
+export async function registerIn(program: Command): Promise<void> {
+  for (const load of Object.values(commands)) (await load()).register(program);
   addManual(program.commands);
 }

@@ -4,6 +4,7 @@
  */
 import { readFileSync } from "node:fs";
 import type { Command } from "commander";
+import { assetFile } from "../host/program-file.ts";
 
 export function addManual(commands: readonly Command[], prefix = ""): void {
   for (const command of commands) {
@@ -15,7 +16,7 @@ export function addManual(commands: readonly Command[], prefix = ""): void {
 
 /** Reads the file only when help is requested. */
 function sectionOf(path: string): string {
-  const sections = readFileSync(new URL("manual.txt", import.meta.url), "utf8").split(/^## /m);
+  const sections = readFileSync(assetFile("src/cli/manual.txt"), "utf8").split(/^## /m);
   const section = sections.find((each) => each.startsWith(`${path}\n`));
   return section?.slice(path.length).trimEnd() ?? "";
 }

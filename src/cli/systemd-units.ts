@@ -12,7 +12,7 @@ import { preparedConfigFile } from "../agent/prepared-edge.ts";
 import { noInspector } from "../host/exec.ts";
 import { replaceFile } from "../host/files/atomic-file.ts";
 import { findProgram } from "../host/find-program.ts";
-import { packageDirectory, programFile } from "../host/program-file.ts";
+import { packageDirectory, permanentProgramFile, programFile } from "../host/program-file.ts";
 import { groupsOption, isInVault, secretsGroup } from "./secrets-vault.ts";
 
 export const unitNames = ["fencer", "agent", "edge", "backup", "etcd"] as const;
@@ -58,7 +58,14 @@ export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
     MOUNTS: mounts(stateDir),
     ETCD_MOUNTS: mounts(join(stateDir, "etcd")),
     USER: user,
-    EDGE: [process.execPath, ...edgeArguments(preparedConfigFile(stateDir))].map(word).join(" "),
+    EDGE: [
+      process.execPath,
+      permanentProgramFile("src/edge/main.ts"),
+      "--config",
+      preparedConfigFile(stateDir),
+    ]
+      .map(word)
+      .join(" "),
     GROUPS: hasVault ? groupsOption(user) : "--init-groups",
     SECRETS_GROUP: secretsGroup,
     EDGE_USER: edgeUser,

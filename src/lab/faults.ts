@@ -154,7 +154,7 @@ async function betweenCommits(world: World): Promise<() => Promise<void>> {
 
 /** Locks the store's file from a separate process: a real loss for all regions, which ends at the latest with that process. */
 function lockStore(path: string, forMs: number) {
-  const script = programFile("src/adapters/sqlite/lock.ts");
+  const script = programFile("src/adapters/sqlite/lock-main.ts");
   const child: ChildProcess = spawn(process.execPath, [script, path, String(forMs)], {
     stdio: ["pipe", "pipe", "inherit"],
     env: { ...process.env, NODE_NO_WARNINGS: "1" },

@@ -1,9 +1,9 @@
 /** Runs the CLI in a separate process as a user does, and returns its output and exit code. */
 import { spawn } from "node:child_process";
 import { text } from "node:stream/consumers";
-import { fileURLToPath } from "node:url";
+import { programFile } from "../../src/host/program-file.ts";
 
-const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 
 export interface Run {
   readonly code: number | null;

@@ -8,14 +8,14 @@ import { writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { findFreePorts } from "../../src/adapters/adapters.ts";
+import { programFile } from "../../src/host/program-file.ts";
 import { statusView } from "../agent/api/fake-handlers.ts";
 import { exampleText } from "../core/config/text.ts";
 import { temporaryDirectory } from "../temporary-directory.ts";
 import { runHere } from "./run-here.ts";
 
-const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 
 test("status --watch continues while no agent responds", { timeout: 60_000 }, async () => {
   const folder = temporaryDirectory();

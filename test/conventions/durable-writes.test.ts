@@ -24,6 +24,8 @@ const exceptions = {
     "cli/recovery/salvage.ts",
     "cli/setup/background.ts",
     "fencer/socket.ts",
+    "host/bundles/code-caches.ts",
+    "host/bundles/training.ts",
   ],
   "builds a directory or a link that is synced as a whole before it counts": [
     "adapters/postgres/major-upgrade/standby-files.ts",

@@ -153,7 +153,17 @@ const exceptions: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     "src/adapters/fencer/wire.ts": "both ends of one socket, one text of its format",
   },
   "src/host/network/undici.ts": {
-    undici: "the few files of it that every process needs",
+    undici: "types alone",
+    ...Object.fromEntries(
+      [
+        "api/index",
+        "core/connect",
+        "dispatcher/agent",
+        "dispatcher/dispatcher",
+        "dispatcher/pool",
+        "dispatcher/proxy-agent",
+      ].map((file) => [`undici/lib/${file}.js`, "the few files of it that every process needs"]),
+    ),
   },
   "src/host/network/outbound.ts": {
     undici: "types alone, of what speaks through proxies",

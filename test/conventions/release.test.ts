@@ -121,7 +121,10 @@ test("the SBOM has every dependency, and no development tool", () => {
     encoding: "utf8",
     maxBuffer: 2 ** 26,
   });
-  const names = withoutDevPackages(JSON.parse(whole), lock).components.map(({ name }) => name);
+  const names = withoutDevPackages(JSON.parse(whole), lock, [
+    "node_modules/zod",
+    "node_modules/preact",
+  ]).components.map(({ name }) => name);
   assert.deepEqual(
     [...Object.keys(lock.packages[""].dependencies), "zod", "preact"].filter((name) => !names.includes(name)),
     [],

@@ -2,6 +2,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
+import { programFile } from "../../src/host/program-file.ts";
 
 export interface TestService extends AsyncDisposable {
   readonly url: string;
@@ -12,7 +13,7 @@ export interface TestService extends AsyncDisposable {
   get(path: string): Promise<Response>;
 }
 
-const main = new URL("../../examples/orders/main.ts", import.meta.url).pathname;
+const main = programFile("examples/orders/main.ts");
 
 export async function startService(environment: Readonly<Record<string, string>>): Promise<TestService> {
   const child = spawn(process.execPath, [main], {

@@ -2,12 +2,12 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { findFreePorts } from "../../src/adapters/system/free-port.ts";
+import { programFile } from "../../src/host/program-file.ts";
 import type { OldCluster } from "../adapters/postgres/old-cluster.ts";
 import { holdfast, type Run } from "../cli/run.ts";
 
-const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 
 function topology([agent, http, admin, tcp, address, gate]: readonly number[], dataDir: string): string {
   return `apiVersion: holdfast/v1

@@ -8,13 +8,13 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, wr
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { fileURLToPath } from "node:url";
 import { killTree } from "../../src/adapters/postgres/server/process/process-tree.ts";
 import { dropSharedMemory } from "../../src/adapters/postgres/server/process/shared-memory.ts";
 import { findFreePorts } from "../../src/adapters/system/free-port.ts";
+import { programFile } from "../../src/host/program-file.ts";
 import { holdfast, type Run } from "../cli/run.ts";
 
-const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 const regions = ["west", "central"] as const;
 const portsEach = 6;
 /** It only votes. */

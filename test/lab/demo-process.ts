@@ -6,11 +6,11 @@ import { chmodSync, existsSync, mkdtempSync, readdirSync, readFileSync, readlink
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { programFile } from "../../src/host/program-file.ts";
 import type { LabState } from "../../src/lab/net/state-file.ts";
 import { eventually } from "../eventually.ts";
 
-const cli = fileURLToPath(new URL("../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 
 /** 7 s on an idle machine, and ten times that on a busy one. */
 const startWithinMs = 120_000;

@@ -83,3 +83,7 @@ export const sharedProcesses = [
   "edge/table/",
   "edge/sql/",
 ].map((directory) => `test/${directory}`);
+
+/** Whether the file's programs should be the bundles that users run. */
+export const needsBuild = (file: string) =>
+  ["integration/", "full/", ...deployment].some((start) => file.startsWith(`test/${start}`));

@@ -92,7 +92,7 @@ async function runJob(job: Job, folder: string, options: Options, isLive: boolea
       HOLDFAST_TEST_OVERWRITE_READS: "1",
       HOLDFAST_TEST_THOROUGH: job.isThorough ? "1" : undefined,
       ...networkOf(job.network),
-      ...(job.startsPrograms ? { NODE_COMPILE_CACHE: options.compileCache } : {}),
+      ...(job.startsPrograms ? { NODE_COMPILE_CACHE: options.compileCache } : { HOLDFAST_BUILD: undefined }),
       ...(isOne ? {} : { [filesToRun]: job.files.join("\n") }),
     },
   }) as unknown as AsyncIterable<TestEvent>;

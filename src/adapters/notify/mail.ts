@@ -23,7 +23,7 @@ export function openMail(options: MailOptions): NotificationSender {
   const { server, from, recipients, user, passwordFile } = options;
   /** The recipients that have received the latest notification. */
   let taken: { readonly id: string; readonly by: ReadonlySet<string> } = { id: "", by: new Set() };
-  // The package is optional. It is loaded in advance, because the alert may be that the disk hangs.
+  // The library is loaded in advance, because the alert may be that the disk hangs.
   const load = () => import("nodemailer").catch(() => null);
   void load();
   return {
@@ -34,7 +34,7 @@ export function openMail(options: MailOptions): NotificationSender {
       if (library === null)
         return {
           kind: "failed",
-          because: "mail needs the npm package nodemailer, which is not installed here",
+          because: "the mail library cannot be read from the installation",
         };
       const { protocol, hostname, port } = new URL(server);
       // Servers speak TLS from the first byte on at this port, whatever the address says.

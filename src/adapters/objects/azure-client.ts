@@ -25,13 +25,11 @@ async function createClient(
   { endpoint, account, container, credentialsFile, clientId }: ArchiveContainer,
   secret: string | undefined,
 ): Promise<ContainerClient> {
-  const { ContainerClient, StorageSharedKeyCredential } = await import("@azure/storage-blob").catch(
-    notInstalled,
-  );
+  const { ContainerClient, StorageSharedKeyCredential } = await import("@azure/storage-blob");
   const url = `${endpoint.replace(/\/$/, "")}/${container}`;
   const options = { httpClient, retryOptions: { maxTries: 1 } };
   if (secret === undefined) {
-    const { ManagedIdentityCredential } = await import("@azure/identity").catch(notInstalled);
+    const { ManagedIdentityCredential } = await import("@azure/identity");
     return new ContainerClient(url, new ManagedIdentityCredential(clientId ? { clientId } : {}), options);
   }
   if (/^[A-Za-z\d+/]{86}==$/.test(secret))
@@ -41,13 +39,6 @@ async function createClient(
     return new ContainerClient(`${url}?${token}`, undefined, options);
   throw new Error(
     `${credentialsFile} must contain only an access key (88 characters) or a SAS token (sp=...&sig=...), not a connection string or a URL`,
-  );
-}
-
-function notInstalled(error: NodeJS.ErrnoException): never {
-  if (error.code !== "ERR_MODULE_NOT_FOUND") throw error;
-  throw new Error(
-    "the optional npm packages @azure/storage-blob and @azure/identity are not installed: install Holdfast without --omit=optional",
   );
 }
 

@@ -1,8 +1,7 @@
 /**
  * The fault `store-loss`: locks the file for a limited time, so that no process can read or write it.
  *
- * It runs in its own process: `node lock.ts PATH FOR_MS` prints `locked` when it holds the lock, and `released` when it has
- * released it. The kernel drops the lock if that process dies, so the fault always ends (SAFE-15).
+ * It runs in its own process (`lock-main.ts`). The kernel drops the lock if that process dies, so the fault always ends (SAFE-15).
  */
 import { DatabaseSync } from "node:sqlite";
 
@@ -28,14 +27,4 @@ export async function lockStore(path: string, { forMs, onLocked }: LockOptions):
   } finally {
     database.close();
   }
-}
-
-if (import.meta.main) {
-  const [path, forMs] = process.argv.slice(2);
-  if (path === undefined || forMs === undefined) {
-    console.error("usage: node lock.ts PATH FOR_MS");
-    process.exit(2);
-  }
-  await lockStore(path, { forMs: Number(forMs), onLocked: () => console.log("locked") });
-  console.log("released");
 }

@@ -67,16 +67,6 @@ export type IssuingOrder =
       readonly forMs: SpanMs;
     };
 
-/** Whether the optional package that makes certificates is installed. */
-export function canIssue(): boolean {
-  try {
-    import.meta.resolve("@peculiar/x509");
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 export async function createCa(topology: string, at: WallMs = Date.now()): Promise<CertificateAuthority> {
   const commonName = `Holdfast authority of ${topology}`.slice(0, 64);
   // The SPIFFE trust domain.
@@ -137,11 +127,9 @@ export async function revocationList(
 function runInThread(request: IssuingOrder): Promise<readonly string[]> {
   return new Promise((resolve, reject) => {
     const fail = (error: unknown) => {
-      const isMissing = (error as NodeJS.ErrnoException).code === "ERR_MODULE_NOT_FOUND";
-      const because = isMissing
-        ? "the optional npm package @peculiar/x509 is not installed: install Holdfast without --omit=optional"
-        : String(error);
-      reject(new HoldfastError("HOLDFAST_SECRET_INVALID", `cannot make a certificate: ${because}`, error));
+      reject(
+        new HoldfastError("HOLDFAST_SECRET_INVALID", `cannot make a certificate: ${String(error)}`, error),
+      );
     };
     const thread = new Worker(programFile("src/adapters/system/issuing-thread.ts"), { workerData: request });
     thread

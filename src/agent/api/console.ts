@@ -1,14 +1,15 @@
 /**
  * Serves the console's page, stylesheet and script, and the manual beside it.
  *
- * An installed package includes the script; a checkout bundles it on the first request. Asset names contain a
+ * A build includes the script; the sources bundle it on the first request. Asset names contain a
  * content hash, so browsers can cache them indefinitely.
  */
 import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { pathToFileURL } from "node:url";
 import { gzipSync } from "node:zlib";
+import { assetFile, isBundled, packageDirectory } from "../../host/program-file.ts";
 import { manualResponse } from "./manual.ts";
 
 interface Asset {
@@ -20,10 +21,6 @@ interface Asset {
 /** Serves a console file, or returns null if the path is neither the console's nor the manual's. */
 export type ConsoleFiles = (request: Request) => Promise<Response | null>;
 
-/** The `src` directory, or its compiled equivalent. */
-const sourceDir = fileURLToPath(new URL("../..", import.meta.url));
-
-const isCompiled = import.meta.url.endsWith(".js");
 let site: Promise<Site> | null = null;
 
 /** Cached for the lifetime of the process. After a failure, the next request retries. */
@@ -38,7 +35,7 @@ function loadSite(): Promise<Site> {
 export function createConsole(): ConsoleFiles {
   // Load eagerly: an upgrade replaces a running agent's files, and another version's console may not match
   // its API.
-  if (isCompiled) loadSite().catch(() => undefined);
+  if (isBundled) loadSite().catch(() => undefined);
   return async (request) => {
     const { method, url, headers } = request;
     const { pathname, search } = new URL(url);
@@ -81,7 +78,7 @@ interface Site {
 }
 
 async function readSite(): Promise<Site> {
-  const style = hashedAsset("css", readFileSync(join(sourceDir, "console", "style.css"), "utf8"));
+  const style = hashedAsset("css", readFileSync(assetFile("src/console/style.css"), "utf8"));
   const script = hashedAsset("js", await readScript());
   const page = `<!doctype html>
 <html lang="en">
@@ -130,10 +127,11 @@ function createAsset(text: string, type: string): Asset {
 }
 
 async function readScript(): Promise<string> {
-  if (isCompiled) return readFileSync(join(sourceDir, "console", "console.js"), "utf8");
-  const root = join(sourceDir, "..");
-  const { consoleScript } = (await import(pathToFileURL(join(root, "scripts", "console.mjs")).href)) as {
-    readonly consoleScript: (root: string) => Promise<string>;
+  if (isBundled) return readFileSync(assetFile("src/console/console.js"), "utf8");
+  const { consoleScript } = (await import(
+    pathToFileURL(join(packageDirectory, "scripts", "console.ts")).href
+  )) as {
+    readonly consoleScript: (root: string) => Promise<{ text: string }>;
   };
-  return consoleScript(root);
+  return (await consoleScript(packageDirectory)).text;
 }

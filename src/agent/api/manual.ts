@@ -6,13 +6,10 @@
  */
 import { execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
-import { extname, join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { extname } from "node:path";
 import { promisify } from "node:util";
 import { gunzipSync } from "node:zlib";
-
-/** The `src` directory, or its compiled equivalent. */
-const sourceDir = fileURLToPath(new URL("../..", import.meta.url));
+import { assetFile, isInstalled, packageDirectory } from "../../host/program-file.ts";
 
 const types: Readonly<Record<string, string>> = {
   ".html": "text/html; charset=utf-8",
@@ -70,8 +67,8 @@ export async function manualResponse({ url, headers }: Request): Promise<Respons
 }
 
 async function readSite(): Promise<ReadonlyMap<string, SiteFile>> {
-  const packed = import.meta.url.endsWith(".js")
-    ? await readFile(join(sourceDir, "console", "manual.json"), "utf8")
+  const packed = isInstalled
+    ? await readFile(assetFile("src/console/manual.json"), "utf8")
     : await renderSite();
   return new Map(
     Object.entries(JSON.parse(packed) as Record<string, string>).map(([path, content]) => [
@@ -83,6 +80,6 @@ async function readSite(): Promise<ReadonlyMap<string, SiteFile>> {
 
 /** In another process, because rendering would block the agent's event loop for longer than a lease allows. */
 async function renderSite(): Promise<string> {
-  const options = { cwd: join(sourceDir, ".."), timeout: 120_000, maxBuffer: 32 * 1024 * 1024 };
+  const options = { cwd: packageDirectory, timeout: 120_000, maxBuffer: 32 * 1024 * 1024 };
   return (await promisify(execFile)(process.execPath, ["scripts/manual-site.ts"], options)).stdout;
 }

@@ -1,8 +1,8 @@
 /** `holdfast fencer`: run the process that kills a PostgreSQL member when its agent stops sending keepalives. */
 
-import { dirname, join } from "node:path";
+import { dirname } from "node:path";
 import type { Command } from "commander";
-import { fencerArguments, fencerEnvironment } from "../../adapters/adapters.ts";
+import { fencerArguments } from "../../adapters/adapters.ts";
 import { membersIn, writeFencerConfig } from "../../agent/units.ts";
 import { awaitVolumes } from "../../agent/volumes.ts";
 import { execNode } from "../../host/exec.ts";
@@ -42,7 +42,6 @@ export function register(program: Command): void {
         fail(what, exit.invalid);
       }
       const config = writeFencerConfig({ ...options, topology: inForce.topology }, members);
-      Object.assign(process.env, fencerEnvironment(join(options.stateDir, "compile-cache")));
       execNode(fencerArguments(config));
     });
 }

@@ -4,9 +4,8 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, statfsSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
-import { canIssue, nearestDirectory } from "../../adapters/adapters.ts";
+import { nearestDirectory } from "../../adapters/adapters.ts";
 import { describeUnreachable, ownAddresses, unreachableNames } from "../../agent/process/addresses.ts";
-import { cannotIssue } from "../../agent/process/host-checks/setup.ts";
 import { listenersOf } from "../../agent/process/listeners.ts";
 import type { LocalEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { membersIn } from "../../agent/units.ts";
@@ -94,7 +93,6 @@ export async function surveyHost(
   for (const one of unmet)
     if (remedies.length === 0 && one.requirement.kind === "extension" && used.includes(one.requirement.name))
       obstacles.push(withAdvice(one));
-  if (!canIssue()) obstacles.push(withAdvice(cannotIssue));
   const closed = isRoot() && user !== "root" ? findInaccessibleDirectory() : null;
   if (closed !== null)
     obstacles.push(

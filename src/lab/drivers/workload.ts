@@ -10,6 +10,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { Client } from "pg";
+import { assetFile } from "../../host/program-file.ts";
 
 export const schema = `
   create table accounts (id int primary key, balance int not null default 0);
@@ -27,7 +28,7 @@ export const kinds = [
 /** `outcome`: `ok`, a SQLSTATE, or `closed`. `id`: what an insert has returned. Resolves to false to stop the client. */
 export type OnOutcome = (tag: string, outcome: string, id: string) => Promise<boolean>;
 
-const source = (name: string) => join(import.meta.dirname, "clients", name);
+const source = (name: string) => assetFile(`src/lab/drivers/clients/${name}`);
 const python = ["/usr/bin/python3", source("client.py")];
 const java = [
   "java",

@@ -36,7 +36,7 @@ export async function newSqlitePlace(): Promise<StorePlace & { readonly path: st
 
 /** Injects the fault `store-loss` from a separate process. */
 export async function holdLocked(path: string, forMs: number): Promise<{ readonly over: Promise<void> }> {
-  const script = new URL("../../../src/adapters/sqlite/lock.ts", import.meta.url).pathname;
+  const script = new URL("../../../src/adapters/sqlite/lock-main.ts", import.meta.url).pathname;
   const child = spawn(process.execPath, [script, path, String(forMs)], {
     stdio: ["ignore", "pipe", "inherit"],
   });

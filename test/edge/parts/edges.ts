@@ -6,12 +6,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { Readable } from "node:stream";
-import { fileURLToPath } from "node:url";
 import type { SignedTable } from "../../../src/core/model/routing.ts";
 import type { Address } from "../../../src/core/model/topology.ts";
 import { concurrencyRules } from "../../../src/core/traffic/admission/concurrency.ts";
 import type { EdgeConfig } from "../../../src/edge/config.ts";
 import { type RunningEdge, startEdge } from "../../../src/edge/edge.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { eventually } from "../../eventually.ts";
 import { adminToken, keys } from "./tables.ts";
 
@@ -90,7 +90,7 @@ export interface EdgeProcess extends TestEdge {
   readonly child: ChildProcess;
 }
 
-const main = fileURLToPath(new URL("../../../src/edge/main.ts", import.meta.url));
+const main = programFile("src/edge/main.ts");
 
 /** Disposal sends SIGKILL, which also works on a frozen process. */
 export async function startProcess(

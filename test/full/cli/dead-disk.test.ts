@@ -5,14 +5,14 @@ import { once } from "node:events";
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
+import { programFile } from "../../../src/host/program-file.ts";
 import { layOut } from "../../../src/lab/layout.ts";
 import { breakDisk, makeDisk, removeDisksBelow } from "../../../src/lab/net/disk.ts";
 import { eventually } from "../../eventually.ts";
 import { isLeftOut } from "../../lab/net/place-probe.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 
 test("an agent with a dead disk starts without its member, and opens it once the disk responds", {
   timeout: 120_000,

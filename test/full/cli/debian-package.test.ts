@@ -71,6 +71,7 @@ test("a host is set up, removed and purged, and its database stays", { skip }, (
     on("grep -rl holdfast-package- /usr/lib/holdfast/bin /usr/lib/holdfast/lib 2>/dev/null || true"),
     "",
   );
+  assert.equal(on("stat -c %U:%a /usr/lib/holdfast/dist/programs/cli-agent.cache"), "root:644\n");
   assert.match(on("man holdfast-init"), /set up the first host/);
 
   const regions = "--region west=127.0.24.1 --region east=127.0.24.2 --witness north=127.0.24.3 --here west";

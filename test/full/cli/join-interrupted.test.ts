@@ -11,7 +11,6 @@ import type { AddressInfo } from "node:net";
 import { basename, join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import {
   freePort,
   loadOrMakeSecrets,
@@ -34,12 +33,13 @@ import { pinIn } from "../../../src/cli/setup/inviter.ts";
 import { makeSecret, writeToken } from "../../../src/cli/setup/token.ts";
 import { requireValid } from "../../../src/cli/topology/topology-file.ts";
 import { starterText } from "../../../src/core/config/starter.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { hasEtcd, leaveOut, startCluster } from "../../adapters/etcd/cluster.ts";
 import { until } from "../../edge/parts/edges.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 /** Linux routes all of 127.0.0.0/8 to its loopback interface, so each address can be a host. */
 const [inviter, guest] = ["127.0.23.1", "127.0.23.3"];
 

@@ -6,7 +6,6 @@ import { readFileSync } from "node:fs";
 import { createServer, get } from "node:http";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { runningIn } from "../../../src/cli/setup/background.ts";
 import { starterPorts } from "../../../src/core/config/starter.ts";
 import type { DrillRecord } from "../../../src/core/model/review/drill.ts";
@@ -15,6 +14,7 @@ import type { ReadinessView } from "../../../src/core/model/review/readiness.ts"
 import type { StatusView } from "../../../src/core/model/status.ts";
 import type { EvidenceItem } from "../../../src/core/review/evidence.ts";
 import { findProgram } from "../../../src/host/find-program.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { Hosts, tokensIn } from "../../cli/hosts.ts";
 import { holdfast } from "../../cli/run.ts";
 import { eventually } from "../../eventually.ts";
@@ -58,7 +58,7 @@ function sendRequests(): void {
 
 /** Starts a drill as soon as the agents accept it, and kills the command. */
 async function injectAndKill(...args: readonly string[]): Promise<void> {
-  const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+  const cli = programFile("src/cli/cli.ts");
   await eventually("the drill is accepted", 90_000, async () => {
     const child = spawn(process.execPath, [cli, ...inject, ...args, ...reach], {
       stdio: ["ignore", "pipe", "inherit"],

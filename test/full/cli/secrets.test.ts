@@ -4,17 +4,17 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { chmodSync, cpSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { Client } from "pg";
 import { killTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import { exit } from "../../../src/cli/exit.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { holdfast } from "../../cli/run.ts";
 import { eventually } from "../../eventually.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 
 const dataStore = (address: number, gate: number) => `---
 apiVersion: holdfast/v1

@@ -14,6 +14,7 @@ import pg from "pg";
 import { openStore } from "../../../src/adapters/adapters.ts";
 import { openEtcdStore } from "../../../src/adapters/etcd/etcd.ts";
 import { openSqliteStore } from "../../../src/adapters/sqlite/sqlite.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { untilRedundant } from "../../../src/lab/drill.ts";
 import { dataStoreName, layOut } from "../../../src/lab/layout.ts";
 import { Observer } from "../../../src/lab/observer.ts";
@@ -23,7 +24,7 @@ import { agentOf, contents, leaseOf, put } from "../../adapters/migration/places
 import { holdfast } from "../../cli/run.ts";
 import { compile, newWorld } from "../../lab/world.ts";
 
-const cli = new URL("../../../src/cli/cli.ts", import.meta.url).pathname;
+const cli = programFile("src/cli/cli.ts");
 let root: string;
 let cluster: EtcdCluster | null = null;
 let places = 0;

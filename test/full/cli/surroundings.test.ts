@@ -8,17 +8,17 @@ import { chmodSync, closeSync, existsSync, openSync, statSync, writeFileSync } f
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { findFreePorts } from "../../../src/adapters/adapters.ts";
 import { until } from "../../../src/adapters/postgres/until.ts";
 import { commands } from "../../../src/cli/command-groups.ts";
 import { suggestedCommand } from "../../../src/cli/help/synonyms.ts";
 import { prepareHost } from "../../../src/cli/setup/host.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { holdfast } from "../../cli/run.ts";
 import { folder } from "../../edge/parts/edges.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 const onlyRoot = { skip: process.getuid?.() !== 0 && "only root can become another user" };
 const hasFullDevice = existsSync("/dev/full") ? false : "needs /dev/full";
 

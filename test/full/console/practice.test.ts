@@ -6,12 +6,12 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { drillsIn } from "../../../src/cli/drill/drill-file.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { startBrowser } from "../../console/browser.ts";
 import { eventually } from "../../eventually.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 
 test("with one region lost and another hung, an operator approves the failover and sees their response times", async (t) => {
   const folder = mkdtempSync(join(tmpdir(), "holdfast-practice-"));

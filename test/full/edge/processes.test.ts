@@ -10,12 +10,12 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
-import { fileURLToPath } from "node:url";
 import { freePort } from "../../../src/adapters/system/free-port.ts";
 import { version } from "../../../src/core/model/version.ts";
 import type { EdgeConfig } from "../../../src/edge/config.ts";
 import { Workers } from "../../../src/edge/processes/workers.ts";
 import { Metrics } from "../../../src/edge/telemetry/metrics.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { makeCertificate } from "../../edge/parts/certificates.ts";
 import { type EdgeProcess, edgeConfig, folder, startProcess, until } from "../../edge/parts/edges.ts";
 import { hearLog } from "../../edge/parts/hear-log.ts";
@@ -25,7 +25,7 @@ import { patient, rules, service, signed, table, target } from "../../edge/parts
 import { askForWebSocket, startEcho } from "../../edge/parts/websockets.ts";
 import { startWireClient, startWireServer } from "../../edge/parts/wire-server.ts";
 
-const main = fileURLToPath(new URL("../../../src/edge/main.ts", import.meta.url));
+const main = programFile("src/edge/main.ts");
 const anyPort = { host: "127.0.0.1", port: 0 };
 
 function start(state: string, more: Partial<EdgeConfig> = {}, errors: "inherit" | "pipe" = "inherit") {

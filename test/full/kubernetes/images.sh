@@ -33,7 +33,7 @@ buildah bud --layers --pull-never --build-arg BASE=localhost/base:1 -t "localhos
 # The image has this package, and not an earlier one from the layer cache.
 container=$(buildah from --pull-never "localhost/holdfast:$3")
 dpkg-deb --fsys-tarfile "$2"/holdfast_*.deb | tar -x -C /run ./usr/lib/holdfast/dist
-diff -rq /run/usr/lib/holdfast/dist "$(buildah mount "$container")/usr/lib/holdfast/dist"
+diff -rq -x "*.cache" /run/usr/lib/holdfast/dist "$(buildah mount "$container")/usr/lib/holdfast/dist"
 buildah run "$container" holdfast --version
 buildah rm "$container"
 import "holdfast:$3"

@@ -12,10 +12,10 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { Client } from "pg";
 import { AgentClient, freePort } from "../../../src/adapters/adapters.ts";
 import type { TopologyView } from "../../../src/core/model/rollout.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { startLoad } from "../../../src/lab/load/load.ts";
 import { judgeRun } from "../../../src/lab/oracle/oracle.ts";
 import { readOrders } from "../../../src/lab/oracle/rows.ts";
@@ -23,7 +23,7 @@ import { holdfast } from "../../cli/run.ts";
 import { eventually } from "../../eventually.ts";
 import { DemoProcess } from "../../lab/demo-process.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 const folder = mkdtempSync(join(tmpdir(), "holdfast-apply-"));
 const file = join(folder, "next.yaml");
 /** Lines of the file after which a test inserts its own. */

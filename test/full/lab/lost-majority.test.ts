@@ -8,15 +8,15 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, wr
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { killTree } from "../../../src/adapters/postgres/server/process/process-tree.ts";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import type { RunView } from "../../../src/core/model/run.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { holdfast } from "../../cli/run.ts";
 import { eventually } from "../../eventually.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 /** The first two have data, and the others only vote. */
 const names = ["west", "central", "north", "east", "south"] as const;
 type Region = (typeof names)[number];

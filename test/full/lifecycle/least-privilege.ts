@@ -1,6 +1,7 @@
 /** least-privilege.md: hardening an existing installation, and the permissions of a hardened one. */
 import assert from "node:assert/strict";
-import { writeFileSync } from "node:fs";
+import { build } from "esbuild";
+import { packageDirectory } from "../../../src/host/program-file.ts";
 import { checkHealthy } from "./checks.ts";
 import type { Host } from "./host.ts";
 import { queryMember, type Site, secrets } from "./site.ts";
@@ -64,18 +65,25 @@ async function checkUnusableSettings(site: Site): Promise<void> {
 
 /** Starts the rollout through the API, without the command's dry run, so that the topology reaches `host` in the control store. */
 async function checkRolloutRefused(site: Site, host: Host, line: string): Promise<void> {
-  writeFileSync(
-    "share/apply.mjs",
-    `import { readFileSync } from "node:fs";
-    import { connect } from "/usr/lib/holdfast/dist/src/cli/connect.js";
+  const contents = `import { readFileSync } from "node:fs";
+    import { connect } from "./src/cli/connect.ts";
+    void (async () => {
     const text = readFileSync("/share/next.yaml", "utf8");
     await connect({}).ask(async (client) => {
       const after = (await client.topology()).digest;
       return client.changeTopology({ act: "apply", text, after, confirmWithinMs: 0, by: "test", why: "" });
     });
-    process.exit();`,
-  );
-  await site.any.run("/usr/lib/holdfast/bin/node /share/apply.mjs");
+    process.exit();
+    })();`;
+  // An installation has no modules to import.
+  await build({
+    stdin: { contents, resolveDir: packageDirectory },
+    outfile: "share/apply.cjs",
+    bundle: true,
+    platform: "node",
+    define: { "import.meta": JSON.stringify({ url: "file:///usr/lib/holdfast/dist/src/apply.js" }) },
+  });
+  await site.any.run("/usr/lib/holdfast/bin/node /share/apply.cjs");
   await within(120, () => host.read(`journalctl -u holdfast-agent | grep -F '${line}'`));
   assert.equal(await queryMember(host, "show archive_cleanup_command"), "");
   // The agents may have rolled it back already.

@@ -6,15 +6,15 @@ import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { findFreePorts } from "../../../src/adapters/adapters.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { holdfast } from "../../cli/run.ts";
 import { folder, until } from "../../edge/parts/edges.ts";
 import { startOrigin } from "../../edge/parts/origins.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 
 test("an ordered level reaches services, clients and the status, until it expires or is cancelled", async () => {
   const reported: string[] = [];

@@ -16,9 +16,10 @@ import { edgeArguments, findInaccessibleDirectory } from "../../../src/cli/syste
 import { compileTopology } from "../../../src/core/config/spec.ts";
 import { starterText } from "../../../src/core/config/starter.ts";
 import { digest } from "../../../src/host/digest.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { folder } from "../../edge/parts/edges.ts";
 
-const cli = join(import.meta.dirname, "../../../src/cli/cli.ts");
+const cli = programFile("src/cli/cli.ts");
 const host = "127.0.23.1";
 /** Numeric IDs need no entry in /etc/passwd. */
 const owner: ServiceUser = { uid: 61_001, gid: 61_001 };

@@ -8,14 +8,14 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { freePort } from "../../../src/adapters/system/free-port.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { holdfast } from "../../cli/run.ts";
 import { makeCertificate } from "../../edge/parts/certificates.ts";
 import { folder } from "../../edge/parts/edges.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 
 async function writeTopology(folder: string): Promise<void> {
   const [agent, origin, http, admin] = await Promise.all([1, 2, 3, 4].map(freePort));

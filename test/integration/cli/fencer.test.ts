@@ -7,10 +7,11 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { programFile } from "../../../src/host/program-file.ts";
 import { holdfast } from "../../cli/run.ts";
 import { folder } from "../../edge/parts/edges.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 const example = fileURLToPath(new URL("../../../examples/topologies/three-regions.yaml", import.meta.url));
 
 test("a relative state directory is resolved against the working directory, as for agents and edges", async () => {

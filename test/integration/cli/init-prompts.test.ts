@@ -4,11 +4,12 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { exit } from "../../../src/cli/exit.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { Terminal } from "../../cli/terminal.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const home = temporaryDirectory();
-const cli = join(import.meta.dirname, "../../../src/cli/cli.ts");
+const cli = programFile("src/cli/cli.ts");
 const configDir = join(home, "config");
 const init = `${process.execPath} ${cli} init --no-start --config-dir ${configDir} --state-dir ${home}/state`;
 

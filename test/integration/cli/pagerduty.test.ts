@@ -9,14 +9,14 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { findFreePorts } from "../../../src/adapters/adapters.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { runHere } from "../../cli/run-here.ts";
 import { until } from "../../edge/parts/edges.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 
 interface PagerEvent {
   readonly event_action: string;

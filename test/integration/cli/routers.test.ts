@@ -5,18 +5,18 @@ import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { RuntimeSocket } from "../../../src/adapters/haproxy/runtime-socket.ts";
 import { AgentClient } from "../../../src/adapters/http/agent-client.ts";
 import { findFreePorts } from "../../../src/adapters/system/free-port.ts";
 import type { PlaneView, RoutersView } from "../../../src/core/model/traffic/data-plane.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { skip } from "../../adapters/haproxy/place.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { holdfast } from "../../cli/run.ts";
 import { folder, until } from "../../edge/parts/edges.ts";
 import { startOrigin } from "../../edge/parts/origins.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 
 interface Listed {
   readonly newest: { readonly generation: number } | null;

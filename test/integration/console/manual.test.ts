@@ -8,15 +8,15 @@ import { createRequire } from "node:module";
 import type { AddressInfo } from "node:net";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { findFreePorts } from "../../../src/adapters/adapters.ts";
 import type { NotificationMessage } from "../../../src/core/model/notification.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { writeOneRegion } from "../../cli/one-region.ts";
 import { startBrowser } from "../../console/browser.ts";
 import { eventually } from "../../eventually.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 const axe = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const width = 360;
 

@@ -5,12 +5,12 @@ import { createHash } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 import type { AgentEventBody } from "../../../src/core/machine/event.ts";
 import { transition } from "../../../src/core/machine/machine.ts";
 import { encodeEntry, startEntry, stepEntry } from "../../../src/core/machine/observers/recording.ts";
 import { initialState } from "../../../src/core/machine/state.ts";
+import { programFile } from "../../../src/host/program-file.ts";
 import { plainShape, topologyOf } from "../../../src/sim/shapes.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 
@@ -39,7 +39,7 @@ function recording(): string[] {
 function replay(lines: readonly string[], ...flags: readonly string[]) {
   const file = join(folder, "recording.jsonl");
   writeFileSync(file, lines.join("\n"));
-  const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+  const cli = programFile("src/cli/cli.ts");
   const { status, stdout, stderr } = spawnSync(process.execPath, [cli, "replay", file, ...flags], {
     encoding: "utf8",
   });
@@ -92,7 +92,7 @@ test("a rotated journal is replayed from its first state, compressed or not", ()
   const text = [...steps.slice(0, 2), start, ...steps].join("\n");
   const file = join(folder, "journal.jsonl.3.gz");
   writeFileSync(file, gzipSync(text));
-  const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+  const cli = programFile("src/cli/cli.ts");
   const { status, stdout } = spawnSync(process.execPath, [cli, "replay", file], { encoding: "utf8" });
   assert.match(stdout, /skipped 2 steps before the first recorded state\n5 steps gave the same commands/);
   assert.equal(status, 0);

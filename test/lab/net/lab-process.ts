@@ -37,7 +37,8 @@ export function reaperOf(lab: ChildProcess): number {
       try {
         const parent = /^PPid:\s+(\d+)$/m.exec(readFileSync(`/proc/${entry}/status`, "utf8"))?.[1];
         return (
-          Number(parent) === lab.pid && readFileSync(`/proc/${entry}/cmdline`, "utf8").includes("reaper.ts")
+          Number(parent) === lab.pid &&
+          readFileSync(`/proc/${entry}/cmdline`, "utf8").includes("/lab/reaper.")
         );
       } catch {
         return false;

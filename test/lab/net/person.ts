@@ -7,9 +7,9 @@ import { type ChildProcess, type SpawnSyncReturns, spawn, spawnSync } from "node
 import { chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { programFile } from "../../../src/host/program-file.ts";
 
-const cli = fileURLToPath(new URL("../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 const source = new URL("../../../src/lab/", import.meta.url);
 const isRoot = process.geteuid?.() === 0;
 /** Not `nobody`, whose ID stands for unmapped users in a namespace. */

@@ -2,7 +2,6 @@
  * Repeats the checks of `init` that a reboot or an update can invalidate. Its other ones have alerts of their own: PostgreSQL and its
  * extensions, free space, the control store, and a process that cannot listen or start.
  */
-import { canIssue, readCa, trustDirectoryOf } from "../../../adapters/adapters.ts";
 import type { HostProblem } from "../../../core/model/host-requirements.ts";
 import { findProgram } from "../../../host/find-program.ts";
 import { localAddressesOf } from "../../../host/network/listen.ts";
@@ -11,13 +10,8 @@ import { ownAddresses, unreachableNames } from "../addresses.ts";
 import { listenersOf } from "../listeners.ts";
 import type { AgentSetup } from "../setup.ts";
 
-export const cannotIssue = {
-  text: "this installation of Holdfast cannot make certificates",
-  advice: "install it again, without --omit=optional",
-};
-
 export async function checkSetup(
-  { topology, region: host, secretsDir }: Pick<AgentSetup, "topology" | "region" | "secretsDir">,
+  { topology, region: host }: Pick<AgentSetup, "topology" | "region">,
   runsEtcd: boolean,
 ): Promise<readonly HostProblem[]> {
   const problems: HostProblem[] = [];
@@ -43,7 +37,5 @@ export async function checkSetup(
       );
   if (runsEtcd && findProgram("etcd") === null)
     add("host-lacks", "tool/etcd", `${host} lacks the program etcd`, 'run "holdfast join --install" there');
-  if (!canIssue() && readCa(trustDirectoryOf(secretsDir)) !== null)
-    add("host-lacks", "tool/x509", `on ${host}, ${cannotIssue.text}`, cannotIssue.advice);
   return problems;
 }

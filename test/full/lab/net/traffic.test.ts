@@ -5,17 +5,17 @@ import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { fileURLToPath } from "node:url";
 import { Client } from "pg";
 import { compileTopology } from "../../../../src/core/config/spec.ts";
 import { digest } from "../../../../src/host/digest.ts";
+import { programFile } from "../../../../src/host/program-file.ts";
 import { machineAddress } from "../../../../src/lab/net/network.ts";
 import { tryTool } from "../../../../src/lab/net/tool.ts";
 import { type Lab, startLab } from "../../../../src/lab/scenarios/lab.ts";
 import { eventually } from "../../../eventually.ts";
 import { isLeftOut } from "../../../lab/net/place-probe.ts";
 
-const cli = fileURLToPath(new URL("../../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 
 test("rows, tokens and passwords pass between regions in clear text before TLS, and never after", {
   timeout: 400_000,

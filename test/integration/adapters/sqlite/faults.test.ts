@@ -224,7 +224,7 @@ test("a lock lasts for its requested time, and is released when its process dies
   const place = await newSqlitePlace();
   const store = await place.open();
   await assert.rejects(lockStore(place.path, { forMs: 0 }), RangeError);
-  const script = new URL("../../../../src/adapters/sqlite/lock.ts", import.meta.url).pathname;
+  const script = new URL("../../../../src/adapters/sqlite/lock-main.ts", import.meta.url).pathname;
   const child = spawn(process.execPath, [script, place.path, "60000"], {
     stdio: ["ignore", "pipe", "inherit"],
   });

@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { fileURLToPath } from "node:url";
+import { programFile } from "../../../../src/host/program-file.ts";
 import { regionNames } from "../../../../src/lab/layout.ts";
 import { processesIn } from "../../../../src/lab/net/network.ts";
 import { labsDirectory } from "../../../../src/lab/scenarios/labs.ts";
@@ -18,7 +18,7 @@ import { isLeftOut } from "../../../lab/net/place-probe.ts";
 import { temporaryDirectory } from "../../../temporary-directory.ts";
 import { thoroughTest } from "../../../thorough.ts";
 
-const cli = fileURLToPath(new URL("../../../../src/cli/cli.ts", import.meta.url));
+const cli = programFile("src/cli/cli.ts");
 
 /** The CLI alone takes a second, and over 30 s at a load average of 20. */
 const patient = { timeoutMs: 150_000 };

@@ -2,9 +2,12 @@
 import { join } from "node:path";
 import { build, stop } from "esbuild";
 
-/** `root`: the checkout. */
-export async function consoleScript(root) {
-  const { outputFiles } = await build({
+/** `root`: the checkout. `inputs` are the bundled files, relative to it. */
+export async function consoleScript(root: string): Promise<{ text: string; inputs: readonly string[] }> {
+  const { outputFiles, metafile } = await build({
+    absWorkingDir: root,
+    preserveSymlinks: true,
+    metafile: true,
     entryPoints: [join(root, "src", "console", "main.ts")],
     bundle: true,
     minify: true,
@@ -15,5 +18,5 @@ export async function consoleScript(root) {
   });
   // Otherwise esbuild's process keeps running.
   await stop();
-  return outputFiles[0].text;
+  return { text: outputFiles[0]?.text ?? "", inputs: Object.keys(metafile.inputs) };
 }
