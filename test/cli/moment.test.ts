@@ -39,3 +39,25 @@ test("a date or time that does not exist is refused", () => {
   for (const text of ["2026-11-31 14:00", "2026-13-01 14:00", "25:00", "14:03:75"])
     assert.throws(() => parseMoment(text), { code: "commander.invalidArgument" }, text);
 });
+
+test("a time that a change of the clocks repeats or skips is refused with both readings", (t) => {
+  const { TZ } = process.env;
+  t.after(() => (TZ === undefined ? delete process.env.TZ : Object.assign(process.env, { TZ })));
+  process.env.TZ = "Europe/Berlin";
+  for (const [text, now, readings] of [
+    ["2026-10-25 02:30", "2026-12-01", ["2026-10-25T00:30Z", "2026-10-25T01:30Z"]],
+    ["2:30", "2026-10-25T08:00Z", ["2026-10-25T00:30Z", "2026-10-25T01:30Z"]],
+    ["2026-03-29 02:30", "2026-12-01", ["2026-03-29T00:30Z", "2026-03-29T01:30Z"]],
+  ] as const)
+    assert.throws(
+      () => parseMoment(text, Date.parse(now)),
+      ({ message }: Error) => {
+        const offered = message.match(/2026-\S+/g) ?? [];
+        assert.deepEqual(
+          offered.map((one) => parseMoment(one)),
+          readings.map(Date.parse),
+        );
+        return true;
+      },
+    );
+});

@@ -3,10 +3,9 @@ import { InvalidArgumentError } from "commander";
 import type { WallMs } from "../../core/model/time.ts";
 import { parseSpan } from "./span.ts";
 
-const dayMs = 86_400_000;
 /** psql leaves out the minutes of an offset, and logs write the zone after a space. */
 const pattern =
-  /^(?:(\d{4}-\d{2}-\d{2})[ T])?(\d{1,2})(:\d{2}(?::\d{2}(?:\.\d+)?)?) ?(?:(Z|UTC|GMT)|([+-]\d{2}):?(\d{2})?)?$/i;
+  /^(?:(\d{4}-\d{2}-\d{2})[ T])?(\d{1,2})(:\d{2}(?::[0-5]\d(?:\.\d+)?)?) ?(?:(Z|UTC|GMT)|([+-]\d{2}):?(\d{2})?)?$/i;
 
 /** In the time zone of this host, unless the text names another. A time without a date is its last occurrence. */
 export function parseMoment(text: string, now: WallMs = Date.now()): WallMs | "latest" {
@@ -14,19 +13,33 @@ export function parseMoment(text: string, now: WallMs = Date.now()): WallMs | "l
   if (trimmed === "latest") return trimmed;
   const ago = /^(\S+) ago$/.exec(trimmed)?.[1];
   if (ago !== undefined) return now - parseSpan(ago);
-  const [, date, hour, rest, utc, offsetHours, offsetMinutes = "00"] = pattern.exec(trimmed) ?? [];
-  if (hour !== undefined) {
-    const offset = offsetHours ? `${offsetHours}:${offsetMinutes}` : "";
-    const on = (day: string) => Date.parse(`${day}T${hour.padStart(2, "0")}${rest}${utc ? "Z" : offset}`);
-    // By calendar days, which have 23 or 25 hours when the clocks change.
-    const recent = [1, 0, -1, -2].map((days) => on(dateOf(now + days * dayMs)));
-    const at = date === undefined ? recent.find((one) => one <= now) : on(date);
-    // Date.parse takes November 31 for December 1.
-    if (at !== undefined && !Number.isNaN(at) && (!date || dateOf(Date.parse(date)) === date)) return at;
-  }
+  const [earlier, later] = readingsOf(trimmed, now);
+  if (earlier.equals(later)) return earlier.epochMilliseconds;
+  const isRepeated = earlier.toPlainDateTime().equals(later.toPlainDateTime());
+  const [first, second] = [earlier, later].map((one) => one.toString({ timeZoneName: "never" }));
   throw new InvalidArgumentError(
-    "must be a time, such as 14:03, 2026-12-23 14:03:20, 2026-12-23 14:03:20+01, 10m ago or latest",
+    `that time ${isRepeated ? "occurred twice" : "never existed"} in ${earlier.timeZoneId}, because the clocks changed: write ${first} or ${second}`,
   );
 }
 
-const dateOf = (at: WallMs) => new Date(at).toISOString().slice(0, 10);
+/** The two differ in the hour that a change of the clocks repeats or skips. */
+function readingsOf(text: string, now: WallMs): readonly [Temporal.ZonedDateTime, Temporal.ZonedDateTime] {
+  const [, date, hour = "", rest = "", utc, offsetHours, offsetMinutes = "00"] = pattern.exec(text) ?? [];
+  try {
+    const zone = utc ? "UTC" : offsetHours ? `${offsetHours}:${offsetMinutes}` : Temporal.Now.timeZoneId();
+    const time = Temporal.PlainTime.from(hour.padStart(2, "0") + rest);
+    const on = (day: Temporal.PlainDate) => {
+      const read = (disambiguation: "earlier" | "later") =>
+        day.toPlainDateTime(time).toZonedDateTime(zone, { disambiguation });
+      return [read("earlier"), read("later")] as const;
+    };
+    if (rest === "") throw new RangeError("the text does not match the pattern");
+    if (date !== undefined) return on(Temporal.PlainDate.from(date));
+    const today = Temporal.Instant.fromEpochMilliseconds(now).toZonedDateTimeISO(zone).toPlainDate();
+    return on(today)[0].epochMilliseconds <= now ? on(today) : on(today.subtract({ days: 1 }));
+  } catch {
+    throw new InvalidArgumentError(
+      "must be a time, such as 14:03, 2026-12-23 14:03:20, 2026-12-23 14:03:20+01, 10m ago or latest",
+    );
+  }
+}
