@@ -113,7 +113,8 @@ export async function resignNearestLeader(options: Options, signal: AbortSignal)
   try {
     const { url, client, status } = await Promise.any(members.map(withStatus));
     if (status.header?.memberId !== status.leader) return false;
-    const cluster = new EtcdCluster([url], (await options.access?.())?.tls);
+    const access = await options.access?.();
+    const cluster = new EtcdCluster([url], access?.tls, access?.credentials);
     const voters = (await cluster.members().finally(() => void cluster.close())).filter(
       ({ isLearner }) => !isLearner,
     );

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import { Agent, request } from "../../host/network/undici.ts";
-import type { Tls } from "./access.ts";
+import type { Credentials, Tls } from "./access.ts";
 import { isTlsError, toFailure } from "./failure.ts";
 
 export interface ClusterMember {
@@ -28,9 +28,15 @@ const retryMs: SpanMs = 300;
 export class EtcdCluster {
   readonly #endpoints: readonly string[];
   readonly #agent: Agent;
+  readonly #credentials: readonly Credentials[];
 
-  /** `endpoints` are tried in order until one accepts the request. */
-  constructor(endpoints: readonly string[], { ca, certificate, key }: Tls = {}) {
+  /** `endpoints` are tried in order until one accepts the request, and so are `credentials`. */
+  constructor(
+    endpoints: readonly string[],
+    { ca, certificate, key }: Tls = {},
+    credentials: readonly Credentials[] = [],
+  ) {
+    this.#credentials = credentials;
     this.#endpoints = endpoints;
     this.#agent = new Agent({
       connect: {
@@ -118,21 +124,46 @@ export class EtcdCluster {
     const errors: string[] = [];
     for (const endpoint of this.#endpoints) {
       try {
-        const response = await request(`${endpoint}/v3/cluster/member/${operation}`, {
-          method: "POST",
-          body: JSON.stringify(body),
-          dispatcher: this.#agent,
-          signal: AbortSignal.timeout(callTimeoutMs),
-        });
-        const text = await response.body.text();
-        if (response.statusCode === 200)
-          return JSON.parse(text) as { readonly members?: readonly MemberJson[] };
-        errors.push(`${endpoint}: ${messageIn(text)}`);
+        const login = await this.#logIn(endpoint);
+        return await this.#post(`${endpoint}/v3/cluster/member/${operation}`, body, login);
       } catch (error) {
         errors.push(`${endpoint}: ${describeRequestError(error)}`);
       }
     }
     throw failure(`no etcd member accepted "member ${operation}":\n  ${errors.join("\n  ")}`);
+  }
+
+  /** Returns the headers for one request. These calls are too rare to keep a token. */
+  async #logIn(endpoint: string): Promise<Record<string, string>> {
+    let refusal: unknown;
+    for (const { user: name, password } of this.#credentials) {
+      try {
+        const { token } = await this.#post<{ token: string }>(
+          `${endpoint}/v3/auth/authenticate`,
+          { name, password },
+          {},
+        );
+        return { authorization: token };
+      } catch (error) {
+        if ((error as Error).message.includes("authentication is not enabled")) return {};
+        refusal ??= error;
+      }
+    }
+    if (refusal) throw refusal;
+    return {};
+  }
+
+  async #post<T>(url: string, body: object, headers: Record<string, string>): Promise<T> {
+    const response = await request(url, {
+      method: "POST",
+      headers,
+      body: JSON.stringify(body),
+      dispatcher: this.#agent,
+      signal: AbortSignal.timeout(callTimeoutMs),
+    });
+    const text = await response.body.text();
+    if (response.statusCode !== 200) throw new Error(messageIn(text));
+    return JSON.parse(text) as T;
   }
 }
 

@@ -101,8 +101,8 @@ async function release(
   log: Log,
   isInForce: () => boolean,
 ): Promise<readonly string[]> {
-  const { tls } = await readEtcdSecrets(secretsDir);
-  const cluster = new EtcdCluster(endpoints, tls);
+  const { tls, credentials } = await readEtcdSecrets(secretsDir);
+  const cluster = new EtcdCluster(endpoints, tls, credentials && [credentials]);
   const failures: string[] = [];
   try {
     const used = await membersAt(endpoints, secretsDir);

@@ -159,8 +159,8 @@ export async function withCluster<T>(
   endpoints: readonly string[],
   act: (cluster: EtcdCluster) => Promise<T>,
 ): Promise<T> {
-  const { tls } = await readEtcdSecrets(filesIn(configDir).secrets);
-  const cluster = new EtcdCluster(endpoints, tls);
+  const { tls, credentials } = await readEtcdSecrets(filesIn(configDir).secrets);
+  const cluster = new EtcdCluster(endpoints, tls, credentials && [credentials]);
   try {
     return await act(cluster);
   } finally {

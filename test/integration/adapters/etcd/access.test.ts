@@ -9,6 +9,7 @@ import { Code, ConnectError } from "@connectrpc/connect";
 import { type Access, openAccess } from "../../../../src/adapters/etcd/access.ts";
 import { type EtcdStoreOptions, openEtcdStore } from "../../../../src/adapters/etcd/etcd.ts";
 import { toFailure } from "../../../../src/adapters/etcd/failure.ts";
+import { EtcdCluster } from "../../../../src/adapters/etcd/members.ts";
 import { readEtcdSecrets } from "../../../../src/adapters/system/secrets.ts";
 import { StoreError } from "../../../../src/ports/store.ts";
 import { startRelay } from "../../../adapters/etcd/blackhole.ts";
@@ -96,6 +97,17 @@ test("a cluster with authentication serves only the user whose role has the pref
     { ...options, topology: "other", ...shown({ credentials: [agent] }) },
     /grant the user's role/,
   );
+
+  const remove = async (password: string) => {
+    const members = new EtcdCluster(cluster.endpoints, {}, [{ user: "root", password }]);
+    const peer = "http://127.0.0.1:1";
+    return members
+      .addLearner(peer, 0)
+      .then(() => members.remove(peer))
+      .finally(() => void members.close());
+  };
+  assert.equal(await remove("secret"), true);
+  await assert.rejects(remove("wrong"), /invalid user ID or password/);
 
   // A token that has expired, or that the member has forgotten, is replaced silently.
   const store = await openEtcdStore({ ...options, ...shown({ credentials: [agent] }), callTimeoutMs: 5000 });
