@@ -1,7 +1,7 @@
 /** AWS request signatures for Route 53, checked against Amazon's published examples. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { sha256, signForAws } from "../../src/host/network/aws-signature.ts";
+import { awsKeyIn, sha256, signForAws } from "../../src/host/network/aws-signature.ts";
 
 const request = {
   method: "GET",
@@ -27,4 +27,13 @@ test("the session token of a temporary key is sent, and signed", () => {
   const headers = signForAws(request, { ...key, sessionToken: "a-token" });
   assert.equal(headers["x-amz-security-token"], "a-token");
   assert.match(headers.authorization ?? "", /host;x-amz-date;x-amz-security-token/);
+});
+
+test("an empty value in a credentials file does not take the next line, and quotes are no part of a value", () => {
+  const read = (...lines: string[]) => awsKeyIn(`[default]\r\n${lines.join("\r\n")}`, "file");
+  assert.deepEqual(
+    read('aws_access_key_id = "id"', "aws_secret_access_key='secret'", "aws_session_token =", "region = eu"),
+    { id: "id", secret: "secret", sessionToken: "" },
+  );
+  assert.throws(() => read("aws_access_key_id=", "aws_secret_access_key=secret"), /must contain/);
 });

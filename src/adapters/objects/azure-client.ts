@@ -1,7 +1,7 @@
 /** Microsoft's client for one container of Azure Blob Storage, with Holdfast's credentials file, proxy and CAs. */
 import { Readable } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import type { ContainerClient, IHttpClient } from "@azure/storage-blob";
+import type { ContainerClient, IHttpClient, WebResource } from "@azure/storage-blob";
 import type { ArchiveContainer } from "../../core/model/topology.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { outboundRouteTo } from "../../host/network/outbound.ts";
@@ -27,7 +27,7 @@ async function createClient(
 ): Promise<ContainerClient> {
   const { ContainerClient, StorageSharedKeyCredential } = await import("@azure/storage-blob");
   const url = `${endpoint.replace(/\/$/, "")}/${container}`;
-  const options = { httpClient, retryOptions: { maxTries: 1 } };
+  const options = { httpClient, retryOptions: { maxTries: 1 }, additionalPolicies: [pinnedVersion] };
   if (secret === undefined) {
     const { ManagedIdentityCredential } = await import("@azure/identity");
     return new ContainerClient(url, new ManagedIdentityCredential(clientId ? { clientId } : {}), options);
@@ -41,6 +41,21 @@ async function createClient(
     `${credentialsFile} must contain only an access key (88 characters) or a SAS token (sp=...&sig=...), not a connection string or a URL`,
   );
 }
+
+/** The library sends its newest API version, which reaches Azure's regions one by one. This one has `startFrom`, which listings need. */
+const pinnedVersion = {
+  position: "perCall",
+  policy: {
+    name: "pinnedVersion",
+    sendRequest<Request extends Pick<WebResource, "headers">>(
+      asked: Request,
+      next: (asked: Request) => Promise<unknown>,
+    ) {
+      asked.headers.set("x-ms-version", "2026-02-06");
+      return next(asked);
+    },
+  },
+};
 
 /** The library's own transport ignores the host's CAs, and would pass on a truncated body. */
 const httpClient: IHttpClient = {

@@ -4,10 +4,13 @@ import { HoldfastError } from "../../core/model/error-code.ts";
 import type { ArchiveBucket } from "../../core/model/topology.ts";
 import type { ObjectInfo, Objects } from "../../ports/objects.ts";
 import { inFlightMax, type OutagePolicy } from "./retries.ts";
-import { isNotImplemented, S3Client, type S3Response } from "./s3-client.ts";
+import { S3Client, type S3Response } from "./s3-client.ts";
 import { elementsIn, fieldIn } from "./s3-xml.ts";
 
 const probe = Buffer.from("Whether this store keeps the first of two objects with one name.\n");
+
+/** Whether a write was refused only because the object exists. The code is Google's. */
+const exists = ({ status, code }: S3Response) => status === 412 || code === "RetentionPolicyNotMet";
 
 /** The key prefix of a data store's objects. A URL's path loses `./`, so the query of a listing must too. */
 export const keyPrefix = ({ prefix }: Pick<ArchiveBucket, "prefix">, below: string) =>
@@ -38,7 +41,7 @@ export class BucketObjects implements Objects {
     const response = await this.#put(name, content, isConditional, signal);
     if (response.status === 200) return "stored";
     // A key that may only write cannot compare.
-    const found = response.status === 412 ? await this.#compare(name, content, signal) : "absent";
+    const found = exists(response) ? await this.#compare(name, content, signal) : "absent";
     if (found !== "absent") return found === "forbidden" ? "there" : found;
     this.#isConditional = null;
     throw this.#client.refusal({ what: `store ${name}` }, response);
@@ -84,9 +87,8 @@ export class BucketObjects implements Objects {
   async replaces(signal: AbortSignal): Promise<boolean> {
     const first = await this.#put("probe", probe, true, signal);
     const second = first.status === 200 ? await this.#put("probe", probe, true, signal) : first;
-    // A store that knows the header only for reads may call the request invalid.
-    const isInvalid = first.status === 400 && (await this.#put("probe", probe, false, signal)).status === 200;
-    this.#isConditional = second.status !== 200 && !isNotImplemented(second) && !isInvalid;
+    // Only 412 is proof. Google ignores the header, and refuses the second write with 403 under a retention policy.
+    this.#isConditional = second.status === 412;
     return !this.#isConditional;
   }
 
@@ -95,7 +97,8 @@ export class BucketObjects implements Objects {
     const listed = await this.#client.send({ what: "list probe", method: "GET", query }, signal);
     if (listed.status !== 403) return false;
     const isConditional = this.#isConditional ?? !(await this.replaces(signal));
-    return [200, 412].includes((await this.#put("probe", probe, isConditional, signal)).status);
+    const response = await this.#put("probe", probe, isConditional, signal);
+    return response.status === 200 || exists(response);
   }
 
   /** With versioning or Object Lock this adds a delete marker. The data stays until a lifecycle rule for noncurrent versions removes it. */

@@ -97,7 +97,7 @@ export class ContainerObjects implements Objects {
 
   async remove(name: string, signal: AbortSignal): Promise<boolean> {
     const remove = (client: ContainerClient, abortSignal: AbortSignal) =>
-      client.deleteBlob(this.#prefix + name, { abortSignal });
+      client.deleteBlob(this.#prefix + name, { abortSignal, deleteSnapshots: "include" });
     const { refusal } = await this.#send(`remove ${name}`, remove, signal);
     return !refusal || refusal.code === "BlobNotFound";
   }

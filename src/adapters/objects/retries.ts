@@ -21,7 +21,9 @@ const slowBytesPerSecond = 500_000;
 /** No object is larger. */
 const contentMaxBytes = 32 * 2 ** 20;
 /** Every request gets these attempts, with or without an `OutagePolicy`. */
-const attemptsMin = 3;
+const usualAttempts = 3;
+/** Their pauses add up to over a second, which Google needs between two writes to one name. */
+const throttledAttempts = 4;
 /** Each takes a connection, and so a port of a NAT gateway. */
 export const inFlightMax = 16;
 const firstPauseMs = 200;
@@ -53,6 +55,7 @@ export class Retries {
     request: () => Promise<Response>,
     transientFailure: (response: Response) => HoldfastError | null,
     signal: AbortSignal,
+    isThrottled: (response: Response) => boolean = () => false,
   ): Promise<Response> {
     const retryForMs = this.#wasReached ? (this.#outage?.retryForMs ?? 0) : 0;
     for (let attempt = 1, pausedMs = 0; ; attempt++) {
@@ -63,6 +66,8 @@ export class Retries {
         this.#wasReached = true;
         return outcome as Response;
       }
+      const attemptsMin =
+        !(outcome instanceof Error) && isThrottled(outcome) ? throttledAttempts : usualAttempts;
       if (attemptsMin <= attempt && retryForMs <= pausedMs) {
         this.#wasReached = false;
         throw failure;

@@ -33,7 +33,7 @@ const transientCodes =
   /^(RequestTimeout|RequestTimeTooSkewed|IncompleteBody|BadDigest|XAmzContentSHA256Mismatch|SlowDown)$/;
 const expiredCodes = /^(ExpiredToken|TokenRefreshRequired)$/;
 
-export const isNotImplemented = ({ status, code }: S3Response) => status === 501 || code === "NotImplemented";
+const isNotImplemented = ({ status, code }: S3Response) => status === 501 || code === "NotImplemented";
 
 function isTransient(response: S3Response): boolean {
   const { status, code } = response;
@@ -63,6 +63,7 @@ export class S3Client {
       () => this.#attempt(s3Request, digests, signal),
       (response) => (isTransient(response) ? this.refusal(s3Request, response) : null),
       signal,
+      ({ status }) => status === 429,
     );
   }
 

@@ -67,7 +67,8 @@ export function awsKeyIn(text: string, file: string): AwsKey {
     profiles.find((each) => /^\s*default\s*\]/.test(each)) ??
     profiles.find((each) => each.includes("aws_access_key_id")) ??
     "";
-  const field = (name: string) => new RegExp(`^\\s*${name}\\s*=\\s*(\\S+)`, "m").exec(profile)?.[1] ?? "";
+  const field = (name: string) =>
+    new RegExp(`^[ \\t]*${name}[ \\t]*=[ \\t]*["']?([^\\s"']*)`, "m").exec(profile)?.[1] ?? "";
   const key = {
     id: field("aws_access_key_id"),
     secret: field("aws_secret_access_key"),

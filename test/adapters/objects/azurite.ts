@@ -28,8 +28,6 @@ export async function startAzurite(tls?: { readonly cert: string; readonly key: 
     root,
     "--silent",
     "--disableTelemetry",
-    // Its releases lag behind the API version of Microsoft's library.
-    "--skipApiVersionCheck",
   ];
   const secure = tls ? ["--cert", tls.cert, "--key", tls.key, "--oauth", "basic"] : [];
   const server = spawn(process.execPath, [program, ...args, ...secure], {

@@ -76,6 +76,29 @@ test("write-only credentials can upload to a store that lacks conditional writes
   assert.deepEqual(s3.objects.get("db/wal/1"), content);
 });
 
+for (const [rule, refusalMs, refusal] of [
+  ["a retention policy", Number.POSITIVE_INFINITY, s3Error(403, "RetentionPolicyNotMet")],
+  ["one write a second to a name", 1000, s3Error(429, "SlowDown")],
+] as const)
+  test(`an upload can be repeated at a store like Google's, which ignores conditions and has ${rule}`, async () => {
+    const writtenAt = new Map<string, number>();
+    using s3 = await startFakeS3({
+      ignoresConditions: true,
+      intercept({ method, url = "" }) {
+        if (method !== "PUT") return undefined;
+        const last = writtenAt.get(url);
+        if (last !== undefined && performance.now() < last + refusalMs) return refusal;
+        return void writtenAt.set(url, performance.now());
+      },
+    });
+    const place = new BucketObjects(s3.bucket, "db");
+    const put = (bytes: Buffer) => place.put("wal/1", bytes, signal);
+    assert.deepEqual(
+      [await put(content), await put(content), await put(Buffer.from("other"))],
+      ["stored", "there", "differs"],
+    );
+  });
+
 test("a 403 means that an object is absent only if the listing agrees", async () => {
   using s3 = await startFakeS3({
     intercept: ({ url = "" }) => (url.includes("list-type") ? undefined : s3Error(403, "AccessDenied")),

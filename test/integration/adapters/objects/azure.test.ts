@@ -9,6 +9,8 @@ import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { type TestContext, test } from "node:test";
+import { azureClient } from "../../../../src/adapters/objects/azure-client.ts";
+import { keyPrefix } from "../../../../src/adapters/objects/bucket.ts";
 import { ContainerObjects } from "../../../../src/adapters/objects/container.ts";
 import { openDestination } from "../../../../src/adapters/objects/open.ts";
 import type { ArchiveContainer } from "../../../../src/core/model/topology.ts";
@@ -36,6 +38,15 @@ test("a container of Azure Blob Storage", { skip: whyNoAzurite, timeout: 120_000
   await t.test("keeps the contract with a key, and with a SAS", async () => {
     await keepsItsPromises(open(place, "key"));
     await keepsItsPromises(open(withSecret(await sasWith("rwdl")), "sas"));
+  });
+
+  await t.test("removes a blob that has a snapshot", async () => {
+    const objects = new ContainerObjects(place, "snapshots");
+    await objects.put("wal/1", Buffer.from("WAL"), within());
+    await (await azureClient(place)())
+      .getBlobClient(`${keyPrefix(place, "snapshots")}wal/1`)
+      .createSnapshot();
+    assert.deepEqual([await objects.remove("wal/1", within()), await objects.list("", within())], [true, []]);
   });
 
   await t.test("lists every page, and from a name on", async () => {
