@@ -32,7 +32,9 @@ promote_cluster() {
   [ -n "$(echo $id)" ] || fail "$name is in no global database"
   set -- --global-cluster-identifier $id --target-db-cluster-identifier "$arn"
   # A switchover loses nothing, but needs the old primary. AWS takes it in that region, and a failover in the new one.
-  if [ "$(sql_at "$HOLDFAST_PRIMARY_HOST" "$HOLDFAST_PRIMARY_PORT" "SELECT $role_sql" 2> /dev/null)" = fenced ]; then
+  # A planned change never becomes a failover, which replaces the old primary's storage, because one connection has failed.
+  if [ "${HOLDFAST_CHANGE-}" = switchover ] ||
+    [ "$(sql_at "$HOLDFAST_PRIMARY_HOST" "$HOLDFAST_PRIMARY_PORT" "SELECT $role_sql" 2> /dev/null)" = fenced ]; then
     (region=$(region_of "$HOLDFAST_PRIMARY_HOST") && rds switchover-global-cluster "$@" > /dev/null)
   else
     rds failover-global-cluster "$@" --allow-data-loss > /dev/null

@@ -6,10 +6,12 @@ export AWS_PAGER='' PGCONNECT_TIMEOUT=3
 
 fail() { printf '%s\n' "$1" >&2; exit 1; }
 
-# An endpoint is NAME.ID.REGION.rds.amazonaws.com, and in China NAME.ID.rds.REGION.amazonaws.com.cn.
+# An endpoint is NAME.ID.REGION.rds.amazonaws.com, or .eu in the European Sovereign Cloud, and in China NAME.ID.rds.REGION.amazonaws.com.cn.
+# The ID of a proxy, a reader endpoint or a custom endpoint has a prefix.
 region_of() {
-  echo "$1" | sed -nE 's/^[^.]+\.[^.]+\.(rds\.)?([a-z]+(-[a-z]+)+-[0-9]+)\.(rds\.)?amazonaws\.com(\.cn)?$/\2/p' | grep . ||
-    fail "$1 is no endpoint of RDS: use the address that AWS shows, not an alias or a proxy"
+  echo "$1" | sed -nE '/^[^.]+\.(proxy|cluster-ro|cluster-custom)-/d
+    s/^[^.]+\.[^.]+\.(rds\.)?([a-z]+(-[a-z]+)+-[0-9]+)\.(rds\.)?amazonaws\.(com|com\.cn|eu)$/\2/p' | grep . ||
+    fail "$1 is no endpoint of RDS: use the instance or cluster endpoint that AWS shows, not an alias, a proxy or a reader endpoint"
 }
 name=${HOLDFAST_MEMBER_HOST%%.*}
 # A mistake here says nothing about the database, so `status` must not fail.
@@ -19,7 +21,7 @@ region=$(region_of "$HOLDFAST_MEMBER_HOST" 2>&1) || {
 }
 
 rds() { aws rds --region "$region" --output text --cli-connect-timeout 5 "$@"; }
-describe() { rds describe-db-instances --db-instance-identifier "$name" --query "DBInstances[0].$1"; }
+describe() { field=$1; shift; rds describe-db-instances --db-instance-identifier "$name" --query "DBInstances[0].$field" "$@"; }
 
 # Prints primary, replica, fenced, down, or nothing if the server refuses the query.
 role() {
@@ -72,12 +74,20 @@ await_state_other_than() {
   while state=$(describe DBInstanceStatus); echo " $* " | grep -qF " $state "; do sleep 5; done
 }
 
+# PromoteReadReplica would keep backups for one day. If the old primary's region does not respond, 35 is the only value that cannot be too short.
+retention_days() {
+  own=$(describe BackupRetentionPeriod) || own=0
+  old=$(export AWS_MAX_ATTEMPTS=1; name=${HOLDFAST_PRIMARY_HOST%%.*}
+    region=$(region_of "$HOLDFAST_PRIMARY_HOST") && describe BackupRetentionPeriod --cli-read-timeout 5) || old=35
+  echo $((own < old ? old : own))
+}
+
 # A promotion reboots the instance. AWS refuses it during a backup, or while an earlier try is in progress.
 promote_replica() {
   case $(role) in primary | fenced) return 0 ;; esac
   await_state_other_than backing-up modifying rebooting
   case $(role) in primary | fenced) return 0 ;; esac
-  rds promote-read-replica --db-instance-identifier "$name" > /dev/null
+  rds promote-read-replica --db-instance-identifier "$name" --backup-retention-period "$(retention_days)" > /dev/null
   until role | grep -qxE 'primary|fenced'; do sleep 2; done
   await_state_other_than modifying rebooting
 }

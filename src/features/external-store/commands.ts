@@ -84,9 +84,10 @@ export function openCommands(
   };
   const run = async (action: keyof typeof timeoutsMs, region: RegionName, signal: AbortSignal) => {
     signal.throwIfAborted();
-    const { epoch, writer } = record();
+    const { epoch, writer, change } = record();
     const variables = {
       action,
+      change: change?.kind === "failback" ? "switchover" : (change?.kind ?? ""),
       data_store: store.name,
       epoch: String(epoch),
       ...memberVariables(store, region, "member_"),

@@ -31,7 +31,11 @@ async function startRds(
     `${region}.c0ffee.${isChina ? `rds.${aws[region]}.amazonaws.com.cn` : `${aws[region]}.rds.amazonaws.com`}`;
   const staging = await startStaging(t, server, recipe, { west: host("west"), east: host("east") });
   staging.file("settings", settings);
-  const cloud = await startAws(t, (call, region) => apply(staging, memberIn(aws, region), call));
+  const retentions: (string | null)[] = [];
+  const cloud = await startAws(t, (call, region) => {
+    if (call.get("Action") === "PromoteReadReplica") retentions.push(call.get("BackupRetentionPeriod"));
+    return apply(staging, memberIn(aws, region), call);
+  });
   for (const region of regions)
     await cloud.rds(
       aws[region],
@@ -40,14 +44,14 @@ async function startRds(
   const create = (name: string) =>
     cloud.rds(
       aws.west,
-      `create-db-instance --db-instance-identifier ${name} --engine ${engine} --engine-version 1 --db-instance-class db.t3.micro --db-parameter-group-name west`,
+      `create-db-instance --db-instance-identifier ${name} --engine ${engine} --engine-version 1 --db-instance-class db.t3.micro --db-parameter-group-name west --backup-retention-period 14`,
     );
   const { DBInstanceArn } = JSON.parse((await create("west")).stdout).DBInstance;
   await cloud.rds(
     aws.east,
     `create-db-instance-read-replica --db-instance-identifier east --source-db-instance-identifier ${DBInstanceArn} --db-parameter-group-name east`,
   );
-  return { staging, cloud, create };
+  return { staging, cloud, create, retentions };
 }
 
 test("rds.sh fences and promotes through the AWS CLI, at the endpoints of China", { skip }, async (t) => {
@@ -97,7 +101,7 @@ test("rds.sh fences and promotes through the AWS CLI, at the endpoints of China"
 });
 
 test("rds-postgresql.sh fences and promotes through the AWS CLI", { skip }, async (t) => {
-  const { staging, cloud, create } = await startRds(
+  const { staging, cloud, create, retentions } = await startRds(
     t,
     { engine: "postgres", server: postgresql, recipe: "rds-postgresql.sh", aws: usual },
     (on, region, call) =>
@@ -118,6 +122,19 @@ test("rds-postgresql.sh fences and promotes through the AWS CLI", { skip }, asyn
   });
 
   await t.test("it keeps the contract", () => keepsContract(staging, { rejoin: false, stop: true }));
+
+  await t.test("the new primary keeps its backups as long as the old one", () =>
+    assert.deepEqual(retentions, ["14"]),
+  );
+
+  await t.test("only instance and cluster endpoints are accepted", async () => {
+    const status = (host: string) => command("status", "west", "west", { HOLDFAST_MEMBER_HOST: host });
+    for (const id of ["proxy-c0ffee", "cluster-ro-c0ffee", "cluster-custom-c0ffee"])
+      assert.match(await status(`west.${id}.us-west-2.rds.amazonaws.com`), /is no endpoint/);
+    const script = '. ../aws.sh; echo "$region"';
+    const host = "west.c0ffee.eusc-de-east-1.rds.amazonaws.eu";
+    assert.equal(await staging.shell("west", `HOLDFAST_MEMBER_HOST=${host}; ${script}`), "eusc-de-east-1");
+  });
 
   await t.test("the fence changes no parameter group that another instance uses", async () => {
     await create("billing");
@@ -176,8 +193,18 @@ test("aurora.sh keeps the contract, with a switchover and then a failover", { sk
     );
   }
   await keepsContract(staging, { rejoin: true, stop: true });
+  // A planned change, in which the old primary refuses one connection.
+  await staging.command("fence", "west");
+  await staging.command("promote", "east", "west", {
+    HOLDFAST_CHANGE: "switchover",
+    HOLDFAST_PRIMARY_PORT: "23399",
+  });
   assert.deepEqual(
     cloud.calls.filter((call) => call.includes("GlobalCluster")),
-    ["SwitchoverGlobalCluster us-west-2", "FailoverGlobalCluster us-west-2"],
+    [
+      "SwitchoverGlobalCluster us-west-2",
+      "FailoverGlobalCluster us-west-2",
+      "SwitchoverGlobalCluster us-west-2",
+    ],
   );
 });

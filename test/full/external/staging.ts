@@ -72,8 +72,8 @@ export async function startStaging(
     sql: (region: Region, text: string) =>
       execute(["sh", "-ec", `printf '%s\\n' "$0" | ${server.client}`, text], region, {}),
     /** Runs the recipe as an agent would, and rejects with its output. */
-    command: (action: string, region: Region, primary: Region = "west") =>
-      execute(run, region, { HOLDFAST_ACTION: action, ...variables(primary, "PRIMARY") }),
+    command: (action: string, region: Region, primary: Region = "west", more = {}) =>
+      execute(run, region, { HOLDFAST_ACTION: action, ...variables(primary, "PRIMARY"), ...more }),
     /** Runs `holdfast test contract`. */
     contract(has: { readonly rejoin: boolean; readonly stop: boolean }) {
       const members = regions.map((region) => ({ region, address: `${hosts[region]}:${ports[region]}` }));
