@@ -7,6 +7,7 @@ import { dumpFiles, terminateServer } from "../../adapters/adapters.ts";
 import { defaultDatabase } from "../../core/model/database/postgres.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
+import { shellWord } from "../../core/model/primitives/shell-word.ts";
 import { writeOutputFile } from "../../host/files/atomic-file.ts";
 import { withDirectoryLock } from "./directory-lock.ts";
 import { chooseDestination, executeRestore, printPlan, printProgress } from "./from-archive.ts";
@@ -47,7 +48,7 @@ async function restoreInto(job: RestoreJob, directory: string): Promise<void> {
   process.stdout.write(
     [
       `${store.name} as it was at ${until} runs beside the live data store, after ${describeSpan(copyMs + recoveryMs)} (last commit: ${chosen.plan.stop.lastCommitAt ?? "none near the target time"})`,
-      `look at it:         psql -h ${server.socketDir} -U holdfast ${store.databases?.[0]?.name ?? defaultDatabase}`,
+      `look at it:         psql -h ${shellWord(server.socketDir)} -U holdfast ${shellWord(databaseArgument(store.databases?.[0]?.name ?? defaultDatabase))}`,
       `copy a table back:  ${commandFor(directory)} --table NAME`,
       "                    (or --schema NAME, --database NAME)",
       `remove it:          ${commandFor(directory)} --end`,
@@ -56,10 +57,14 @@ async function restoreInto(job: RestoreJob, directory: string): Promise<void> {
   );
 }
 
+/** psql would take some names for an option or a connection string. */
+const databaseArgument = (name: string) =>
+  /^-|=|:\/\//.test(name) ? `dbname='${name.replace(/['\\]/g, "\\$&")}'` : name;
+
 /** Returns the command prefix that selects this copy. The directory is named after its data store. */
 function commandFor(directory: string): string {
   const parent = dirname(directory);
-  return `holdfast restore ${basename(directory)}${parent === defaultDirectory ? "" : ` --folder ${parent}`}`;
+  return `holdfast restore ${basename(directory)}${parent === defaultDirectory ? "" : ` --folder ${shellWord(parent)}`}`;
 }
 
 export function sideCopyIn(directory: string): SideCopyInfo {
