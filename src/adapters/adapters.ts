@@ -46,6 +46,7 @@ export { PeersClient } from "./http/peers-client.ts";
 export { HttpProber } from "./http/prober.ts";
 export { migrate, undo } from "./migration/migrate.ts";
 export { openChannel } from "./notify/open.ts";
+export { generateKeyFile } from "./objects/age.ts";
 export { longJobOutagePolicy, openDestination } from "./objects/open.ts";
 export {
   adoptionOf,

@@ -186,8 +186,11 @@ test("the archive, pager and balance options are written to the topology, and th
     archive: parseArchive(`s3://acme/shop/?region=eu-central-1&credentialsFile=${credentials}`),
     pager: parsePager(`pagerduty=${key}`),
   });
-  assert.deepEqual(secrets, { "archive-s3": "access key", "on-call-pagerduty": "integration key" });
+  const { "archive.key": archiveKey = "", ...copied } = secrets;
+  assert.deepEqual(copied, { "archive-s3": "access key", "on-call-pagerduty": "integration key" });
+  assert.match(archiveKey, /^AGE-SECRET-KEY-1/);
   const { dataStores, notifiers, services } = topologyOf(text);
+  assert.equal(dataStores[0]?.archive?.keyFile, "/etc/holdfast/secrets/archive.key");
   assert.partialDeepStrictEqual(dataStores[0]?.archive?.places[0]?.to, {
     bucket: "acme",
     prefix: "shop",

@@ -51,6 +51,11 @@ export async function parseKeyFile(text: string): Promise<AgeKeys> {
   };
 }
 
+/** The text of a key file with one new key. */
+export async function generateKeyFile(): Promise<string> {
+  return `${await (await library()).generateIdentity()}\n`;
+}
+
 export async function encrypt(content: Buffer, { recipients }: AgeKeys): Promise<Buffer> {
   const encrypter = new (await library()).Encrypter();
   for (const recipient of recipients) encrypter.addRecipient(recipient);

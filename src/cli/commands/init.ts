@@ -72,7 +72,7 @@ export function register(program: Command): void {
     )
     .option(
       "--archive <destination>",
-      "archive for base backups and WAL: s3://BUCKET/PREFIX?region=REGION, optionally with &endpoint=URL and &credentialsFile=FILE, or a directory on the second region's first host; default: none",
+      "encrypted archive for base backups and WAL, with a first recovery kit: s3://BUCKET/PREFIX?region=REGION, optionally with &endpoint=URL and &credentialsFile=FILE, or a directory on the second region's first host; default: none",
       parseArchive,
     )
     .option(

@@ -2,13 +2,13 @@
 import { dirname, join } from "node:path";
 import { type Command, Option } from "commander";
 import { withLocalData } from "../../agent/process/host-checks/requirements.ts";
-import { replaceFile } from "../../host/files/atomic-file.ts";
 import { whyNoPasswords } from "../../host/witness-secrets.ts";
 import { exit, reportError } from "../exit.ts";
 import { statusOf } from "../fetch-status.ts";
 import { absolutePath, commandsFile, secretsDir } from "../host-options.ts";
 import { regionOf } from "../setup/host.ts";
 import { makeKit, otherRequirements, publicOnlyKeyFiles } from "../setup/kit.ts";
+import { writeKit } from "../setup/kit-file.ts";
 import { topologyForCommand } from "../topology/effective-topology.ts";
 import { defaultFile } from "../topology/topology-file.ts";
 
@@ -46,7 +46,7 @@ async function write(file: string, { topology: named, secretsDir, commands }: Op
     status?.requirements ?? {},
   );
   const kit = makeKit(topology, text, { secretsDir, commandsFile: commands, requirements });
-  replaceFile(file, `${JSON.stringify(kit, null, 2)}\n`, 0o600);
+  writeKit(file, kit, topology, secretsDir);
   const places = topology.dataStores.flatMap(({ archive }) => archive?.places ?? []);
   process.stdout.write(
     `${file} has the topology, ${commands in kit.files ? "this host's commands.yaml, " : ""}the passwords and the keys of ${topology.name}. Move it off this host, to a location that survives the loss of all regions, and keep it as secret as a password. Make a new one after each "holdfast config apply", "holdfast security secrets rotate" and major upgrade\n`,

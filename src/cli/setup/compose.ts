@@ -1,4 +1,7 @@
 /** Turns the options and answers of `holdfast init` into the first topology. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { generateKeyFile } from "../../adapters/adapters.ts";
 import { parseDuration } from "../../core/config/decoding/units.ts";
 import { defaultReadOnlyMaxAge, type Layout, starterHosts, starterText } from "../../core/config/starter.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
@@ -19,6 +22,8 @@ export interface Composed {
   readonly wasAsked: boolean;
 }
 
+const archiveKeyName = "archive.key";
+
 export async function compose(given: Choices & HostDirectories): Promise<Composed> {
   const wasAsked = (regionsOf(given).length === 0 || given.name === undefined) && canAsk();
   const choices = wasAsked ? await interview(given) : given;
@@ -32,7 +37,11 @@ export async function compose(given: Choices & HostDirectories): Promise<Compose
     choices.pager,
     filesIn(given.configDir).secrets,
   );
+  const archiveKeyFile = join(filesIn(given.configDir).secrets, archiveKeyName);
+  // A key that is there may be the only one that opens an existing archive.
+  if (choices.archive && !existsSync(archiveKeyFile)) secrets[archiveKeyName] = await generateKeyFile();
   const text = starterText({
+    archiveKeyFile,
     name: choices.name ?? "app",
     mode: choices.mode ?? "auto",
     postgres: choices.postgres,

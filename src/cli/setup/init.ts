@@ -2,7 +2,7 @@
 
 import { lookup } from "node:dns/promises";
 import { existsSync } from "node:fs";
-import { dirname } from "node:path";
+import { dirname, join } from "node:path";
 import {
   createAdminKey,
   loadOrMakeSecrets,
@@ -12,6 +12,7 @@ import {
   trustDirectoryOf,
 } from "../../adapters/adapters.ts";
 import { ownAddresses } from "../../agent/process/addresses.ts";
+import { kitNoteFile } from "../../agent/process/host-checks/kit-note.ts";
 import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { writeSecretsBundle } from "../../agent/process/secrets-bundle.ts";
 import { missingVolumeProblem } from "../../agent/volumes.ts";
@@ -21,6 +22,7 @@ import type { StatusView } from "../../core/model/status.ts";
 import type { Address, Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
+import { readTextFile } from "../../host/files/text-file.ts";
 import { localHost } from "../../host/network/nat.ts";
 import { exit, reportError } from "../exit.ts";
 import { statusOf } from "../fetch-status.ts";
@@ -49,7 +51,8 @@ import {
 import { surveyAndInstall } from "./install.ts";
 import type { Choices } from "./interview.ts";
 import { invite } from "./invite.ts";
-import { bindingRequirements, readKit, unpackKit } from "./kit.ts";
+import { bindingRequirements, makeKit, readKit, unpackKit } from "./kit.ts";
+import { noteKit, writeKit } from "./kit-file.ts";
 import { presentCosts } from "./layout-costs.ts";
 import { emptyStore, nextSteps } from "./next-steps.ts";
 import { previousInstallationProblem } from "./previous-installation.ts";
@@ -157,9 +160,28 @@ export async function init(given: InitArguments): Promise<void> {
     writeFirstMember(configDir, member);
   }
   chownToServiceUser(options);
+  if (kit) noteKit(topology, files.secrets);
+  else if (isNew || given.archive) writeFirstKit(topology, configDir);
   await reportUnmet(topology, region, kit ?? {}, member !== null, options);
   if (options.start) printStep("started", startHost(topology, region, options));
   await inviteOthers(topology, region, clusters, options);
+}
+
+/** Without it, the key of a new archive would exist only on the hosts whose loss the archive should survive. */
+function writeFirstKit(topology: Topology, configDir: string): void {
+  const { topology: topologyFile, secrets: secretsDir } = filesIn(configDir);
+  const isKeyHere = topology.dataStores.some(
+    ({ archive }) => archive?.keyFile && existsSync(archive.keyFile),
+  );
+  if (!isKeyHere || existsSync(kitNoteFile(secretsDir))) return;
+  const file = join(configDir, `${topology.name}.kit`);
+  const sources = { secretsDir, commandsFile: join(configDir, "commands.yaml"), requirements: {} };
+  writeKit(file, makeKit(topology, readTextFile(topologyFile), sources), topology, secretsDir);
+  printStep("written", `${file}: the recovery kit, with the key of the archive`);
+  printStep(
+    "next",
+    `move ${file} off this host, to a place outside all regions: without it, the archive is unreadable once the hosts are lost`,
+  );
 }
 
 /** The host of the topology whose address this host has. */

@@ -77,6 +77,7 @@ export interface Starter {
   /** The memory of a database host. Without it, `max_connections` is left at its default. */
   readonly memoryBytes?: number;
   readonly archive?: StarterArchive | undefined;
+  readonly archiveKeyFile?: string | undefined;
   readonly pager?: StarterPager | undefined;
   /** The URLs of an existing etcd cluster. If empty, the hosts get members. */
   readonly etcd: readonly string[];
@@ -253,14 +254,19 @@ function rpoOf({ layout = "synchronous", rpo = defaultRpo }: Starter): string | 
   return layout === "synchronous" ? null : rpo;
 }
 
-function archiveLines({ archive, regions }: Starter): readonly string[] {
+function archiveLines({ archive, archiveKeyFile, regions }: Starter): readonly string[] {
   if (!archive) return [];
   const fields =
     archive.kind === "s3"
       ? { ...archive.fields, jurisdiction: "home" }
       : { region: regions[1]?.name ?? "", path: archive.path };
   return [
-    '  archive: # base backups and WAL. It is not encrypted without a "keyFile": docs/guide/backups.md',
+    "  archive: # base backups and WAL: docs/guide/backups.md",
+    ...(archiveKeyFile
+      ? [
+          `    keyFile: ${JSON.stringify(archiveKeyFile)} # nothing can be restored without it; the recovery kit has it`,
+        ]
+      : []),
     "    places:",
     `      - { name: main, to: { ${archive.kind}: ${mapping(fields)} } }`,
   ];

@@ -2,7 +2,7 @@
 import type { Diagnostic } from "./diagnostic.ts";
 import { hostOf } from "./hosts.ts";
 import type { HostName, MemberName, ServiceName, StoreName } from "./id.ts";
-import type { SpanMs } from "./time.ts";
+import type { SpanMs, WallMs } from "./time.ts";
 import type { DataStore, Topology } from "./topology.ts";
 
 /**
@@ -53,6 +53,8 @@ export interface HostCheck {
   readonly resolvers?: readonly ResolverMeasurement[];
   /** Absent from agents before 0.7.0. */
   readonly suppliers?: readonly Supplier[];
+  /** The last recovery kit that was written on this host, and what a restore would miss in it. */
+  readonly kit?: { readonly writtenAt: WallMs; readonly lacks: readonly string[] } | undefined;
 }
 
 /** Something outside a host that the host relies on. Equal suppliers of two hosts are taken to be the same. */

@@ -14,6 +14,7 @@ import {
   storeConditions,
   walCopyConditions,
 } from "./conditions/data.ts";
+import { kitConditions } from "./conditions/kit.ts";
 import { outcomeConditions } from "./conditions/outcomes.ts";
 import { overloadConditions } from "./conditions/overload.ts";
 import { controlPlaneConditions, regionConditions } from "./conditions/regions.ts";
@@ -47,6 +48,7 @@ export function conditionsOf(view: StatusView): readonly Diagnostic[] {
     ...clientCertificateConditions(view),
     ...dependencyConditions(view),
     ...archiveConditions(view),
+    ...kitConditions(view),
     ...regionConditions(view),
     ...controlPlaneConditions(view),
     ...operatorConditions(view),

@@ -15,6 +15,7 @@ import type { Grade, ReadinessView } from "../model/review/readiness.ts";
 import type { SpanMs } from "../model/time.ts";
 import { version } from "../model/version.ts";
 import { type AssumedFacts, assumptionsOf } from "./assumptions.ts";
+import { unknownKit } from "./conditions/kit.ts";
 import { conditionsOf } from "./conditions.ts";
 import { dailyUsageOf, peakDemand } from "./demand.ts";
 import {
@@ -197,6 +198,7 @@ function currentProblems({ view, certificateLateMs, now }: ReadinessFacts): read
       }),
     ),
     ...all.filter(({ code, severity }) => code === "host-lacks" && severity === "notice"),
+    ...unknownKit(view),
     ...late.map(({ process, endsAt }) => {
       const text = `the certificate of ${process} expires in ${describeSpan(endsAt - now)}, and was not renewed`;
       return diagnostic("certificate-late", process, "warning", text, "holdfast security tls");

@@ -30,6 +30,10 @@ export const hostCheck = z.object({
       }),
     )
     .optional(),
+  kit: z
+    .object({ writtenAt: z.number(), lacks: z.array(z.string()) })
+    .optional()
+    .describe("the last recovery kit that was written on this host, and what a restore would miss in it"),
   suppliers: z
     .array(
       z.object({

@@ -1,4 +1,4 @@
-/** What an agent checks on its own host: its requirements, its suppliers, the expiry of CAs, and the size of its etcd member. */
+/** What an agent checks on its own host: its requirements, its suppliers, the expiry of CAs and credentials, its last kit, and the size of its etcd member. */
 import { listInstallations } from "../../../adapters/adapters.ts";
 import type { HostProblem, Requirement, Supplier } from "../../../core/model/host-requirements.ts";
 import type { CheckHost } from "../../../features/host-checks/controller.ts";
@@ -7,7 +7,9 @@ import { hasManagedEtcd, possibleEtcdMember } from "../local-etcd-member.ts";
 import type { AgentSetup } from "../setup.ts";
 import { checkEtcdSize } from "./etcd-size.ts";
 import { checkExpiry } from "./expiry.ts";
+import { checkKit } from "./kit-note.ts";
 import { findUnmetRequirements } from "./requirements.ts";
+import { checkSasExpiry } from "./sas-expiry.ts";
 import { checkSetup } from "./setup.ts";
 import { findSuppliers } from "./suppliers.ts";
 
@@ -46,10 +48,12 @@ export function createHostCheck(setup: AgentSetup, commandsFile: string): CheckH
       }),
     );
     const installations = membersIn(topology, host).length > 0 ? await listInstallations(pgBin) : [];
+    const kit = checkKit(topology, secretsDir);
     return {
       host,
+      ...(kit && { kit }),
       majors: [...new Set(installations.map(({ major }) => major))],
-      problems: [...problems, ...slow.problems],
+      problems: [...problems, ...checkSasExpiry(host, topology, Date.now()), ...slow.problems],
       suppliers: slow.suppliers,
     };
   };
