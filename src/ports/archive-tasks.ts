@@ -67,6 +67,8 @@ export interface RestoreOrder extends Order {
   /** The branch that the data store serves, if it is known, and the one that the operator has chosen. */
   readonly served?: string | undefined;
   readonly branch?: string | undefined;
+  /** DAMAGE-3 */
+  readonly acceptsSuspect?: boolean | undefined;
   /** For data of another major version: the consent of the operator, and what the hosts have installed. */
   readonly versionChange: { readonly isAccepted: boolean; readonly hosts: readonly HostCheck[] };
   /** The epoch that began with the last restore, if the lease records it. */

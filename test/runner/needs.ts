@@ -22,6 +22,7 @@ const deployment = [
   "full/cli/container.",
   "full/cli/container-recovery.",
   "full/cli/demo-folder.",
+  "full/cli/first-kit.",
   "full/cli/host-lifecycle.",
   "full/cli/live-drill.",
   "full/cli/major-upgrade.",

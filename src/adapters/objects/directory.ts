@@ -1,6 +1,7 @@
 /** Stores objects as files in a directory. Writes are atomic and synced. */
 
-import { link, mkdir, open, readdir, readFile, rm, rmdir, stat } from "node:fs/promises";
+import type { Stats } from "node:fs";
+import { lchown, link, mkdir, open, readdir, readFile, rm, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { userName } from "../../host/accounts.ts";
@@ -86,10 +87,14 @@ export class DirectoryObjects implements Objects {
     const path = join(this.#root, name);
     const temporary = join(this.#root, unfinished, makeId());
     try {
-      await this.#makeDirectory(dirname(path));
+      // A command that root runs records damage here, and the agent's account must still be able to read and prune everything.
+      const owner = process.getuid?.() === 0 ? await stat(this.#root).catch(ifMissing(null)) : null;
+      for (const directory of [dirname(path), dirname(temporary)])
+        await this.#makeDirectory(directory, owner);
       await this.#sweep();
       const file = await open(temporary, "wx", 0o600);
       try {
+        if (owner?.uid) await file.chown(owner.uid, owner.gid);
         await file.writeFile(content);
         await file.sync();
       } finally {
@@ -110,7 +115,6 @@ export class DirectoryObjects implements Objects {
 
   async #sweep(): Promise<void> {
     const [folder, now] = [join(this.#root, unfinished), Date.now()];
-    await mkdir(folder, { recursive: true, mode: 0o700 });
     if (now < this.#sweptAt + abandonedMs) return;
     this.#sweptAt = now;
     for (const name of await readdir(folder)) {
@@ -158,10 +162,12 @@ export class DirectoryObjects implements Objects {
     return isInOrder ? found : found.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  async #makeDirectory(path: string): Promise<void> {
+  async #makeDirectory(path: string, owner: Stats | null): Promise<void> {
     await this.#requireBase();
     const created = await mkdir(path, { recursive: true, mode: 0o700 });
     if (created === undefined) return;
+    for (let at = path; owner?.uid && created.length <= at.length; at = dirname(at))
+      await lchown(at, owner.uid, owner.gid);
     for (let at = path; at.length >= dirname(created).length; at = dirname(at)) await syncPath(at);
   }
 

@@ -139,7 +139,8 @@ function describeRequest({ kind, restore }: RequestBody): string {
     restore.to === null
       ? "undo the last restore"
       : `restore to ${new Date(restore.to).toISOString()}${where}`;
-  return restore.acceptsVersionChange ? `${action}, with another major version of PostgreSQL` : action;
+  const version = restore.acceptsVersionChange ? ", with another major version of PostgreSQL" : "";
+  return `${action}${version}${restore.acceptsSuspectBackup ? ", even from a suspect backup" : ""}`;
 }
 
 function describeUsersChange(change: UsersChange): string {

@@ -60,6 +60,7 @@ export const requestResponse = z.looseObject({
       from: text.nullable(),
       branch: text.optional(),
       acceptsVersionChange: z.boolean().optional(),
+      acceptsSuspectBackup: z.boolean().optional(),
     })
     .optional()
     .describe("recovery target time and archive destination of a restore"),

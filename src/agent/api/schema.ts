@@ -62,6 +62,10 @@ export const requestBodySchema = z
           .boolean()
           .optional()
           .describe("required if the restored data has another major version of PostgreSQL"),
+        acceptsSuspectBackup: z
+          .boolean()
+          .optional()
+          .describe("required if only a backup that may restore wrong rows reaches the target time"),
       })
       .optional()
       .describe("restore: the data that all members start from"),

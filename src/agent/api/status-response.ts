@@ -528,6 +528,16 @@ export const statusResponse = z.looseObject({
           .literal(true)
           .optional()
           .describe("WAL is missing, and no base backup has been taken since"),
+        damage: z
+          .looseObject({
+            text,
+            ageMs: millis,
+            isReplaced: z.boolean().describe("a new backup has been taken since"),
+          })
+          .optional()
+          .describe(
+            "damage that a verification, a trial restore or a restore has found; `from` allows for it",
+          ),
         keyless: text.optional().describe("which part of the archive no listed key can decrypt, and the fix"),
         note: text.optional().describe("a diagnostic about the archive destination itself"),
         restoreMs: millis.nullable().describe("estimated duration of a full restore"),

@@ -22,6 +22,7 @@ import {
 } from "../../adapters/adapters.ts";
 import { defaultRates, describeProgress, ratesOf } from "../../core/archive/estimate.ts";
 import type { ArchivedBackup } from "../../core/model/archive.ts";
+import type { Lsn } from "../../core/model/database/lsn.ts";
 import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
@@ -46,10 +47,10 @@ const ending = new AbortController();
 
 async function backUp(order: BackUpOrder, secretsDir: string): Promise<ArchiveOutcome> {
   const { signal } = ending;
-  const { topology, region, store, walFrom, branch, epoch } = order;
+  const { topology, region, store, branch, epoch } = order;
   const place = openDestination(order.place, store.name, order.keyFile, { outage: longJobOutagePolicy });
   const damaged: string[] = [];
-  const take = async (wall: () => WallMs, earlier?: readonly ArchivedBackup[]) =>
+  const take = async (wall: () => WallMs, walFrom: Lsn, earlier?: readonly ArchivedBackup[]) =>
     takeArchivedBase(
       {
         place,
@@ -116,7 +117,7 @@ async function restore(
   order: RestoreOrder,
   { secretsDir, pgBin, pgUser }: TaskInput,
 ): Promise<ArchiveOutcome> {
-  const { store, region, request, to, served, branch } = order;
+  const { store, region, request, to, served, branch, acceptsSuspect } = order;
   const { signal } = ending;
   const place = openDestination(order.place, store.name, order.keyFile, { outage: longJobOutagePolicy });
   await stageRestore(
@@ -131,7 +132,12 @@ async function restore(
       store,
       versionChange: { ...order.versionChange, store },
       passwords: readOwnPasswords(secretsDir),
-      from: to === null ? null : { place, plan: await planRestore(place, to, signal, { served, branch }) },
+      from:
+        to === null
+          ? null
+          : { place, plan: await planRestore(place, to, signal, { served, branch, acceptsSuspect }) },
+      onFallback: ({ skipped }) =>
+        tell({ progress: `starting again from another backup, because ${skipped}` }),
       onProgress: (progress) => tell({ progress: describeProgress(progress) }),
     },
     signal,

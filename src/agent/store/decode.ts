@@ -289,6 +289,7 @@ const requestRecord = z.looseObject({
       from: z.string().nullable(),
       branch: z.string().optional(),
       acceptsVersionChange: z.boolean().optional(),
+      acceptsSuspectBackup: z.boolean().optional(),
     })
     .optional(),
 });

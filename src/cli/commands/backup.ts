@@ -18,6 +18,7 @@ import {
   testBackup,
 } from "../../adapters/adapters.ts";
 import { backupTls } from "../../agent/process/backup-tls.ts";
+import { flawOf } from "../../core/archive/damage.ts";
 import { rateBackups } from "../../core/config/analysis/backup-rating.ts";
 import type { Verdict } from "../../core/config/analysis/ratings.ts";
 import { describeBackupKind } from "../../core/model/archive-text.ts";
@@ -242,13 +243,14 @@ async function list(options: ListOptions): Promise<void> {
       table(`${dataStore} in ${folder}`, backups, readiness, now, paint),
     ),
     ...archives.map(({ dataStore, place, backups, branches, problem }) => {
-      const rows = backups.map(({ name, takenAt, endedAt, bytes, member, isMonthly, ...kind }) => [
+      const rows = backups.map(({ name, takenAt, endedAt, bytes, member, isMonthly, flaw, ...kind }) => [
         name,
         ageOf(takenAt, now),
         describeSize(bytes),
         [
           member,
           describeBackupKind(kind),
+          flaw && paint("red", `not used: ${flaw}`),
           isMonthly && `monthly: restore with --to ${new Date(endedAt).toISOString()}`,
         ]
           .filter(Boolean)
@@ -306,10 +308,11 @@ async function listArchive(
     const monthly = await listMonthly(objects, signal);
     return {
       ...about,
-      backups: history.backups.map(({ files: _files, pieceBytes: _size, ...backup }) => ({
-        ...backup,
-        ...(monthly.has(backup.name) && { isMonthly: true }),
-      })),
+      backups: history.backups.map((stored) => {
+        const { files: _files, pieceBytes: _size, ...backup } = stored;
+        const flaw = flawOf(history, stored);
+        return { ...backup, ...(monthly.has(backup.name) && { isMonthly: true }), ...(flaw && { flaw }) };
+      }),
       branches: branchesToList(history).map((branch) => ({
         id: branch.id,
         parent: branch.record.parent,

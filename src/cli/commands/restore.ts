@@ -1,7 +1,7 @@
 /** `holdfast restore`: point-in-time recovery of a data store from its archive. */
 
 import { join, resolve } from "node:path";
-import { type Command, Option } from "commander";
+import { type Command, InvalidArgumentError, Option } from "commander";
 import { archivedStores } from "../../core/archive/archived-stores.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { tokenFile } from "../connect.ts";
@@ -33,6 +33,7 @@ const modeFlags = {
   end: "--end",
   verify: "--verify",
 };
+const risks = ["version-change", "suspect-backup"];
 /** How far `--to` may be in the future, because the operator's clock may be ahead of this host's. */
 const clockSkewMaxMs = 5 * 60_000;
 
@@ -88,8 +89,13 @@ export function register(program: Command): void {
     .addOption(
       new Option(
         "--accept <risk>",
-        "with --in-place, --back or --as-first: accept data of another major version of PostgreSQL",
-      ).choices(["version-change"]),
+        "version-change: with --in-place, --back or --as-first, accept data of another major version of PostgreSQL. suspect-backup: if no other backup reaches the target, use one that may restore wrong rows. May be repeated",
+      )
+        .choices(risks)
+        .argParser((risk, before: readonly string[] | undefined) => {
+          if (!risks.includes(risk)) throw new InvalidArgumentError(`must be ${risks.join(" or ")}`);
+          return [...(before ?? []), risk];
+        }),
     )
     .option(
       "--verify",

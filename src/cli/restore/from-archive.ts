@@ -15,7 +15,7 @@ import {
 } from "../../adapters/adapters.ts";
 import { defaultRates, describeEstimate, describeProgress, restoreMs } from "../../core/archive/estimate.ts";
 import { bytesToRestore } from "../../core/archive/incremental.ts";
-import type { ArchivedBackup, RestoreRates } from "../../core/model/archive.ts";
+import { type ArchivedBackup, locationOf, type RestoreRates } from "../../core/model/archive.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { RegionName } from "../../core/model/id.ts";
@@ -118,7 +118,10 @@ async function provenPlan({ topology, store, to, options, signal }: RestoreJob, 
     const completeAt = archiveStatus?.completeAt ?? null;
     const plan = await planRestore(place, to, signal, {
       served: archiveStatus?.branch,
+      // The topology of this command may give the same name to a copy of the archive.
+      written: archiveStatus?.written?.location === locationOf(from) ? archiveStatus.written : undefined,
       branch: options.branch,
+      acceptsSuspect: options.accept?.includes("suspect-backup"),
       prefersLatest: !options.inPlace && !options.asFirst,
     });
     if (plan.isProven || plan.isAbandoned || to === null || (completeAt !== null && to <= completeAt))
@@ -148,7 +151,7 @@ export function printPlan(store: DataStore, { place, plan, rates }: Chosen, into
     `${store.name} as it was at ${until}, from ${place.title}: ${backups} and ${describeSize(walBytes)} of WAL, into ${into}; ${describeEstimate(estimateMs)}`,
   );
   printProgress(`the restore needs up to ${describeSize(neededBytes(plan))} of free disk space there`);
-  if (plan.damage) printProgress(`warning: the restore starts from an older backup, because ${plan.damage}`);
+  printBackupWarnings(plan);
   if (backup.major !== (plan.latestMajor ?? backup.major))
     printProgress(`${store.name} ran PostgreSQL ${backup.major} at the target time`);
   if (plan.isAbandoned) {
@@ -164,6 +167,12 @@ export function printPlan(store: DataStore, { place, plan, rates }: Chosen, into
   return until;
 }
 
+function printBackupWarnings({ backup, skipped, flaw }: RestorePlan): void {
+  if (skipped)
+    printProgress(`warning: the restore starts from the older backup ${backup.name}, because ${skipped}`);
+  if (flaw) printProgress(`warning: no better backup reaches the target time, although ${flaw}`);
+}
+
 export async function executeRestore(
   chosen: Chosen,
   directory: string,
@@ -172,7 +181,11 @@ export async function executeRestore(
 ) {
   const request = { ...chosen, folder: directory, binDir: pgBin, runAs: pgUser, clock: systemClock };
   const restored = await restoreFromArchive(
-    { ...request, onProgress: (progress) => printProgress(describeProgress(progress)) },
+    {
+      ...request,
+      onProgress: (progress) => printProgress(describeProgress(progress)),
+      onFallback: printBackupWarnings,
+    },
     signal,
   );
   // The restore is complete, so a failure of this check must not discard it.

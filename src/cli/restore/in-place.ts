@@ -51,7 +51,7 @@ function checkVersion({ store, options }: RestoreJob, plan: RestorePlan, status:
     store,
     from,
     to,
-    isAccepted: options.accept !== undefined,
+    isAccepted: options.accept?.includes("version-change") ?? false,
     hosts: status?.hostChecks ?? [],
   };
   const refusal = refuseVersionChange(change);
@@ -100,7 +100,8 @@ export async function requestInPlace(
     to,
     from: options.from ?? null,
     ...(options.branch !== undefined && { branch: options.branch }),
-    ...(options.accept && { acceptsVersionChange: true }),
+    ...(options.accept?.includes("version-change") && { acceptsVersionChange: true }),
+    ...(options.accept?.includes("suspect-backup") && { acceptsSuspectBackup: true }),
   };
   // A repeated "--to '10m ago'" names another time, and would restore a second time.
   const neverWaitsFor = to === null ? replacesData : (["restore"] as const);

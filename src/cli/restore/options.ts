@@ -23,7 +23,7 @@ export interface Options {
   readonly cancel?: boolean;
   readonly ifEpoch?: number;
   readonly queues?: boolean;
-  readonly accept?: "version-change";
+  readonly accept?: readonly ("version-change" | "suspect-backup")[];
   readonly reason?: string;
   readonly tokenFile?: string;
   readonly verify?: boolean;

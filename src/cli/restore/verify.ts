@@ -31,7 +31,7 @@ export async function verify(
     const status = await archiveStatusOf(topology, store, one, options.secretsDir);
     // The topology of this command may give the same name to another location, such as a copy.
     const isRecorded = status?.written?.location === locationOf(one);
-    const { backups, bytes, segments, damages, keyless, end } = await verifyArchive(
+    const { backups, bytes, segments, damages, keyless, end, whyUnrecorded } = await verifyArchive(
       destination,
       printProgress,
       signal,
@@ -39,7 +39,11 @@ export async function verify(
       undefined,
       status?.branch,
       isRecorded && status.written
-        ? { ...status.written, ...(status.lastBackup && { lastBackup: status.lastBackup }) }
+        ? {
+            ...status.written,
+            from: status.from,
+            ...(status.lastBackup && { lastBackup: status.lastBackup }),
+          }
         : undefined,
       Date.now() - keepMs,
     );
@@ -59,6 +63,10 @@ export async function verify(
     if (keyless[0])
       process.stdout.write(
         `  no listed key can decrypt ${keyless.length} objects. The first: ${keyless[0].because}\n`,
+      );
+    if (whyUnrecorded)
+      process.stdout.write(
+        `  the damage could not be recorded, so the agents do not know of it: run "holdfast backup now --full", and repeat this command with credentials that may write. The error was: ${whyUnrecorded}\n`,
       );
     if (end) process.stdout.write(describeEnd(end, status, isRecorded));
     if (damages.length + keyless.length > 0) exitWith(exit.damaged);

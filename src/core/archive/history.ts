@@ -7,7 +7,7 @@
  *     has clearly outlived every other.
  * HISTORY-3. A time is restored from the branch that was active then. If several may have been, the operator chooses.
  */
-import type { ArchivedBackup, ArchivedTimeline } from "../model/archive.ts";
+import type { ArchivedBackup, ArchivedTimeline, Damage } from "../model/archive.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { type Epoch, recoveriesBefore } from "../model/id.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
@@ -56,6 +56,10 @@ export interface History {
   readonly rivals: readonly Branch[];
   /** The branches that end in WAL which `latest` lacks, including `rivals`. */
   readonly abandoned: readonly Branch[];
+  /** What the archive has recorded (DAMAGE-1), and the records that cannot be read. */
+  readonly damages: readonly Damage[];
+  /** The ID of each branch that is known to have lost its record -> when its last WAL was stored. */
+  readonly lostBranches: ReadonlyMap<string, WallMs>;
 }
 
 /** The clocks of hosts and of an object store may differ by so much. */
@@ -68,6 +72,7 @@ export function buildHistory(
   facts: readonly BranchFacts[],
   backups: readonly ArchivedBackup[],
   served: string | undefined,
+  harm: Pick<History, "damages" | "lostBranches"> = { damages: [], lostBranches: new Map() },
 ): History {
   const owners = backups.map((backup) => ownerOf(backup, facts));
   const records = new Map(facts.map(({ id, record }) => [id, record]));
@@ -105,7 +110,7 @@ export function buildHistory(
     const fork = forks.get(one.id);
     return one !== latest && (fork === undefined || fork < (one.extent?.end ?? 0));
   });
-  return { branches, backups, latest, rivals, abandoned };
+  return { branches, backups, latest, rivals, abandoned, ...harm };
 }
 
 /** ID of each branch that has a child -> where the first child left it. */

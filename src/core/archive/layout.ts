@@ -11,6 +11,7 @@
  * chunks. The former is written once the latter is complete. It says whether the backup is incremental.
  * - `monthly/NAME.json`: marks a base backup that is kept beyond the retention period, with only the first
  * WAL after it.
+ * - `damage/ID.json`: damage that was found (DAMAGE-1). Releases before 0.10.0 ignore it.
  */
 
 import type { Lsn } from "../model/database/lsn.ts";
@@ -28,7 +29,8 @@ export function timelineOf(id: string): number {
   return Number.parseInt(id.split("-")[1] ?? "", 16);
 }
 
-export const recordName = (folder: "timelines" | "backups" | "monthly", id: string) => `${folder}/${id}.json`;
+export const recordName = (folder: "timelines" | "backups" | "monthly" | "damage", id: string) =>
+  `${folder}/${id}.json`;
 
 /** Removes the suffixes for compression and encryption. */
 export function plainName(stored: string): string {

@@ -5,11 +5,13 @@
  * RETAIN-2. The order of the WAL overrides dates. A backup whose date contradicts it, or lies in the future, replaces no other
  *   backup, and stays until one that follows it in the WAL has expired.
  * RETAIN-3. These rules judge full backups. An incremental backup stays as long as its base (INCREMENTAL-1).
+ * RETAIN-4. A backup with a flaw replaces no other (DAMAGE-2), so the last good one stays, however old it is.
  */
 import type { ArchivedBackup } from "../model/archive.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import { isInFuture } from "../model/primitives/clocks.ts";
 import type { WallMs } from "../model/time.ts";
+import { flawOf, interrupts } from "./damage.ts";
 import { type Branch, baseOf, clearlySucceeds, clockErrorMs, type History, ownPartOf } from "./history.ts";
 
 export interface Retention {
@@ -33,6 +35,8 @@ export function retentionOf(
 ): Retention {
   const regular = (backups: readonly ArchivedBackup[]) =>
     backups.filter(({ name, base }) => !monthly.has(name) && base === undefined);
+  const isGood = (backup: ArchivedBackup) => flawOf(history, backup) === null;
+  const good = (backups: readonly ArchivedBackup[]) => regular(backups).filter(isGood);
   const { latest } = history;
   if (latest === undefined)
     return {
@@ -42,7 +46,7 @@ export function retentionOf(
     };
   /** The backups of the latest branch whose dates are plausible if the time is `at`. */
   const wellDated = (at: WallMs) => {
-    const past = regular(latest.backups).filter(({ endedAt }) => !isInFuture(endedAt, at));
+    const past = good(latest.backups).filter(({ endedAt }) => !isInFuture(endedAt, at));
     return past.filter(
       (one) => !past.some((other) => precedes(other, one) && isInFuture(other.takenAt, one.endedAt)),
     );
@@ -56,7 +60,7 @@ export function retentionOf(
   const from = first?.endedAt ?? 0;
   const abandoned = abandonedSince(history, from);
   const bases = abandoned.map((one) =>
-    regular(one.backups).findLast((backup) => backup.endedAt <= from && backup.end <= reachOf(one)),
+    good(one.backups).findLast((backup) => backup.endedAt <= from && backup.end <= reachOf(one)),
   );
   const backups = regular(history.backups).filter((one) => isRecent(one) || bases.includes(one));
   const walFrom = new Map<string, Lsn>();
@@ -69,13 +73,19 @@ export function retentionOf(
     for (const { id } of branch.lineage) walFrom.set(id, Math.min(needed, walFrom.get(id) ?? needed));
   }
   const isFollowedByHole = (backup: ArchivedBackup) =>
-    abandoned.some((one) => hasHoleAfter(history, latest, one, regular(one.backups), backup));
-  const reported = wellDated(now).filter((one) => isRecent(one) && !isFollowedByHole(one));
+    abandoned.some((one) => hasHoleAfter(history, latest, one, good(one.backups), backup));
+  const isInterrupted = (backup: ArchivedBackup) =>
+    history.damages.some((damage) => interrupts(history, damage, backup));
+  const reported = wellDated(now).filter(
+    (one) => isRecent(one) && !isFollowedByHole(one) && !isInterrupted(one),
+  );
   // The record of its base may be put back, so it shows that damage until it expires.
   const isOrphan = (one: ArchivedBackup) => one.base && !baseOf(history, one) && isRecent(one);
   return {
     backups: history.backups.filter((one) => isIn(backups, one) || isOrphan(one)),
-    reported: latest.backups.filter((one) => isIn(reported, one) && !isInFuture(one.endedAt, now)),
+    reported: latest.backups.filter(
+      (one) => isIn(reported, one) && isGood(one) && !isInFuture(one.endedAt, now),
+    ),
     expiredBefore: first?.name,
     walFrom,
   };

@@ -29,7 +29,9 @@ export function describeArchive(
     isBacklog,
     keyless: missingKeyText,
   } = archive;
-  const keyWarnings = missingKeyText ? [{ text: missingKeyText, isBad: true }] : [];
+  const warnings = [missingKeyText, archive.damage?.text].flatMap((text) =>
+    text ? { text, isBad: true } : [],
+  );
   const isoSeconds = (at: WallMs) => `${iso(at).slice(0, 19)}Z`;
   const earlier = (archive.earlier ?? []).map((range) => ({
     text: `with the previous PostgreSQL version from ${isoSeconds(range.from + 999)} to ${isoSeconds(range.until)}`,
@@ -46,7 +48,7 @@ export function describeArchive(
     return [
       { text: `archive ${destination}: ${failedTask?.text ?? unknownStartText}`, isBad: !!failedTask },
       ...earlier,
-      ...keyWarnings,
+      ...warnings,
     ];
   }
   const ago = describeSpan(Math.round(behindMs / 1000) * 1000);
@@ -68,7 +70,7 @@ export function describeArchive(
     ...(failedTask
       ? [{ text: failedTask.text, isBad: failedTask.kind === "back-up" || failedTask.isPersistent === true }]
       : []),
-    ...keyWarnings,
+    ...warnings,
   ];
 }
 

@@ -89,6 +89,12 @@ export interface ArchiveRecord {
   readonly keys?: KeyHistory | undefined;
   /** The data directories in which the last base backup found damaged pages. Their own agents record that. */
   readonly damaged?: readonly Incarnation[] | undefined;
+  /** What the destination has recorded of its damage (DAMAGE-1), and when an agent last saw a new record there. */
+  readonly damage?:
+    | { readonly ids: readonly string[]; readonly text: string; readonly at: WallMs }
+    | undefined;
+  /** Set from the start of a backup task until its result is recorded: retention may have removed `backups.first`. */
+  readonly mayBePruned?: true | undefined;
   /** When an operator or a recovery last requested a base backup. */
   readonly backupRequestedAt?: WallMs | undefined;
   /** When an operator last requested a full one. */
@@ -228,6 +234,15 @@ export interface ArchivedTimeline {
   readonly startedAt: WallMs;
 }
 
+/** What an archive records of its own damage. See `core/archive/damage.ts`. */
+export type Damage =
+  /** A backup has an unreadable piece, has lost its record, or has failed a trial restore although it could be read. */
+  | { readonly kind: "pieces" | "record" | "trial"; readonly backup: string }
+  /** Whole segments in the directory of one branch. */
+  | { readonly kind: "wal"; readonly branch: string; readonly from: Lsn; readonly to: Lsn }
+  /** A branch has lost its record. */
+  | { readonly kind: "branch"; readonly branch: string };
+
 /** How far the control store says that a destination was written. */
 export interface WrittenEnd {
   /** See `locationOf`. */
@@ -276,6 +291,8 @@ export interface ArchiveView {
   readonly keyless?: string;
   /** Set while WAL is missing, and no base backup has been taken since. */
   readonly hasGap?: true;
+  /** Damage that was found, and whether a new backup has been taken since. `from` allows for it. */
+  readonly damage?: { readonly text: string; readonly ageMs: SpanMs; readonly isReplaced: boolean };
   /** A note for operators about the destination itself. */
   readonly note?: string;
   /** The estimated duration of a full restore, or null if none is possible yet. */

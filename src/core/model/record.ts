@@ -481,6 +481,7 @@ export function isSameRequest(a: RequestArguments, b: RequestArguments): boolean
     a.sessions?.keep === b.sessions?.keep &&
     a.restore?.to === b.restore?.to &&
     a.restore?.branch === b.restore?.branch &&
+    a.restore?.acceptsSuspectBackup === b.restore?.acceptsSuspectBackup &&
     a.restore?.acceptsVersionChange === b.restore?.acceptsVersionChange
   );
 }
@@ -495,6 +496,8 @@ export interface RestoreTarget {
   readonly branch?: string | undefined;
   /** The data store may run another major version of PostgreSQL afterwards. */
   readonly acceptsVersionChange?: boolean | undefined;
+  /** DAMAGE-3 */
+  readonly acceptsSuspectBackup?: boolean | undefined;
 }
 
 /** The progress of a rolling restart. */

@@ -130,6 +130,8 @@ export function startArchiving(
       if (claim !== record && (await records.write(key, revision, claim)).kind !== "succeeded") return;
       const shipped = await shipping.ship(wal, source, claim).catch((error) => shipping.fail(error, now));
       if (shipped) await update((stored) => withoutFutureDates(stored, clock.wall(), clocks.counted()));
+      // A major upgrade holds clients while the last WAL is shipped.
+      if (shipped && !source.isStopped) await shipping.noticeDamage();
       const after = recordOf(dataStore.name, place);
       if (!shipped || after?.by !== region) return;
       if (!shipped.isComplete) loop.wake();

@@ -64,6 +64,13 @@ export function viewArchive(
         keyless: describeKeyless(record.keys),
       }),
     ...(record?.gap && record.backups && record.backups.last.takenAt < record.gap.at && { hasGap: true }),
+    ...(record?.damage && {
+      damage: {
+        text: record.damage.text,
+        ageMs: Math.max(0, facts.now - record.damage.at),
+        isReplaced: record.damage.at <= (last?.takenAt ?? 0),
+      },
+    }),
     ...(record?.replaces && { note: replacesNote }),
     restoreMs: restoreMsOf(record ?? null),
     ...(record?.proof && { rates: { copy: record.proof.copyRate, replay: record.proof.replayRate } }),

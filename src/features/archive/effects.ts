@@ -12,7 +12,7 @@ import type { MemberWal } from "../../ports/member-wal.ts";
 import type { Objects } from "../../ports/objects.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { keylessUntil } from "./decisions/keys.ts";
-import { afterBackup, afterShipping, type DueTask, nextTask } from "./decisions/progress.ts";
+import { afterBackup, afterDamage, afterShipping, type DueTask, nextTask } from "./decisions/progress.ts";
 import { restorableFrom, withMark } from "./decisions/schedule.ts";
 import {
   completeUntil,
@@ -37,6 +37,7 @@ const findLossEveryMs: SpanMs = 300_000;
 const findLossWithinMs: SpanMs = 3_600_000;
 /** Such checks take at most a tenth of the time, because base backups and restore tests wait for them. */
 const pausePerCheckTime = 9;
+const listAgainMs: SpanMs = 60_000;
 const markWithinMs: SpanMs = 5000;
 const probeWithinMs: SpanMs = 5000;
 /** A new primary's host starts no backup or restore test for this long, so that a standby's host can take the turn. */
@@ -74,6 +75,7 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
   let failingSince: InstantMs | null = null;
   let gaveAt: InstantMs | null = null;
   let logged = "";
+  let listDamageAt: InstantMs = 0;
   /** A position of the primary `of` that is not archived yet. */
   let awaited: (Source["known"] & { readonly of: string }) | null = null;
 
@@ -124,6 +126,18 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
     return null;
   };
 
+  /** DAMAGE-1. Commands on any host record damage in the destination, also while no agent runs. */
+  const noticeDamage = async () => {
+    if (clock.now() < listDamageAt) return;
+    try {
+      const listed = await objects.list("damage/", clock.timeout(probeWithinMs, signal));
+      await update((before) => before.by === region && afterDamage(before, listed, clock.wall()));
+    } catch {
+      // The credentials may be write-only. The check for missing objects reports any other listing that keeps failing.
+      listDamageAt = clock.now() + listAgainMs;
+    }
+  };
+
   /** Whether this host has the keys and credentials for the destination, and a route to it. */
   const canReach = async () => {
     const within = clock.timeout(probeWithinMs, signal);
@@ -136,7 +150,13 @@ export function createShipping({ clock, log, signal }: Runtime, destination: Des
     }
   };
 
-  return { ship, fail, canReach, sinceYieldMs: () => (gaveAt === null ? null : clock.now() - gaveAt) };
+  return {
+    ship,
+    fail,
+    noticeDamage,
+    canReach,
+    sinceYieldMs: () => (gaveAt === null ? null : clock.now() - gaveAt),
+  };
 }
 
 /**
@@ -158,11 +178,12 @@ export function createTaskRunner(
   let findLossAt: InstantMs = 0;
   let primarySince: InstantMs | null = null;
 
-  const perform = async (task: DueTask, wal: MemberWal, source: Source, branch: string) => {
+  const perform = async (task: DueTask, wal: MemberWal, source: Source, record: ArchiveRecord) => {
+    const branch = record.upTo?.timeline ?? "";
     const now = clock.wall();
     switch (task.kind) {
       case "back-up": {
-        await update(() => ({ backingUp: { by: region, since: now } }));
+        await update(() => ({ backingUp: { by: region, since: now }, mayBePruned: true }));
         const time = { at: clock.now(), agreed: clock.wall(), counted: clocks.counted() };
         // A member may be reseeded while the backup runs.
         const incarnations = new Map(
@@ -179,7 +200,7 @@ export function createTaskRunner(
           `${objects.title} has the base backup ${backups?.last.name} of ${store.name}${kind && ` (${kind})`}`,
         );
         return await update((before) => ({
-          ...afterBackup(before, backups, branch, task.fullAfter),
+          ...afterBackup(before, backups, branch, task.fullAfter, record),
           damaged,
         }));
       }
@@ -265,7 +286,7 @@ export function createTaskRunner(
       });
       if (!task) return;
       isBusy = true;
-      await perform(task, wal, source, record.upTo.timeline).then(
+      await perform(task, wal, source, record).then(
         () => retryAt.delete(task.kind),
         (error) => fail(task, error, record.undone),
       );

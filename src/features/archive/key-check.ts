@@ -5,15 +5,16 @@ import type { HoldfastError } from "../../core/model/error-code.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Objects } from "../../ports/objects.ts";
-import { withKeys } from "./decisions/keys.ts";
+import { oldestBackupAt, withKeys } from "./decisions/keys.ts";
 
 /** Returns a function that yields the key history after the WAL that was just shipped. */
 export function createKeyCheck(objects: Objects, clock: Clock) {
   /** The listed keys and the oldest backup for which `findUnopened` has run, and its result. */
   let keyCheck: { readonly of: string; readonly until: WallMs | undefined } | null = null;
-  return async ({ keys: before, backups }: Partial<ArchiveRecord>, within: AbortSignal) => {
+  return async (record: Partial<ArchiveRecord>, within: AbortSignal) => {
+    const { keys: before, backups } = record;
     const own = (await objects.keys?.()) ?? null;
-    const keys = withKeys(before, own, clock.wall(), backups?.first.takenAt ?? 0);
+    const keys = withKeys(before, own, clock.wall(), oldestBackupAt(record));
     if (!keys || !backups) return keys;
     if (keys.since <= backups.first.takenAt) return { ...keys, unopenedUntil: undefined };
     const of = `${keys.listed.join()} ${backups.first.name}`;

@@ -71,6 +71,8 @@ const archiveRecord = z.looseObject({
   proof: proof.optional(),
   keys: keyHistory.optional(),
   damaged: z.array(z.string()).optional(),
+  damage: z.looseObject({ ids: z.array(z.string()), text: z.string(), at: z.number() }).optional(),
+  mayBePruned: z.literal(true).optional(),
   backupRequestedAt: z.number().optional(),
   fullRequestedAt: z.number().optional(),
   backingUp: z.looseObject({ by: z.string(), since: z.number() }).optional(),

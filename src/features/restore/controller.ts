@@ -43,7 +43,8 @@ export function startRestoring(
         );
         const { rates, branch: served } =
           archives().find((one) => one.dataStore === name && one.place === place.name) ?? {};
-        const target = { request: request.id, to, served, branch: request.restore?.branch };
+        const { branch, acceptsSuspectBackup: acceptsSuspect } = request.restore ?? {};
+        const target = { request: request.id, to, served, branch, acceptsSuspect };
         const restoredAt = lease?.record.restored?.at;
         const versionChange = {
           isAccepted: request.restore?.acceptsVersionChange === true,

@@ -5,16 +5,22 @@
  * The record advances only after an upload, so one that was read before the listings is never ahead of an intact archive.
  */
 import { setTimeout as pause } from "node:timers/promises";
+import { walDamage } from "../../../core/archive/damage.ts";
 import type { Branch, History } from "../../../core/archive/history.ts";
 import { recordName } from "../../../core/archive/layout.ts";
-import type { ArchiveView, WrittenEnd } from "../../../core/model/archive.ts";
+import type { ArchiveView, Damage, WrittenEnd } from "../../../core/model/archive.ts";
 import type { BackupDamage } from "../../../core/model/database/backup.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
+import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
+import { backupName } from "../backup/backup-directory.ts";
 import { findRecoveryStop } from "./find-stop.ts";
 import { type Segment, segmentsFrom, settlesWithinMs } from "./segments.ts";
 
-export type Recorded = WrittenEnd & Pick<ArchiveView, "lastBackup">;
+export type Recorded = WrittenEnd & Partial<Pick<ArchiveView, "lastBackup" | "from">>;
+
+/** `damage` is what the archive remembers of it. */
+type Loss = BackupDamage & { readonly damage: Damage };
 
 /** The last WAL of the latest branch that can be restored. */
 export interface Tail {
@@ -41,21 +47,31 @@ export async function findLostEnd(
   place: Objects,
   history: History,
   tail: Tail | undefined,
-  { branch, position, lastBackup }: Recorded,
+  { branch, position, lastBackup, from }: Recorded,
+  keptSince: WallMs,
   signal: AbortSignal,
-): Promise<readonly BackupDamage[]> {
-  const damages: BackupDamage[] = [];
+): Promise<readonly Loss[]> {
+  const damages: Loss[] = [];
   // Retention removes a backup only after a later one exists.
   if (lastBackup && history.backups.every(({ takenAt }) => takenAt < lastBackup.takenAt))
     damages.push({
       file: recordName("backups", lastBackup.name),
       because: `the newest base backup is missing: ${fix}`,
+      damage: { kind: "record", backup: lastBackup.name },
+    });
+  // Retention keeps one backup from before `keptSince`. The status has only the end of the oldest one, which stands in for its name.
+  else if (from && history.backups.every(({ endedAt }) => Math.max(from, keptSince) < endedAt))
+    damages.push({
+      file: "backups",
+      because: `the base backup that ended at ${new Date(from).toISOString()} is missing`,
+      damage: { kind: "record", backup: backupName(from) },
     });
   // Retention never removes the record of a branch.
   if (!history.branches.has(branch))
     damages.push({
       file: recordName("timelines", branch),
       because: `it is missing, although that timeline was archived up to ${formatLsn(position)}: put it and wal/${branch}/ back from a copy or from old versions, or rename the archive destination in the topology`,
+      damage: { kind: "branch", branch },
     });
   // A record of another branch is outdated, and retention may have removed the WAL that it names.
   if (tail?.branch.id !== branch || tail.hasGap || position <= tail.end) return damages;
@@ -68,6 +84,7 @@ export async function findLostEnd(
     damages.push({
       file: "wal",
       because: `the newest WAL, from ${formatLsn(end)} to ${formatLsn(position)} in wal/${branch}/, was archived and is missing: ${fix}`,
+      damage: walDamage(branch, end, position, record.segmentBytes),
     });
   return damages;
 }

@@ -15,6 +15,7 @@ import { streamBaseBackup } from "../replication/base-backup.ts";
 import { ReplicationConnection } from "../replication/replication.ts";
 import { unchangedBytesIn } from "./changed-pages.ts";
 import { type Basis, findBasis, isBehindBase, isRefusal } from "./incremental-basis.ts";
+import { encodeRecord } from "./integrity/record-text.ts";
 import { PieceSink, pieceBytes } from "./piece-sink.ts";
 
 /** A standby gets 25 s in all to replay a new checkpoint. Then the primary is copied. */
@@ -176,6 +177,6 @@ async function take(
     pieceBytes,
     files,
   };
-  await place.put(recordName("backups", name), Buffer.from(`${JSON.stringify(record)}\n`), signal);
+  await place.put(recordName("backups", name), encodeRecord(record), signal);
   return record;
 }

@@ -1,4 +1,5 @@
 /** Reads what an archive has: its branches, how they follow from one another, and its base backups. */
+import { damageId, damagesIn } from "../../../core/archive/damage.ts";
 import {
   type BranchFacts,
   type BranchRange,
@@ -9,7 +10,7 @@ import {
   namesakesOf,
 } from "../../../core/archive/history.ts";
 import { historyFileName, recordName, segmentName, timelineOf } from "../../../core/archive/layout.ts";
-import type { ArchivedBackup, ArchivedTimeline } from "../../../core/model/archive.ts";
+import type { ArchivedBackup, ArchivedTimeline, Damage } from "../../../core/model/archive.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
@@ -17,6 +18,7 @@ import type { Objects } from "../../../ports/objects.ts";
 import { manifestFile } from "../replication/base-backup.ts";
 import { parseHistory } from "../replication/local-timeline.ts";
 import { forEachConcurrently } from "./concurrently.ts";
+import { decodeRecord } from "./integrity/record-text.ts";
 import { listStoredWal } from "./wal-listing.ts";
 
 /** An archive has a record for every promotion, and may be far away. */
@@ -29,6 +31,8 @@ export interface Catalogue {
   readonly timelines: ReadonlyMap<string, ArchivedTimeline>;
   /** From oldest to newest. */
   readonly backups: readonly ArchivedBackup[];
+  /** The records that exist and cannot be read. */
+  readonly unreadable: readonly Damage[];
 }
 
 /**
@@ -62,7 +66,22 @@ export async function readHistory(
     if (from !== null) extents.set(one.id, await readExtent(place, one, from, signal));
   });
   const facts = all.map((one) => ({ ...one, extent: extents.get(one.id) }));
-  return buildHistory(facts, catalogue.backups, served);
+  return buildHistory(facts, catalogue.backups, served, await readDamage(place, catalogue, signal));
+}
+
+async function readDamage(place: Objects, { timelines, unreadable }: Catalogue, signal: AbortSignal) {
+  const all = [...damagesIn(await place.list("damage/", signal)), ...unreadable];
+  const damages = [...new Map(all.map((one) => [damageId(one), one])).values()];
+  const lostBranches = new Map<string, WallMs>();
+  for (const one of damages) {
+    if (one.kind !== "branch" || timelines.has(one.branch)) continue;
+    const listed = await place.list(`wal/${one.branch}/`, signal);
+    lostBranches.set(
+      one.branch,
+      listed.reduce((at, { storedAt }) => Math.max(at, storedAt), 0),
+    );
+  }
+  return { damages, lostBranches };
 }
 
 async function readExtent(
@@ -85,10 +104,20 @@ async function readExtent(
   return end === 0 ? undefined : { end, storedAt };
 }
 
+/** One damaged record does not keep the others from being read. */
 export async function readCatalogue(place: Objects, signal: AbortSignal): Promise<Catalogue> {
-  const timelines = await readTimelines(place, signal);
-  const backups = await readRecords<ArchivedBackup>(place, "backups", signal);
-  return { timelines, backups: [...backups.values()].sort((a, b) => a.takenAt - b.takenAt) };
+  const unreadable: Damage[] = [];
+  const timelines = await readRecords<ArchivedTimeline>(place, "timelines", signal, {
+    onDamage: (branch) => unreadable.push({ kind: "branch", branch }),
+  });
+  const backups = await readRecords<ArchivedBackup>(place, "backups", signal, {
+    onDamage: (backup) => unreadable.push({ kind: "record", backup }),
+  });
+  return {
+    timelines: inOrder(timelines),
+    backups: [...backups.values()].sort((a, b) => a.takenAt - b.takenAt),
+    unreadable,
+  };
 }
 
 /** Leaves out the records of backups, which have 4 MB for each terabyte. With `number`, reads only the timelines that have it. */
@@ -98,7 +127,10 @@ export async function readTimelines(
   number?: number,
 ): Promise<Catalogue["timelines"]> {
   const isWanted = (id: string) => number === undefined || timelineOf(id) === number;
-  const timelines = await readRecords<ArchivedTimeline>(place, "timelines", signal, isWanted);
+  return inOrder(await readRecords<ArchivedTimeline>(place, "timelines", signal, { isWanted }));
+}
+
+function inOrder(timelines: Catalogue["timelines"]): Catalogue["timelines"] {
   const parents = new Set([...timelines.values()].map(({ parent }) => parent));
   // Hosts with different clocks have written them: one that another has followed is never the last.
   const isOver = (id: string) => (parents.has(id) ? 0 : 1);
@@ -109,7 +141,10 @@ async function readRecords<T extends StoredRecord>(
   place: Objects,
   folder: "timelines" | "backups",
   signal: AbortSignal,
-  isWanted = (_id: string) => true,
+  {
+    isWanted = () => true,
+    onDamage,
+  }: { isWanted?: (id: string) => boolean; onDamage?: (id: string) => void },
 ): Promise<ReadonlyMap<string, T>> {
   const ids = (await place.list(`${folder}/`, signal)).flatMap(({ name }) => {
     const id = name.slice(folder.length + 1, -".json".length);
@@ -117,7 +152,13 @@ async function readRecords<T extends StoredRecord>(
   });
   const found = new Map<string, T>();
   await forEachConcurrently(ids, readsAtATime, signal, async (id) => {
-    const record = await readRecord<T>(place, recordName(folder, id), signal);
+    const record = await readRecord<T>(place, recordName(folder, id), signal).catch(
+      (error: HoldfastError) => {
+        if (!onDamage || error.code !== "HOLDFAST_ARCHIVE_DAMAGED") throw error;
+        onDamage(id);
+        return null;
+      },
+    );
     if (record !== null) found.set(id, record);
   });
   return new Map(ids.filter((id) => found.has(id)).map((id) => [id, found.get(id) as T]));
@@ -149,12 +190,8 @@ export async function readRecord<T extends StoredRecord>(
 ): Promise<T | null> {
   const text = await place.get(name, signal);
   if (text === null) return null;
-  try {
-    const record = JSON.parse(text.toString("utf8")) as T;
-    return record.schema === 1 || (record.schema === 2 && "base" in record) ? record : null;
-  } catch (cause) {
-    throw new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", `${name} in ${place.title} is damaged`, cause);
-  }
+  const record = decodeRecord(text, `${name} in ${place.title}`) as T;
+  return record.schema === 1 || (record.schema === 2 && "base" in record) ? record : null;
 }
 
 /** The WAL that leads to the timeline `id`, oldest first. Timelines from before the archive are missing. */
@@ -177,7 +214,7 @@ export function lineageOf({ timelines }: Pick<Catalogue, "timelines">, id: strin
  * parsing each in full would take quadratic time.
  */
 function extendLineage(
-  { timelines }: Catalogue,
+  { timelines }: Pick<Catalogue, "timelines">,
   id: string,
   { parent, timeline, history }: ArchivedTimeline,
   known: ReadonlyMap<string, readonly BranchRange[]>,
@@ -223,7 +260,7 @@ export async function requireNewest(
     // A history is stored before its record, and WAL after it.
     if (branches.has(later) || name.endsWith(".history")) continue;
     const record = recordName("timelines", later);
-    if ((await place.get(record, signal)) !== null) return;
+    if ((await readRecord(place, record, signal)) !== null) return;
     throw new HoldfastError(
       "HOLDFAST_ARCHIVE_DAMAGED",
       `${record} in ${place.title} is missing, although the WAL of that timeline exists`,

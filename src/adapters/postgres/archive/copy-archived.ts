@@ -16,7 +16,9 @@ import { type BackupSize, DirectorySink } from "../replication/base-backup.ts";
 import { writeUnsynced } from "../server/storage/durable-file.ts";
 import { readTimelines } from "./catalogue.ts";
 import { ConfinedWal } from "./confined-wal.ts";
+import { recordDamage } from "./damage-records.ts";
 import { fetchBase } from "./fetch-base.ts";
+import { findingsOf } from "./integrity/damage-error.ts";
 import { planRestore, type RestorePlan } from "./plan-restore.ts";
 
 /** A destination that this host reaches. */
@@ -63,7 +65,7 @@ export async function findArchivedCopy(
         ? null
         : await planRestore(place, null, signal, { served }).catch(() => null);
     signal.throwIfAborted();
-    if (plan?.timeline !== timeline) continue;
+    if (plan?.timeline !== timeline || plan.flaw) continue;
     const walBytes = plan.segments.length * plan.segmentBytes;
     if (isOnly || walBytes <= Math.max(bytesToRestore(plan.backup), smallBytes))
       return {
@@ -111,6 +113,7 @@ async function copyArchived(
   } catch (error) {
     await sink.abandon();
     signal.throwIfAborted();
+    await recordDamage(place, findingsOf(error), plan.branch, signal);
     const because = error instanceof Error ? error.message : String(error);
     throw new DatabaseError("HOLDFAST_PG_SEED", `the restore from ${place.title} failed: ${because}`, {
       retryable: true,

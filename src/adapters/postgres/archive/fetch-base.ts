@@ -6,6 +6,7 @@ import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { type DirectorySink, manifestFile } from "../replication/base-backup.ts";
 import { patchedPathOf } from "../replication/incremental-file.ts";
+import { blame, DamageError } from "./integrity/damage-error.ts";
 import { pieceName } from "./piece-sink.ts";
 
 const atATime = 4;
@@ -79,28 +80,22 @@ async function readPatchedPaths(place: Objects, backup: ArchivedBackup, signal: 
 const suspectsMax = 32;
 
 /**
- * Says which piece of a backup is missing or damaged, or returns null. Reading everything would take as long as a restore, so it reads
- * only the pieces that were written again after the backup.
+ * Rejects with a `DamageError` if a piece of the backup is missing or damaged. Reading everything would take as long as a restore, so it
+ * reads only the pieces that were written again after the backup.
  */
-export async function findDamagedPiece(
+export async function checkPieces(
   place: Objects,
   backup: ArchivedBackup,
   signal: AbortSignal,
-): Promise<string | null> {
+): Promise<void> {
   const pieces = await listPieces(place, backup, signal);
   const absent = pieces.find(({ stored }) => !stored?.bytes);
-  if (absent) return `${absent.name} in ${place.title} is ${absent.stored ? "empty" : "missing"}`;
+  if (absent) throw damaged(place, absent, absent.stored ? "is empty" : "is missing");
   const writtenAt = ({ stored }: Piece) => stored?.storedAt ?? 0;
   const suspects = pieces
     .filter((one) => backup.endedAt < writtenAt(one))
     .sort((a, b) => writtenAt(b) - writtenAt(a));
-  try {
-    for (const piece of suspects.slice(0, suspectsMax)) await fetchPiece(place, piece, signal);
-    return null;
-  } catch (error) {
-    if ((error as HoldfastError).code !== "HOLDFAST_ARCHIVE_DAMAGED") throw error;
-    return (error as Error).message;
-  }
+  for (const piece of suspects.slice(0, suspectsMax)) await fetchPiece(place, piece, signal);
 }
 
 type Piece = Awaited<ReturnType<typeof listPieces>>[number];
@@ -112,7 +107,7 @@ export async function listPieces(place: Objects, backup: ArchivedBackup, signal:
   return backup.files.flatMap(({ name: file, sums }) =>
     sums.map((sum, at) => {
       const name = pieceName(backup.name, file, at + 1);
-      return { file, name, sum, stored: byName.get(name) };
+      return { backup: backup.name, file, name, sum, stored: byName.get(name) };
     }),
   );
 }
@@ -131,16 +126,16 @@ async function* inOrder<T, R>(all: readonly T[], fetch: (one: T) => Promise<R>):
   }
 }
 
-async function fetchPiece(
-  place: Objects,
-  { name, sum, stored }: Piece,
-  signal: AbortSignal,
-): Promise<Buffer> {
-  const piece = await place.get(stored?.name ?? name, signal);
-  if (piece === null || createHash("sha256").update(piece).digest("hex") !== sum)
-    throw new HoldfastError(
-      "HOLDFAST_ARCHIVE_DAMAGED",
-      `${name} in ${place.title} ${piece === null ? "is missing" : "differs from its content at the time of the backup"}`,
-    );
-  return piece;
+async function fetchPiece(place: Objects, piece: Piece, signal: AbortSignal): Promise<Buffer> {
+  const { backup, name, sum, stored } = piece;
+  const bytes = await place.get(stored?.name ?? name, signal).catch(blame({ kind: "pieces", backup }));
+  if (bytes === null) throw damaged(place, piece, "is missing");
+  if (createHash("sha256").update(bytes).digest("hex") !== sum)
+    throw damaged(place, piece, "differs from its content at the time of the backup");
+  return bytes;
+}
+
+function damaged(place: Objects, { backup, name }: Piece, what: string): DamageError {
+  const error = new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", `${name} in ${place.title} ${what}`);
+  return new DamageError({ kind: "pieces", backup }, error);
 }

@@ -9,7 +9,9 @@ import type { ClockReadings } from "../../../ports/clock.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import type { Source } from "../backup/source.ts";
 import { ReplicationConnection } from "../replication/replication.ts";
-import { fetchManifest, findDamagedPiece } from "./fetch-base.ts";
+import { recordDamage } from "./damage-records.ts";
+import { checkPieces, fetchManifest } from "./fetch-base.ts";
+import { findingsOf } from "./integrity/damage-error.ts";
 import { monthOf } from "./monthly.ts";
 
 /** Without `base`, the backup is full. */
@@ -38,13 +40,15 @@ export async function findBasis(
   if (base === undefined || base.takenAt < fullAfter) return {};
   // A monthly backup depends on no other.
   if (store.archive?.keepMonths && monthOf(base.takenAt) < monthOf(clock.wall())) return {};
+  const whyFull = refuseBase(base, earlier.at(-1) ?? base, source);
+  if (whyFull !== null) return { whyFull };
   try {
-    const whyFull =
-      refuseBase(base, earlier.at(-1) ?? base, source) ?? (await findDamagedPiece(place, base, signal));
-    return whyFull === null ? { base, manifest: await fetchManifest(place, base, signal) } : { whyFull };
+    await checkPieces(place, base, signal);
+    return { base, manifest: await fetchManifest(place, base, signal) };
   } catch (error) {
     const { code, message } = error as HoldfastError;
     if (code !== "HOLDFAST_ARCHIVE_KEY" && code !== "HOLDFAST_ARCHIVE_DAMAGED") throw error;
+    await recordDamage(place, findingsOf(error), undefined, signal);
     return { whyFull: message };
   }
 }

@@ -1,5 +1,6 @@
 /** Long-term retention: the first full backup of each month outlives the retention period, with the WAL that its restore needs. */
 
+import { flawOf } from "../../../core/archive/damage.ts";
 import type { History } from "../../../core/archive/history.ts";
 import { recordName } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup } from "../../../core/model/archive.ts";
@@ -33,7 +34,9 @@ export async function chooseMonthly(
   const full = history.backups.filter(({ base }) => base === undefined);
   for (const [month, backups] of Map.groupBy(full, ({ takenAt }) => monthOf(takenAt))) {
     if (month < monthOf(now) - months) continue;
-    for (const backup of backups) {
+    // RETAIN-4
+    const isFlawed = (backup: ArchivedBackup) => Number(flawOf(history, backup) !== null);
+    for (const backup of backups.toSorted((a, b) => isFlawed(a) - isFlawed(b))) {
       const wal = await walToKeep(place, history, backup, signal);
       if (wal === null) continue;
       chosen.set(backup.name, wal);

@@ -11,18 +11,25 @@ import {
   type Branch,
   clockErrorMs,
   findBranch,
-  type History,
   mayHaveReplaced,
   retainingBranchOf,
   sharedUntil,
 } from "../../../core/archive/history.ts";
+import { recordName } from "../../../core/archive/layout.ts";
+import type { WrittenEnd } from "../../../core/model/archive.ts";
+import { formatLsn } from "../../../core/model/database/lsn.ts";
 import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { branchesToList, describeBranch, listBranches } from "./branch-text.ts";
 import { readHistory, requireNewest } from "./catalogue.ts";
 import { listMonthly } from "./monthly.ts";
-import { type BranchPlan, planOnBranch } from "./plan-branch.ts";
+import {
+  type BackupChoice,
+  type BranchPlan,
+  type Planning as PlanningWith,
+  planOnBranch,
+} from "./plan-branch.ts";
 import { settlesWithinMs } from "./segments.ts";
 
 export interface RestorePlan extends BranchPlan {
@@ -34,11 +41,15 @@ export interface RestorePlan extends BranchPlan {
   readonly alternatives: readonly string[];
   /** The major version at the end of the archive. Defaults to that of `backup`. */
   readonly latestMajor?: number | undefined;
+  /** What it was planned with. */
+  readonly choice: BranchChoice;
 }
 
-export interface BranchChoice {
+export interface BranchChoice extends BackupChoice {
   /** The ID of the branch that the deployment serves, if it is known. */
   readonly served?: string | undefined;
+  /** How far the agents have written this destination, as read before the plan. */
+  readonly written?: Pick<WrittenEnd, "branch" | "position"> | undefined;
   /** The branch to restore along, whichever was active. */
   readonly branch?: string | undefined;
   /** Whether the latest branch is chosen if it was active beside others. Only for a restore that replaces nothing. */
@@ -64,12 +75,7 @@ export async function planRestore(
   }
 }
 
-interface Planning {
-  readonly place: Objects;
-  readonly history: History;
-  readonly choice: BranchChoice;
-  readonly signal: AbortSignal;
-}
+type Planning = PlanningWith<BranchChoice>;
 
 interface Candidate extends Activity {
   readonly plan: BranchPlan;
@@ -114,6 +120,7 @@ async function planAcrossBranches(
 ): Promise<RestorePlan> {
   const { place, history, choice, signal } = planning;
   const { latest, rivals } = history;
+  if (choice.branch === undefined) requireNoLostBranch(planning, to);
   if (latest === undefined)
     throw impossible(`${place.title} has no base backup yet, and nothing can be restored from it`);
   const named = choice.branch === undefined ? only : findBranch(history, choice.branch);
@@ -139,6 +146,7 @@ async function planAcrossBranches(
     );
   const isAbandoned = found.branch !== latest && !rivals.includes(found.branch);
   if (found.plan.stop.isIncluded && !isAbandoned) await requireNewest(place, history, signal);
+  if (!found.plan.isProven && !isAbandoned) requireWrittenEnd(planning, found);
   if (choice.branch === undefined) requireWitnessed(planning, found);
   return {
     ...found.plan,
@@ -146,8 +154,36 @@ async function planAcrossBranches(
     isAbandoned,
     alternatives: others.map(({ branch }) => describeBranch(history, branch)),
     latestMajor: latest.record.major,
+    choice,
   };
 }
+
+/** An archive that has lost its newest WAL looks like that of an idle database, and the restore would lack the last writes. */
+function requireWrittenEnd({ place, choice: { written } }: Planning, { branch, plan }: Candidate): void {
+  const end = plan.walEnd;
+  if (written?.branch !== branch.id || written.position <= end) return;
+  throw new HoldfastError(
+    "HOLDFAST_ARCHIVE_DAMAGED",
+    `${place.title} has lost its newest WAL, from ${formatLsn(end)} to ${formatLsn(written.position)}: "--to latest" restores what is left`,
+  );
+}
+
+/** Without its record, a branch would be overlooked, and the restore would have the data of another one. */
+function requireNoLostBranch(planning: Planning, to: WallMs | null): void {
+  const { history } = planning;
+  const { latest, lostBranches } = history;
+  for (const [id, until] of lostBranches) {
+    const isAncestor = latest?.lineage.some((one) => one.id === id);
+    const isOver = to === null ? isAncestor || until < (history.backups.at(-1)?.takenAt ?? 0) : until < to;
+    if (!isOver) throw lostBranchError(planning, id);
+  }
+}
+
+const lostBranchError = ({ place, history }: Planning, id: string) =>
+  new HoldfastError(
+    "HOLDFAST_ARCHIVE_DAMAGED",
+    `${recordName("timelines", id)} in ${place.title} is missing or damaged, and that branch may have been active then: put the record back, or choose another branch:${listBranches(history, branchesToList(history))}`,
+  );
 
 /** HISTORY-3. Rejects if a branch that cannot be restored to that time may have been the active one. */
 async function findActive(
@@ -188,12 +224,9 @@ async function findActive(
   return [found, ...others];
 }
 
-async function planAlong(
-  { place, history, signal }: Planning,
-  branch: Branch,
-  to: WallMs | null,
-): Promise<Candidate> {
-  const plan = await planOnBranch(place, history, branch, to, signal);
+async function planAlong(planning: Planning, branch: Branch, to: WallMs | null): Promise<Candidate> {
+  const { history } = planning;
+  const plan = await planOnBranch(planning, branch, to);
   const branchAt = (lsn: number) =>
     history.branches.get(branch.lineage.findLast(({ begin }) => begin <= lsn)?.id ?? "");
   const { backup, stop, segments } = plan;
@@ -208,6 +241,15 @@ async function planAlong(
   if (isFirst && (to ?? 0) < record.startedAt) seen = before ?? { at: backup.endedAt, lsn: begin - 1 };
   const { at, lsn } =
     seen.at < backup.endedAt && seen.lsn < backup.end ? { at: backup.endedAt, lsn: backup.end - 1 } : seen;
+  const then = branch.lineage.findLast(({ begin }) => begin <= lsn)?.id;
+  // Only the record of that branch could show that no other one followed it at that time.
+  if (
+    to !== null &&
+    planning.choice.branch === undefined &&
+    then !== undefined &&
+    !history.branches.has(then)
+  )
+    throw lostBranchError(planning, then);
   const on = branchAt(lsn) ?? branch;
   const nextBranch = stop.nextCommit === undefined ? undefined : branchAt(stop.nextCommit);
   const isServing = on === history.latest && history.rivals.length === 0;

@@ -1,13 +1,13 @@
 /**
  * Proves that an archive can be restored: to a moment chosen beforehand, in a directory of its own, with a
- * transaction that must be there and one that must not. Then every table is read, every page is checked, and
- * every index too where `amcheck` is installed. What that restore did not need is checked from listings, and
- * a sample of it is read.
+ * transaction that must be there and one that must not. Then `checkRestored` reads all of it. What that restore did not need is checked
+ * from listings, and a sample of it is read. A backup that fails is recorded as damaged (DAMAGE-1).
  */
 import { rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { bytesToRestore } from "../../../core/archive/incremental.ts";
 import type { BackupDamage } from "../../../core/model/database/backup.ts";
+import type { HoldfastError } from "../../../core/model/error-code.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { DataStore } from "../../../core/model/topology.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
@@ -16,6 +16,7 @@ import { checkRestored } from "../backup/check-restored.ts";
 import type { ScratchServer } from "../backup/scratch-server.ts";
 import { findOsUser } from "../server/os-user.ts";
 import { makePrivateDirectory } from "../server/storage/durable-file.ts";
+import { recordDamage } from "./damage-records.ts";
 import { planRestore, type RestorePlan } from "./plan-restore.ts";
 import { neededBytes, restoreFromArchive } from "./restore.ts";
 import { withReservedSpace } from "./space-guard.ts";
@@ -70,18 +71,28 @@ export async function testArchiveRestore(
 
 async function restoreAndCheck(
   request: RestoreTestRequest,
-  plan: RestorePlan,
+  planned: RestorePlan,
   signal: AbortSignal,
 ): Promise<RestoreTestResult> {
-  const { place, folder } = request;
-  const {
-    server,
-    walEdits: _,
-    ...took
-  } = await restoreFromArchive({ ...request, plan, onProgress: () => undefined }, signal);
+  const { place, folder, branch } = request;
+  let plan = planned;
+  const onFallback = (next: RestorePlan) => {
+    plan = next;
+  };
+  const condemn = (because: string) =>
+    recordDamage(place, [{ damage: { kind: "trial", backup: plan.backup.name }, because }], branch, signal);
+  const { server, copyMs, recoveryMs, walBytes } = await restoreFromArchive(
+    { ...request, plan, onProgress: () => undefined, onFallback },
+    signal,
+  ).catch(async (error: HoldfastError) => {
+    if (error.code === "HOLDFAST_RESTORE_FAILED") await condemn(error.message);
+    throw error;
+  });
   await using restored = server;
+  // Wrong marks show a clock or a plan that is wrong, and not a backup.
   const marks = await checkMarks(restored, request.xids, signal);
   const { tables, rows, damages } = await checkRestored(restored, `${folder}/data`, signal);
+  if (damages[0]) await condemn(`${damages[0].file} ${damages[0].because}`.trim());
   const others = await verifyArchive(
     place,
     () => undefined,
@@ -91,12 +102,14 @@ async function restoreAndCheck(
     request.branch,
   );
   return {
-    ...took,
+    copyMs,
+    recoveryMs,
+    walBytes,
     tables,
     rows,
     bytes: bytesToRestore(plan.backup),
     damages: [
-      ...(plan.damage ? [{ file: "", because: plan.damage }] : []),
+      ...plan.found.map(({ because }) => ({ file: "", because })),
       ...marks,
       ...damages,
       ...others.damages,

@@ -30,7 +30,8 @@ import { killTree } from "../server/process/process-tree.ts";
 import { makePrivateDirectory, writeDurable, writeUnsynced } from "../server/storage/durable-file.ts";
 import { markerFile } from "../server/storage/member-file.ts";
 import { unpacedBytes } from "../server/storage/write-pacer.ts";
-import { fetchBase, findDamagedPiece } from "./fetch-base.ts";
+import { withFallback } from "./fall-back.ts";
+import { checkPieces, fetchBase } from "./fetch-base.ts";
 import type { RestorePlan } from "./plan-restore.ts";
 import { WalFeed } from "./wal-feed.ts";
 
@@ -50,9 +51,13 @@ export interface RestoreRequest {
   readonly isAlone?: boolean;
   /** At each tenth of the copy, and of the recovery. */
   readonly onProgress: (progress: RestoreProgress) => void;
+  /** The restore has met damage, and starts again with this plan. */
+  readonly onFallback?: (plan: RestorePlan) => void;
 }
 
 export interface Restored {
+  /** Differs from the request's after a fallback. */
+  readonly plan: RestorePlan;
   /** The running server, which outlives this process. */
   readonly server: ScratchServer;
   readonly copyMs: SpanMs;
@@ -79,7 +84,11 @@ const journalName = "restore.json";
 /** Does for the recovery what `WritePacer` does for the copy. PostgreSQL starts no writeback without `fsync`. */
 const pacedRecovery = { fsync: "on", backend_flush_after: "512kB" };
 
-export async function restoreFromArchive(request: RestoreRequest, signal: AbortSignal): Promise<Restored> {
+export function restoreFromArchive(request: RestoreRequest, signal: AbortSignal): Promise<Restored> {
+  return withFallback(request, (plan) => restorePlanned({ ...request, plan }, signal), signal);
+}
+
+async function restorePlanned(request: RestoreRequest, signal: AbortSignal): Promise<Restored> {
   const { place, plan, folder, clock } = request;
   const { backup, segments, segmentBytes, stop, timeline } = plan;
   await requireOwn(folder);
@@ -152,8 +161,7 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
     await server[Symbol.asyncDispose]();
     // The primary's setting was raised after the base backup. The control file has the new value now.
     const needed = readPrimaryLimits(dataDir)?.max_prepared_transactions ?? 0;
-    if (failure === null && server.preparedTransactionsMax < needed)
-      return restoreFromArchive(request, signal);
+    if (failure === null && server.preparedTransactionsMax < needed) return restorePlanned(request, signal);
     throw failure instanceof HoldfastError ? failure : refusal(because, binaries);
   }
   await rm(feed.folder, { recursive: true, force: true });
@@ -165,7 +173,7 @@ export async function restoreFromArchive(request: RestoreRequest, signal: AbortS
   // From there on, the new timeline has other records.
   const forkedAt = stop.isIncluded ? stop.end : stop.lsn;
   const walEdits = feed.edits.filter(({ lsn }) => lsn < forkedAt);
-  return { server, copyMs: copied - begin, recoveryMs: clock.now() - copied, walBytes, walEdits };
+  return { plan, server, copyMs: copied - begin, recoveryMs: clock.now() - copied, walBytes, walEdits };
 }
 
 /** Takes the bytes that are done, also those from before an interruption. */
@@ -242,8 +250,7 @@ async function copyBase(
   // Otherwise a recovery has changed it.
   const isResuming = isSameLife && !before.isCopied;
   // The plan has checked an incremental backup and its base.
-  const damage = plan.base ? null : await findDamagedPiece(place, backup, signal);
-  if (damage !== null) throw new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", damage);
+  if (!plan.base) await checkPieces(place, backup, signal);
   if (!isResuming) await rm(dataDir, { recursive: true, force: true });
   let journal = isResuming ? before : fresh;
   const write = (next: Journal) => {

@@ -6,6 +6,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { recordName, withoutCovered } from "../../../core/archive/layout.ts";
 import type { ArchivedBackup, ArchivedUpTo } from "../../../core/model/archive.ts";
 import { formatLsn } from "../../../core/model/database/lsn.ts";
+import type { HoldfastError } from "../../../core/model/error-code.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { lineageOf, readRecord, readTimelinesSince } from "./catalogue.ts";
@@ -34,16 +35,18 @@ export async function checkArchive(
   now: WallMs,
   signal: AbortSignal,
 ): Promise<string> {
+  const readBackup = (backup: string) =>
+    readRecord<ArchivedBackup>(place, recordName("backups", backup), signal).catch((error: HoldfastError) =>
+      error.code === "HOLDFAST_ARCHIVE_DAMAGED" ? null : Promise.reject(error),
+    );
   const look = async () => {
-    const backup = await readRecord<ArchivedBackup>(place, recordName("backups", name), signal);
+    const backup = await readBackup(name);
     const timelines = await readTimelinesSince(place, upTo.timeline, backup?.begin ?? upTo.position, signal);
     // Without the record of its timeline nothing more is shipped, and the status says so.
     const { segmentBytes } = timelines.get(upTo.timeline) ?? {};
     if (segmentBytes === undefined) return "";
     if (backup === null) return `${place.title} lacks the base backup ${name}`;
-    const base =
-      backup.base &&
-      (await readRecord<ArchivedBackup>(place, recordName("backups", backup.base.name), signal));
+    const base = backup.base && (await readBackup(backup.base.name));
     if (base === null) return `${place.title} lacks the base backup ${backup.base?.name}`;
     for (const { name, files } of base ? [base, backup] : [backup])
       if ((await place.list(`base/${name}/`, signal)).length < files.flatMap(({ sums }) => sums).length)

@@ -1,5 +1,6 @@
 /** The WAL that leads to a timeline, segment after segment, as PostgreSQL's recovery asks for it. */
 import { setTimeout as pause } from "node:timers/promises";
+import { walDamage } from "../../../core/archive/damage.ts";
 import type { BranchRange } from "../../../core/archive/history.ts";
 import { segmentName, withoutCovered, withoutGap } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn } from "../../../core/model/database/lsn.ts";
@@ -7,6 +8,7 @@ import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { forEachConcurrently } from "./concurrently.ts";
+import { blame, DamageError } from "./integrity/damage-error.ts";
 import { isWalOf } from "./wal-bytes.ts";
 import { listStoredWal, type StoredWal } from "./wal-listing.ts";
 
@@ -27,7 +29,7 @@ interface Segments {
   /**
    * Describes WAL that is missing after these segments although later WAL exists. Null if there is no gap.
    */
-  readonly gap: HoldfastError | null;
+  readonly gap: DamageError | null;
   /** For each timeline that was listed, all of its objects, including those that the segments do not need. */
   readonly listings: readonly (readonly StoredWal[])[];
 }
@@ -76,7 +78,11 @@ export async function segmentsFrom(
       if (end < at + segmentBytes) {
         const isLast = next === undefined && longest.every(({ to }) => to <= end);
         const what = `${place.title} lacks the WAL from ${formatLsn(end)} on in ${folder}, but has later WAL`;
-        const gap = isLast ? null : new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", what);
+        // UPLOAD-3
+        const mayClose = (longest.at(-1)?.to ?? 0) <= end + uploadWindow(segmentBytes) * segmentBytes;
+        const damage = walDamage(id, end, end + 1, segmentBytes);
+        const error = new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", what);
+        const gap = isLast ? null : new DamageError(damage, error, next !== undefined || !mayClose);
         return { segments: found, gap, listings };
       }
     }
@@ -155,11 +161,14 @@ export async function readArchived(
   const known = assembled.get(objects);
   // Callers change the bytes.
   if (known) return Buffer.from(known);
-  const bytes = await assemble(place, segment, segmentBytes, signal);
+  const fail = blame(walDamage(objects[0]?.stored.split("/")[1] ?? "", begin, end, segmentBytes));
+  const bytes = await assemble(place, segment, segmentBytes, signal).catch(fail);
   if (!isWalOf(bytes.subarray(0, end - begin), begin))
-    throw new HoldfastError(
-      "HOLDFAST_ARCHIVE_DAMAGED",
-      `${name} in ${place.title} has the content of another WAL segment`,
+    fail(
+      new HoldfastError(
+        "HOLDFAST_ARCHIVE_DAMAGED",
+        `${name} in ${place.title} has the content of another WAL segment`,
+      ),
     );
   if (manyParts < objects.length) assembled.set(objects, Buffer.from(bytes));
   return bytes;

@@ -36,6 +36,7 @@ import { readControlFile } from "../server/hot-standby-limits.ts";
 import type { Server } from "../server/server.ts";
 import { isSameStart, readBranchStart } from "./branch-start.ts";
 import { readRecord, readTimelines } from "./catalogue.ts";
+import { encodeRecord } from "./integrity/record-text.ts";
 import {
   abandonTimeline,
   completeSegmentsEnd,
@@ -234,11 +235,7 @@ export class WalShipper {
     };
     const store = async (id: string) => {
       if (history !== "") await place.put(`wal/${id}/${historyFile}`, Buffer.from(history), signal);
-      return place.put(
-        recordName("timelines", id),
-        Buffer.from(`${JSON.stringify(record, null, 2)}\n`),
-        signal,
-      );
+      return place.put(recordName("timelines", id), encodeRecord(record, 2), signal);
     };
     const [plain, withEpoch] = idsOf(job, range);
     if ((await store(plain)) === "stored") return plain;

@@ -19,6 +19,7 @@ import type { Objects } from "../../../ports/objects.ts";
 import { parseHistory, type TimelineRange } from "../replication/local-timeline.ts";
 import { isSameStart } from "./branch-start.ts";
 import { readTimelines } from "./catalogue.ts";
+import { decodeRecord } from "./integrity/record-text.ts";
 import { uploadWindow } from "./segments.ts";
 import { listStoredWal } from "./wal-listing.ts";
 import { unlessWriteOnly } from "./write-only.ts";
@@ -56,13 +57,11 @@ export async function originOf(
   signal: AbortSignal,
 ): Promise<BranchStart & { readonly parent: string | null }> {
   const read = async () => {
-    const record = await place.get(recordName("timelines", timeline), signal);
-    if (record === null) throw lossOf(place);
-    const {
-      history = "",
-      parent = null,
-      firstRecordCrc,
-    } = JSON.parse(record.toString("utf8")) as Partial<ArchivedTimeline>;
+    const name = recordName("timelines", timeline);
+    const bytes = await place.get(name, signal);
+    if (bytes === null) throw lossOf(place);
+    const record: Partial<ArchivedTimeline> = decodeRecord(bytes, `${name} in ${place.title}`);
+    const { history = "", parent = null, firstRecordCrc } = record;
     return { ...startOfBranch({ timeline: timelineOf(timeline), history, firstRecordCrc }), parent };
   };
   const last = lineage.at(-1);

@@ -1,19 +1,23 @@
 /**
  * Checks what a restore could need of an archive, and reports what is missing, truncated, swapped or altered.
- * A destination that does not respond is an error and never damage.
+ * A destination that does not respond is an error and never damage. What it finds is recorded in the archive (DAMAGE-1).
  */
 import { createHash } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
-import { baseOf, retainingBranchOf } from "../../../core/archive/history.ts";
-import { historyFileName, recordName } from "../../../core/archive/layout.ts";
+import { damageId, damageName, describeDamage, walDamage } from "../../../core/archive/damage.ts";
+import { baseOf, type History, retainingBranchOf } from "../../../core/archive/history.ts";
+import { historyFileName, recordName, timelineOf } from "../../../core/archive/layout.ts";
 import { abandonedSince, isExpiredOrphan } from "../../../core/archive/retention.ts";
+import type { Damage } from "../../../core/model/archive.ts";
 import type { BackupDamage } from "../../../core/model/database/backup.ts";
-import { HoldfastError } from "../../../core/model/error-code.ts";
 import type { WallMs } from "../../../core/model/time.ts";
-import type { Objects } from "../../../ports/objects.ts";
+import type { ObjectInfo, Objects } from "../../../ports/objects.ts";
 import { type ArchiveEnd, findLostEnd, type Recorded, readEnd, type Tail } from "./archive-end.ts";
-import { findUnrecorded, readHistory, requireNewest } from "./catalogue.ts";
+import { findUnrecorded, readHistory, readRecord } from "./catalogue.ts";
+import { recordDamage } from "./damage-records.ts";
 import { listPieces } from "./fetch-base.ts";
+import { blame } from "./integrity/damage-error.ts";
+import { Findings } from "./integrity/findings.ts";
 import { listMonthly } from "./monthly.ts";
 import { readArchived, type Segment, settledSegmentsFrom, settlesWithinMs } from "./segments.ts";
 
@@ -28,6 +32,8 @@ export interface Verified {
   readonly keyless: readonly BackupDamage[];
   /** Null if no WAL can be restored, and for a sample. */
   readonly end: ArchiveEnd | null;
+  /** Why the archive did not accept the record of the damage. */
+  readonly whyUnrecorded?: string;
 }
 
 /** Limits the downloads. That every object exists is still checked, from listings. */
@@ -59,82 +65,51 @@ export async function verifyArchive(
   recorded?: Recorded,
   keptSince: WallMs = 0,
 ): Promise<Verified> {
-  const damages: BackupDamage[] = [];
-  const keyless: BackupDamage[] = [];
-  const check = async (file: string, look: () => Promise<void>) => {
-    try {
-      await look();
-    } catch (error) {
-      signal.throwIfAborted();
-      const { code, message: because } = error as HoldfastError;
-      if (code === "HOLDFAST_ARCHIVE_KEY") keyless.push({ file, because });
-      else if (code === "HOLDFAST_ARCHIVE_DAMAGED") damages.push({ file, because });
-      else throw error;
-    }
-  };
   const history = await readHistory(place, signal, served);
+  const findings = new Findings(sample ? history.damages : []);
+  const { damages } = findings;
   const backups = history.backups.filter(
     (one) => since <= one.endedAt && !isExpiredOrphan(history, one, keptSince),
   );
-  const pieces: { readonly name: string; readonly stored: string; readonly sum: string }[] = [];
+  const pieces: { name: string; stored: ObjectInfo; sum: string; owner: Damage }[] = [];
   const bases = backups.flatMap((backup) => baseOf(history, backup) ?? []);
   for (const backup of new Set([...bases, ...backups])) {
     if (backup.base && !baseOf(history, backup))
-      damages.push({
-        file: recordName("backups", backup.base.name),
-        because: `it is missing, and the incremental backup ${backup.name} depends on it`,
-      });
+      findings.add(
+        recordName("backups", backup.base.name),
+        `it is missing, and the incremental backup ${backup.name} depends on it`,
+        { kind: "record", backup: backup.base.name },
+      );
+    const owner = { kind: "pieces", backup: backup.name } as const;
     for (const { name, sum, stored } of await listPieces(place, backup, signal))
-      if (stored?.bytes) pieces.push({ name, stored: stored.name, sum });
-      else damages.push({ file: name, because: stored ? "it is empty" : "it is missing" });
+      if (stored?.bytes) pieces.push({ name, stored, sum, owner });
+      else findings.add(name, stored ? "it is empty" : "it is missing", owner);
   }
   let bytes = 0;
   const chosen = choose(pieces, sample);
   await eachOf(
     chosen,
     progress(chosen.length, "pieces of base backups", onProgress),
-    ({ name, stored, sum }) =>
-      check(name, async () => {
-        const piece = await place.get(stored, signal);
-        if (piece === null) throw damage("it is missing");
-        if (createHash("sha256").update(piece).digest("hex") !== sum) throw damage("its content has changed");
+    ({ name, stored, sum, owner }) =>
+      findings.read(name, stored.storedAt, async () => {
+        const piece = await place.get(stored.name, signal).catch(blame(owner));
+        if (piece === null) return findings.add(name, "it is missing", owner);
+        if (createHash("sha256").update(piece).digest("hex") !== sum)
+          return findings.add(name, "its content has changed", owner);
         bytes += piece.length;
       }),
   );
   const { latest } = history;
-  await check("timelines", () => requireNewest(place, history, signal));
-  if (latest === undefined && backups.length > 0)
-    damages.push({ file: "timelines", because: "every record is missing" });
-  for (const { id, timeline } of latest?.lineage ?? []) {
-    const text = history.branches.get(id)?.record.history;
-    const file = text === undefined ? recordName("timelines", id) : `wal/${id}/${historyFileName(timeline)}`;
-    await check(file, async () => {
-      if (text === undefined) throw damage("it is missing");
-      const stored = text === "" ? "" : (await place.get(file, signal))?.toString("utf8");
-      if (stored !== text)
-        throw damage(stored === undefined ? "it is missing" : "it differs from the record of its timeline");
-    });
-  }
-  for (const { name, isWhole, storedAt } of await findUnrecorded(place, signal)) {
-    const file = recordName("backups", name);
-    // An agent that was killed just before the record has taken the next one by then.
-    const isReplaced = history.backups.some(
-      ({ takenAt }) => storedAt < takenAt && takenAt < storedAt + takenAgainMs,
-    );
-    if (!isWhole || isReplaced || storedAt < since || damages.some((one) => one.file === file)) continue;
-    await check(file, async () => {
-      await pause(settlesWithinMs, undefined, { signal });
-      if ((await place.get(file, signal)) === null) throw damage("it is missing, although its pieces exist");
-    });
-  }
+  await checkRecords(place, history, findings, since, signal);
+  if (latest === undefined && backups.length > 0) findings.add("timelines", "every record is missing");
   const monthly = await listMonthly(place, signal);
   const wal = new Map<string | undefined, Segment & { readonly segmentBytes: number }>();
   const regular = latest?.backups.filter(({ name }) => !monthly.has(name)) ?? [];
   if (regular.length === 0 && latest && backups.length > 0)
-    damages.push({
-      file: "backups",
-      because: `no base backup leads to the latest branch, ${latest.id}: run "holdfast backup now"`,
-    });
+    findings.add(
+      "backups",
+      `no base backup leads to the latest branch, ${latest.id}: run "holdfast backup now"`,
+    );
   const oldest = Math.min(...backups.filter(({ name }) => !monthly.has(name)).map(({ endedAt }) => endedAt));
   const live = [latest, ...abandonedSince(history, Math.max(since, oldest))];
   let tail: Tail | undefined;
@@ -163,30 +138,106 @@ export async function verifyArchive(
       const found = lacks(seen) ? await pause(settlesWithinMs, undefined, { signal }).then(list) : seen;
       const { segments, gap } = found;
       const because = gap?.message ?? `the WAL that ${name} needs is missing`;
+      const reached = Math.max(begin, segments.at(-1)?.end ?? 0);
+      // WAL that the agents have not reported as stored may be on its way. A sample runs beside them, without their report.
+      const isDue = recorded ? recorded.branch !== branch.id || reached < recorded.position : !sample;
+      const lost = gap?.finding.damage ?? walDamage(branch.id, reached, end, branch.record.segmentBytes);
       if (lacks(found) && !damages.some((one) => one.because === because))
-        damages.push({ file: "wal", because });
+        findings.add("wal", because, gap?.isCertain || isDue ? lost : undefined);
       for (const segment of segments)
         wal.set(segment.objects[0]?.stored, { ...segment, segmentBytes: branch.record.segmentBytes });
-      const reached = Math.max(begin, segments.at(-1)?.end ?? 0);
       if (branch === latest) tail = { branch, segments, end: reached, hasGap: gap !== null };
       from = gap ? onWay.find((one) => reached < one.begin) : undefined;
     }
   }
-  for (const lost of recorded ? await findLostEnd(place, history, tail, recorded, signal) : [])
-    if (lost.file === "wal" || !damages.some(({ file }) => file === lost.file)) damages.push(lost);
+  for (const lost of recorded ? await findLostEnd(place, history, tail, recorded, keptSince, signal) : [])
+    if (lost.file === "wal" || !damages.some(({ file }) => file === lost.file))
+      findings.add(lost.file, lost.because, lost.damage);
   let count = 0;
   const segments = choose([...wal.values()], sample);
   await eachOf(segments, progress(segments.length, "WAL segments", onProgress), (segment) =>
-    check(segment.name, async () => {
+    findings.read(segment.name, segment.storedAt, async () => {
       await readArchived(place, segment, segment.segmentBytes, signal);
       count += 1;
     }),
   );
   const end = tail && !sample ? await readEnd(place, tail, recorded, signal) : null;
-  return { backups: backups.length, bytes, segments: count, damages, keyless, end };
+  const keyless = findings.settleKeyless();
+  const whyUnrecorded = await recordDamage(place, findings.toRecord, served, signal);
+  if (!sample && since === 0 && keyless.length === 0) await forgetRepaired(place, history, findings, signal);
+  return {
+    backups: backups.length,
+    bytes,
+    segments: count,
+    damages,
+    keyless,
+    end,
+    ...(whyUnrecorded && { whyUnrecorded }),
+  };
 }
 
-const damage = (because: string) => new HoldfastError("HOLDFAST_ARCHIVE_DAMAGED", because);
+/** Reading the objects cannot disprove a failed trial restore, so that record stays, and is reported. */
+async function forgetRepaired(place: Objects, history: History, findings: Findings, signal: AbortSignal) {
+  const found = new Set(findings.toRecord.map(({ damage }) => damageId(damage)));
+  for (const damage of history.damages) {
+    if (damage.kind === "trial") findings.add(damageName(damage), describeDamage(damage));
+    // Credentials that may only read leave the record to a later run.
+    else if (!found.has(damageId(damage))) await place.remove(damageName(damage), signal).catch(() => false);
+  }
+}
+
+/** Checks that every branch and every complete backup has its record. */
+async function checkRecords(
+  place: Objects,
+  history: History,
+  findings: Findings,
+  since: WallMs,
+  signal: AbortSignal,
+) {
+  const { latest, branches } = history;
+  /** Reads it again, because an agent may have stored it meanwhile. */
+  const check = async (file: string, damage: Damage, whyMissing: string | null) => {
+    if (findings.damages.some((one) => one.file === file)) return;
+    await findings.read(file, null, async () => {
+      const record = await readRecord(place, file, signal).catch(blame(damage));
+      if (record === null && whyMissing !== null) findings.add(file, whyMissing, damage);
+    });
+  };
+  // A history is stored before its record, and WAL after it.
+  const withWal = (await place.list("wal/", signal)).flatMap(({ name }) =>
+    name.endsWith(".history") ? [] : (name.split("/")[1] ?? []),
+  );
+  const ancestors = latest?.lineage.map(({ id }) => id) ?? [];
+  for (const branch of new Set([...ancestors, ...withWal, ...history.lostBranches.keys()]))
+    if (!branches.has(branch) && !Number.isNaN(timelineOf(branch)))
+      await check(recordName("timelines", branch), { kind: "branch", branch }, "it is missing");
+  for (const { id, timeline } of latest?.lineage ?? []) {
+    const text = branches.get(id)?.record.history;
+    const file = `wal/${id}/${historyFileName(timeline)}`;
+    const stored = text ? (await place.get(file, signal))?.toString("utf8") : text;
+    // Restores take the history from the record, so nothing is recorded.
+    if (stored !== text)
+      findings.add(
+        file,
+        stored === undefined ? "it is missing" : "it differs from the record of its timeline",
+      );
+  }
+  for (const { name, isWhole, storedAt } of await findUnrecorded(place, signal)) {
+    // An agent that was killed just before the record has taken the next one by then.
+    const isReplaced = history.backups.some(
+      ({ takenAt }) => storedAt < takenAt && takenAt < storedAt + takenAgainMs,
+    );
+    if (!isWhole || isReplaced || storedAt < since) continue;
+    await pause(settlesWithinMs, undefined, { signal });
+    await check(
+      recordName("backups", name),
+      { kind: "record", backup: name },
+      "it is missing, although its pieces exist",
+    );
+  }
+  for (const damage of history.damages)
+    if (damage.kind === "record") await check(recordName("backups", damage.backup), damage, null);
+}
 
 function choose<T>(all: readonly T[], sample: Sample | undefined): readonly T[] {
   if (sample === undefined || all.length <= sample.objects) return all;

@@ -1,6 +1,7 @@
 /** Verifies a restored server, whether it came from a backup directory or from an archive. */
 import type { BackupDamage } from "../../../core/model/database/backup.ts";
 import { quoteIdentifier } from "../server/quote.ts";
+import { QueryTimeout } from "../server/session.ts";
 import { checkPages } from "./page-checksum.ts";
 import { createReader, readerRole } from "./reader.ts";
 import type { ScratchServer } from "./scratch-server.ts";
@@ -9,11 +10,11 @@ import type { ScratchServer } from "./scratch-server.ts";
 const statementTimeoutMs = 6 * 3_600_000;
 const tablesShownMax = 1000;
 
-/** Reads every table, checks every B-tree index, stops the server and checks every page. Paths of damages are relative to `dataDir`. */
+/** Reads every table, checks it and its B-tree indexes, stops the server and checks every page. Paths of damages are relative to `dataDir`. */
 export async function checkRestored(server: ScratchServer, dataDir: string, signal: AbortSignal) {
   const { hasChecksums, damages, ...counts } = await readTables(server, signal);
   // The index check needs a readable catalogue.
-  const found = damages.length > 0 ? damages : await checkIndexes(server, signal);
+  const found = damages.length > 0 ? damages : await checkRelations(server, signal);
   await server.stop(signal);
   const pages = hasChecksums ? await checkPages(dataDir, signal) : null;
   return { ...counts, pagesChecked: pages?.pages ?? null, damages: [...found, ...(pages?.damages ?? [])] };
@@ -40,7 +41,7 @@ async function readTables(server: ScratchServer, signal: AbortSignal): Promise<R
     try {
       return await server.ask<Column>(database, text, statementTimeoutMs, signal, user);
     } catch (error) {
-      signal.throwIfAborted();
+      requireVerdict(error, signal);
       damages.push({ file: "", because: `${what} cannot be read: ${(error as Error).message}` });
       return [];
     }
@@ -80,51 +81,56 @@ const tablesQuery = `select n.nspname as schema, c.relname as name
   where c.relkind in ('r', 'm') and c.relispopulated and c.relpersistence = 'p' and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'
   order by 1, 2`;
 
+/** Rethrows an error that says nothing about the data: a timeout, which has no SQLSTATE, or a lack of memory or space (class 53). */
+function requireVerdict(error: unknown, signal: AbortSignal): void {
+  signal.throwIfAborted();
+  if (error instanceof QueryTimeout || String((error as { code?: unknown }).code).startsWith("53"))
+    throw error;
+}
+
 /**
- * amcheck's `bt_index_check`, which switches to the table's owner itself. The extension may be installed in a schema that a user controls,
- * so its function is declared again in `pg_catalog` of the copy.
+ * amcheck's functions. `bt_index_check` switches to the table's owner itself. The extension may be installed in a schema that a user
+ * controls, so they are declared again in `pg_catalog` of the copy.
  */
-const createIndexCheck = `set session_replication_role = replica;
-  create function pg_catalog.holdfast_check_index(regclass) returns void strict language c as '$libdir/amcheck', 'bt_index_check'`;
+const createChecks = `set session_replication_role = replica;
+  create function pg_catalog.holdfast_check_index(regclass, heapallindexed boolean) returns void
+    strict language c as '$libdir/amcheck', 'bt_index_check';
+  create function pg_catalog.holdfast_check_table(regclass, on_error_stop boolean, check_toast boolean, skip text, bigint, bigint,
+    out blkno bigint, out offnum integer, out attnum integer, out msg text) returns setof record
+    language c as '$libdir/amcheck', 'verify_heapam'`;
 
-const indexesPerSession = 50;
+/**
+ * One statement for each table and index, which returns a row or fails if that is damaged.
+ *
+ * `heapallindexed` looks up every row of the table in the index, and so finds deleted rows that have come back. It is off for an index that
+ * calls a user's function: one that depends on a setting, such as the time zone, would compute other keys in the copy.
+ */
+const checksQuery = `select format('select %s::regclass::text || '': '' || msg as problem
+    from holdfast_check_table(%1$s, true, true, ''none'', null, null) limit 1', c.oid) as statement
+  from pg_class c join pg_am a on a.oid = relam where amname = 'heap' and relkind in ('r', 'm') and relpersistence = 'p'
+  union all
+  select format('select null as problem where holdfast_check_index(%s, %L) is null', c.oid, not exists (
+    select from pg_depend where classid = 'pg_class'::regclass and objid = c.oid
+      and refclassid in ('pg_proc'::regclass, 'pg_operator'::regclass)))
+  from pg_index i join pg_class c on c.oid = indexrelid join pg_am a on a.oid = relam
+  where amname = 'btree' and relkind = 'i' and relpersistence = 'p' and indisready and indisvalid`;
 
-/** Runs only if the PostgreSQL installation includes `amcheck`. */
-async function checkIndexes(server: ScratchServer, signal: AbortSignal): Promise<readonly BackupDamage[]> {
-  const ask = (database: string, text: string) =>
-    server.ask<"name">(database, text, statementTimeoutMs, signal);
-  const [installed] = await ask(
-    "postgres",
-    "select name from pg_available_extensions where name = 'amcheck'",
-  );
+/** Runs only if the PostgreSQL installation includes `amcheck`. Each relation has its own time limit. */
+async function checkRelations(server: ScratchServer, signal: AbortSignal): Promise<readonly BackupDamage[]> {
+  const ask = <Column extends string>(database: string, text: string) =>
+    server.ask<Column>(database, text, statementTimeoutMs, signal);
+  const [installed] = await ask("postgres", "select from pg_available_extensions where name = 'amcheck'");
   if (!installed) return [];
   const found: BackupDamage[] = [];
-  for (const { datname: database } of await server.ask<"datname">(
-    "postgres",
-    databasesQuery,
-    statementTimeoutMs,
-    signal,
-  )) {
-    await ask(database, createIndexCheck);
-    const indexes = await ask(
-      database,
-      `select c.oid::text as name from pg_index i join pg_class c on c.oid = indexrelid join pg_am a on a.oid = relam
-       where amname = 'btree' and relkind = 'i' and relpersistence = 'p' and indisready and indisvalid`,
-    );
-    const check = (some: typeof indexes) =>
-      ask(
-        database,
-        `select holdfast_check_index(id) from unnest('{${some.map(({ name }) => name)}}'::oid[]) as id`,
-      );
-    // A session for each index would take longer than most checks. After a failure, each of the batch is checked alone.
-    for (let at = 0; at < indexes.length; at += indexesPerSession) {
-      const batch = indexes.slice(at, at + indexesPerSession);
-      if (await check(batch).catch(() => null)) continue;
-      for (const index of batch)
-        await check([index]).catch((error: Error) => {
-          signal.throwIfAborted();
-          found.push({ file: "", because: `${database}: ${error.message}` });
-        });
+  for (const { datname: database } of await ask<"datname">("postgres", databasesQuery)) {
+    await ask(database, createChecks);
+    using session = server.connect(database, signal);
+    for (const { statement } of await ask<"statement">(database, checksQuery)) {
+      const rows = await session.ask<"problem">(statement, statementTimeoutMs).catch((error: Error) => {
+        requireVerdict(error, signal);
+        return [{ problem: error.message }];
+      });
+      for (const { problem } of rows) found.push({ file: "", because: `${database}: ${problem}` });
     }
   }
   return found;

@@ -149,19 +149,30 @@ export class ScratchServer implements AsyncDisposable {
     signal: AbortSignal,
     user: "holdfast" | typeof readerRole = "holdfast",
   ): Promise<readonly Record<Column, string>[]> {
+    using session = this.connect(database, signal, user);
+    return await session.ask<Column>(text, timeoutMs);
+  }
+
+  /** One session for many queries. */
+  connect(database: string, signal: AbortSignal, user: "holdfast" | typeof readerRole = "holdfast") {
     const session = new Session(() => [loginTo(this, database, user, this.#place.binaries.major)]);
     const drop = () => session.drop();
     signal.addEventListener("abort", drop);
-    try {
-      signal.throwIfAborted();
-      return await session.query<Record<Column, string>>(text, [], timeoutMs);
-    } catch (error) {
-      signal.throwIfAborted();
-      throw error;
-    } finally {
-      signal.removeEventListener("abort", drop);
-      session.close();
-    }
+    return {
+      async ask<Column extends string>(text: string, timeoutMs: number) {
+        try {
+          signal.throwIfAborted();
+          return await session.query<Record<Column, string>>(text, [], timeoutMs);
+        } catch (error) {
+          signal.throwIfAborted();
+          throw error;
+        }
+      },
+      [Symbol.dispose]() {
+        signal.removeEventListener("abort", drop);
+        session.close();
+      },
+    };
   }
 
   /** Shuts down cleanly, so that every page is on disk. */

@@ -66,7 +66,7 @@ export class Session {
     const timeout = new Promise<never>((_, reject) => {
       const expire = () => {
         hasTimedOut = true;
-        reject(new Error(`no answer after ${timeoutMs} ms`));
+        reject(new QueryTimeout(`no answer after ${timeoutMs} ms`));
       };
       const work = this.#patience?.work;
       timer = work
@@ -180,3 +180,5 @@ export function destroy(client: Client): void {
   client.on("error", () => undefined);
   (client as unknown as { connection: { stream: { destroy(): void } } }).connection.stream.destroy();
 }
+
+export class QueryTimeout extends Error {}

@@ -297,6 +297,8 @@ const archiveLateMs: SpanMs = 60_000;
 const destinationLateMs: SpanMs = 15_000;
 /** An archive lag above this is an unacceptable data loss, and pages. */
 const archivePageMs: SpanMs = 900_000;
+/** A small database has a new backup within seconds, but the disk that damaged the old one still needs an operator. */
+const damagePageMs: SpanMs = 3_600_000;
 
 export function archiveConditions(view: StatusView): readonly Diagnostic[] {
   return (view.archives ?? []).flatMap((archive) => {
@@ -329,6 +331,18 @@ export function archiveConditions(view: StatusView): readonly Diagnostic[] {
           hasOther ? "warning" : "error",
           `${where} has a gap: later writes cannot be restored from it until a new base backup is complete`,
           "the agents take that backup automatically; check that it succeeds, and see their logs for why the WAL is missing",
+        ),
+      );
+    }
+    if (archive.damage) {
+      const { text, ageMs, isReplaced } = archive.damage;
+      found.push(
+        diagnostic(
+          "archive",
+          `${subject}/damage`,
+          isReplaced && damagePageMs < ageMs ? "notice" : "error",
+          `${where} is damaged: ${text}`,
+          `${isReplaced ? "a new full backup has replaced it" : "the agents are taking a new full backup"}; find the cause, and look for more damage: holdfast backup verify --data-store ${dataStore} --from ${place}`,
         ),
       );
     }

@@ -5,7 +5,7 @@ import type { WallMs } from "../../../core/model/time.ts";
 
 /** Returns the fields to change, or false. */
 export function withoutFutureDates(
-  { backups, backingUp, marks, proof, gap, keys }: ArchiveRecord,
+  { backups, backingUp, marks, proof, gap, keys, damage }: ArchiveRecord,
   now: WallMs,
   counted: WallMs,
 ): Partial<ArchiveRecord> | false {
@@ -20,6 +20,7 @@ export function withoutFutureDates(
     ...(backingUp && isAhead(backingUp.since) && { backingUp: { ...backingUp, since: now } }),
     ...(marks?.some(({ doneAt }) => isAhead(doneAt)) && { marks: [] }),
     ...(isAhead(proof?.at) && { proof: undefined }),
+    ...(damage && isAhead(damage.at) && { damage: { ...damage, at: now } }),
     ...(gap && isSurelyAhead(gap.at) && { gap: { ...gap, at: latest } }),
     ...(keys &&
       retired.some(({ until }) => isSurelyAhead(until)) && {

@@ -2,7 +2,7 @@
  * Tracks which keys an archive was encrypted to, and when. An age file does not name its recipients, and a host with only public keys cannot
  * try one, so the agents keep this history in the control store.
  */
-import type { ArchiveKeys, KeyHistory } from "../../../core/model/archive.ts";
+import type { ArchiveKeys, ArchiveRecord, KeyHistory } from "../../../core/model/archive.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 
 /** Far more key changes than any `keep` covers. */
@@ -30,6 +30,11 @@ export function withKeys(
       ? kept
       : [...kept.filter((one) => !isPrevious(one.recipients)), { recipients: previous, until: now }];
   return { ...before, since: before?.since ?? now, recipients, listed, retired: retired.slice(-retiredMax) };
+}
+
+/** For `withKeys`. Damage hides older backups, which need their keys again once it is repaired. */
+export function oldestBackupAt({ backups, damage }: Partial<ArchiveRecord>): WallMs {
+  return damage ? 0 : (backups?.first.takenAt ?? 0);
 }
 
 /** The newest time up to which objects were encrypted to no key that is listed now, or 0 if there is none. */

@@ -1,4 +1,5 @@
 /** What shipped WAL changes in the record of a destination, which task is due there, and which WAL a member keeps for it. */
+import { damageId, damagesIn, describeDamage } from "../../../core/archive/damage.ts";
 import { timelineOf } from "../../../core/archive/layout.ts";
 import type { ArchiveRecord, KeyHistory, WalShipResult } from "../../../core/model/archive.ts";
 import { type Epoch, type RegionName, recoveriesBefore } from "../../../core/model/id.ts";
@@ -59,6 +60,28 @@ export function afterShipping(before: ArchiveRecord, shipment: Shipment): Partia
   };
 }
 
+/** Bounds the size of the record in the control store. */
+const damagesMax = 200;
+
+/**
+ * The change after a listing of the destination's damage, or false if that is known. The backups are forgotten, so that the status
+ * promises nothing until a backup task has asked the archive which of them are still good.
+ */
+export function afterDamage(
+  before: ArchiveRecord,
+  listed: readonly { readonly name: string }[],
+  now: WallMs,
+): Partial<ArchiveRecord> | false {
+  const damages = damagesIn(listed);
+  const { ids: known = [], at = now } = before.damage ?? {};
+  const ids = damages.map(damageId).slice(-damagesMax);
+  if (ids.join() === known.join()) return false;
+  const [first] = damages;
+  if (first === undefined) return { damage: undefined, backups: undefined };
+  const text = `${describeDamage(first)}${damages.length > 1 ? `, and ${damages.length - 1} more` : ""}`;
+  return { damage: { ids, text, at: ids.every((id) => known.includes(id)) ? at : now }, backups: undefined };
+}
+
 const rangesMax = 4;
 
 function withLastRange(record: ArchiveRecord): ArchiveRecord["earlier"] {
@@ -101,7 +124,15 @@ export function nextTask(record: ArchiveRecord, policy: ArchivePolicy, facts: Up
   // A newer backup replaces an older one only when its WAL is archived, so retention counts from there.
   const keepMs = policy.keepMs + Math.max(0, now - (record.completeAt ?? 0));
   const fullAfter = fullBackupDueAfter(record, now, policy);
-  const task = { kind: "back-up", keepMs, dueAfter, walFrom, before: backups } as const;
+  // After damage, a first task reports the good backups within seconds. The replacement, which may take hours, is the next one.
+  const isSurvey = record.damage !== undefined && backups === undefined;
+  const task = {
+    kind: "back-up",
+    keepMs,
+    dueAfter: isSurvey ? 0 : dueAfter,
+    walFrom,
+    before: backups,
+  } as const;
   return isPaused ? null : { ...task, ...(fullAfter !== undefined && { fullAfter }) };
 }
 
@@ -121,15 +152,18 @@ function dueChecks(
   ];
 }
 
-/** The record after a base backup of `branch`, which says nothing about a failing trial restore. `fullAfter`: that of its task. */
+/** The record after a base backup of `branch`, which says nothing about a failing trial restore. `fullAfter`: that of its task. `damage`: what was known at its start. */
 export function afterBackup(
   before: ArchiveRecord,
   backups: ArchiveRecord["backups"],
   branch?: string,
   fullAfter: WallMs = 0,
+  { damage }: Pick<ArchiveRecord, "damage"> = before,
 ): Partial<ArchiveRecord> {
   // The task stays due, and finds out whether this backup leads to the new branch.
   if (branch !== undefined && branch !== before.upTo?.timeline) return { backingUp: undefined };
+  // The task may have finished reading the archive before that damage was recorded.
+  if (damage?.ids.join() !== before.damage?.ids.join()) return { backingUp: undefined };
   const afterGap = oldestUsableBackup(before);
   const { fullRequestedAt = 0, backupRequestedAt = 0 } = before;
   const last = backups?.last;
@@ -141,6 +175,7 @@ export function afterBackup(
       backups && afterGap && backups.first.takenAt < afterGap.takenAt ? { ...backups, afterGap } : backups,
     undone: before.undone?.isPersistent ? before.undone : undefined,
     backingUp: undefined,
+    mayBePruned: undefined,
   };
 }
 

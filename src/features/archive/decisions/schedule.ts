@@ -45,13 +45,15 @@ export function oldestUsableBackup(record: ArchiveRecord | null) {
 /** Like `restorableFrom`, but allows for a running or failed backup, which has pruned the archive without recording the result. */
 export function retainedFrom(record: ArchiveRecord | null, keptSince: WallMs): WallMs | null {
   const from = restorableFrom(record);
-  if (from === null || !record?.backingUp || !record.backups) return from;
+  if (from === null || !(record?.backingUp || record?.mayBePruned) || !record.backups) return from;
   return Math.max(from, Math.min(keptSince, record.backups.last.endedAt));
 }
 
 /** The ranges from before major upgrades that `restorableFrom` does not cover. `keptSince`: where the retention period begins. */
 export function earlierRanges(record: ArchiveRecord, keptSince: WallMs): readonly RestoreRange[] {
   const coveredFrom = restorableFrom(record) ?? Number.POSITIVE_INFINITY;
+  // The damage may be in one of them.
+  if (record.damage) return [];
   return (record.earlier ?? [])
     .filter(({ from }) => keylessUntil(record.keys) < from && from < coveredFrom)
     .map(({ from, until }) => ({ from: Math.max(from, keptSince), until }))
@@ -84,7 +86,7 @@ function fullCopyMsOf(record: ArchiveRecord | null): SpanMs {
     : 0;
 }
 
-/** A backup must have been taken at or after this instant: the declared hour, a gap in the WAL, a request, or an hour ago if a restore would soon take too long. */
+/** A backup must have been taken at or after this instant: the declared hour, a gap in the WAL, damage, a request, or an hour ago if a restore would soon take too long. */
 export function backupDueAfter(
   record: ArchiveRecord | null,
   now: WallMs,
@@ -99,10 +101,12 @@ export function backupDueAfter(
   const hasObjective = Number.isFinite(restoreWithinMs) && copyMs <= restoreWithinMs;
   const isDaily = isAdaptive && !hasObjective && Math.max(copyMs, shortReplayMs) < replayMs;
   // The time of a request comes from another host, whose clock may be ahead.
-  const { backupRequestedAt = 0 } = record ?? {};
+  const { backupRequestedAt = 0, damage } = record ?? {};
+  const damagedAt = damage?.at ?? 0;
   return Math.max(
     lastHour(now, backupHour, isDaily ? 24 * hourMs : backupEveryMs),
     brokenAt(record),
+    damagedAt <= now ? damagedAt : 0,
     backupRequestedAt <= now ? backupRequestedAt : 0,
     isTooLong ? now - hourMs : 0,
   );
@@ -115,7 +119,7 @@ export function fullBackupDueAfter(
   { backupHour, fullBackupEveryMs, restoreWithinMs = Number.POSITIVE_INFINITY }: ArchivePolicy,
 ): WallMs | undefined {
   if (fullBackupEveryMs === undefined) return undefined;
-  const { keys, proof, fullRequestedAt = 0 } = record;
+  const { keys, proof, damage, fullRequestedAt = 0 } = record;
   // Each incremental backup is larger than the last, and must leave time for replay.
   const copyMs = fullCopyMsOf(record);
   const isTooLarge =
@@ -126,9 +130,12 @@ export function fullBackupDueAfter(
     brokenAt(record),
     proof?.problem ? proof.at : 0,
     // No backup needs a key that was retired before it was taken.
-    ...[keys?.since ?? 0, ...(keys?.retired ?? []).map(({ until }) => until), fullRequestedAt].filter(
-      (at) => !isInFuture(at, now),
-    ),
+    ...[
+      keys?.since ?? 0,
+      ...(keys?.retired ?? []).map(({ until }) => until),
+      fullRequestedAt,
+      damage?.at ?? 0,
+    ].filter((at) => !isInFuture(at, now)),
   );
 }
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { mkdirSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { PackedObjects } from "../../../../src/adapters/objects/packed.ts";
+import { encodeRecord } from "../../../../src/adapters/postgres/archive/integrity/record-text.ts";
 import type { RestorePlan } from "../../../../src/adapters/postgres/archive/plan-restore.ts";
 import { readArchived } from "../../../../src/adapters/postgres/archive/segments.ts";
 import { parseHistory } from "../../../../src/adapters/postgres/replication/local-timeline.ts";
@@ -24,10 +25,15 @@ interface Data {
 }
 
 /** `isLegacy`: backups do not name their branch, as before 0.7.0. */
-export function fakeEngine(root: string, isLegacy: boolean, startsAt = Date.UTC(2026, 11, 1, 12)): Engine {
+export function fakeEngine(
+  root: string,
+  isLegacy: boolean,
+  startsAt = Date.UTC(2026, 11, 1, 12),
+  options: { readonly place?: Objects; readonly segments?: number } = {},
+): Engine {
   let now = startsAt;
   const signal = new AbortController().signal;
-  const place = new PackedObjects(memoryObjects(() => now));
+  const { place = new PackedObjects(memoryObjects(() => now)), segments: segmentsMax = 24 } = options;
   const rowsByTime = new Map<number, number>();
   /** By name: the WAL that the data of a backup results from. */
   const bases = new Map<string, Buffer>();
@@ -67,11 +73,13 @@ export function fakeEngine(root: string, isLegacy: boolean, startsAt = Date.UTC(
         return { server, end: wal.at, timeline };
       },
       copy: async () => standbyOf({ ...data, wal: wal.copy() }),
-      async backUp({ branch }, member) {
+      async backUp({ branch }, member, fields) {
+        // A primary begins a new segment for a backup. Tests that count segments give no fields.
+        if (fields) wal.fill(segment - (wal.at % segment));
         const [begin, takenAt] = [wal.at, ++now];
         wal.fill(100);
         now += 1000;
-        const name = String(takenAt);
+        const name = fields?.name ?? String(takenAt);
         const about = {
           store: "orders-db",
           systemId: "7",
@@ -89,9 +97,14 @@ export function fakeEngine(root: string, isLegacy: boolean, startsAt = Date.UTC(
           ...about,
           ...range,
           ...(!isLegacy && { branch }),
+          ...fields,
         };
         bases.set(name, Buffer.from(wal.bytes.subarray(0, wal.at)));
-        await place.put(`backups/${name}.json`, Buffer.from(JSON.stringify(record)), signal);
+        await place.put(
+          `backups/${name}.json`,
+          fields ? encodeRecord(record) : Buffer.from(JSON.stringify(record)),
+          signal,
+        );
       },
       stop: async () => undefined,
     };
@@ -146,8 +159,6 @@ export function fakeEngine(root: string, isLegacy: boolean, startsAt = Date.UTC(
     rowsOf: async (plan) => (await replay(plan)).rows,
   };
 }
-
-const segmentsMax = 24;
 
 /** Like a clone of an earlier release, it has only the history file of its own timeline. */
 function serverIn(dataDir: string, { timeline, history }: Data): Server {

@@ -8,7 +8,7 @@ import { pruneArchive } from "../../../../src/adapters/postgres/archive/prune.ts
 import { WalShipper } from "../../../../src/adapters/postgres/archive/ship.ts";
 import { verifyArchive } from "../../../../src/adapters/postgres/archive/verify.ts";
 import type { Server } from "../../../../src/adapters/postgres/server/server.ts";
-import type { ArchiveRecord } from "../../../../src/core/model/archive.ts";
+import type { ArchivedBackup, ArchiveRecord } from "../../../../src/core/model/archive.ts";
 import { Random } from "../../../../src/core/model/primitives/random.ts";
 import type { ArchiveDestination, DataStore } from "../../../../src/core/model/topology.ts";
 import { afterBackup, afterShipping, nextTask } from "../../../../src/features/archive/decisions/progress.ts";
@@ -33,7 +33,11 @@ export interface Database {
   inspect(): Promise<{ readonly server: Server; readonly end: number; readonly timeline: number }>;
   /** A standby that receives nothing from now on. */
   copy(): Promise<Standby>;
-  backUp(served: { readonly branch: string; readonly epoch: number }, member: string): Promise<void>;
+  backUp(
+    served: { readonly branch: string; readonly epoch: number },
+    member: string,
+    fields?: Partial<ArchivedBackup>,
+  ): Promise<void>;
   stop(): Promise<void>;
 }
 

@@ -1,5 +1,7 @@
 /** Seeded changes that incremental backups have missed in the past, and a digest of every table to compare a restore with its source. */
+import { pipeline } from "node:stream/promises";
 import { Client, type ClientConfig } from "pg";
+import { from as copyFrom } from "pg-copy-streams";
 import type { ScratchServer } from "../../../../src/adapters/postgres/backup/scratch-server.ts";
 
 export type Ask = (database: string, sql: string) => Promise<readonly Record<string, unknown>[]>;
@@ -14,6 +16,19 @@ export function askerFor(config: () => ClientConfig): Ask {
     } finally {
       await client.end();
     }
+  };
+}
+
+export type Copy = (database: string, table: string, lines: readonly string[]) => Promise<void>;
+
+/** Loads rows with `COPY`, which extends a table by many pages at once. */
+export function copierFor(config: () => ClientConfig): Copy {
+  return async (database, table, lines) => {
+    const client = new Client({ ...config(), database });
+    await client.connect();
+    await pipeline([`${lines.join("\n")}\n`], client.query(copyFrom(`copy ${table} from stdin`))).finally(
+      () => client.end(),
+    );
   };
 }
 
@@ -60,6 +75,20 @@ export class SeededChanges {
     await this.#run(
       "create table still as select id, repeat('x', 1000) as text from generate_series(1, 50000) id",
       "vacuum freeze",
+    );
+  }
+
+  /** What makes incremental backups of PostgreSQL up to 17.12 and 18.7 restore deleted rows. */
+  async truncateAndCopy(copy: Copy): Promise<void> {
+    const table = tables[this.#below(tables.length)] as string;
+    await this.#run(
+      `delete from ${table} where (ctid::text::point)[0] > pg_relation_size('${table}') / 8192 * 0.${3 + this.#below(4)}`,
+      `vacuum ${table}`,
+    );
+    await copy(
+      "seeded",
+      table,
+      Array.from({ length: 500 + this.#below(1500) }, () => `${++this.#serial}\t${"y".repeat(128)}`),
     );
   }
 

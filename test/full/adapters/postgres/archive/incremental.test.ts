@@ -344,7 +344,7 @@ test("every table is restored from incremental backups, whatever has happened si
     const newer = await backUpFrom("pg-b", Date.now());
     await backUpFrom("pg-b");
     rmSync(join(files, "base", newer.name), { recursive: true });
-    assert.match((await archive.plan(null)).plan.damage ?? "", new RegExp(newer.name));
+    assert.match((await archive.plan(null)).plan.skipped ?? "", new RegExp(newer.name));
     await requireRestored(last);
     full = await backUpFrom("pg-b");
     assert.match(full.whyFull ?? "", /is missing/);
