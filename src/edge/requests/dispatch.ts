@@ -258,7 +258,7 @@ export class Dispatch {
     const isPatient = at <= now || degradationAction === "queue" || this.#scope.class.isLongRunning;
     // OVERLOAD-6
     const mayClear =
-      overload.isNew(now) ||
+      overload.mayClear(now) ||
       this.#context.outages.sawOutageSince(this.#backend.neededStores, now, refusesAfterMs);
     return isPatient || mayClear ? Number.POSITIVE_INFINITY : at;
   }

@@ -105,6 +105,7 @@ export class Exchange implements AttemptListener {
   // --- AttemptListener ---
 
   shouldDiscard(status: number, hint: RetryHint, attempt: Attempt): boolean {
+    if (hint === "writer-changing") this.#backend.overload.storeFailed(monotonicNow());
     const next = decideRetry(this.#tries.retrySafety, { kind: "answered", status, hint });
     if (next.kind === "hold") return this.#mayHonourHint();
     this.#isDiscardedForOutage = !this.#tries.isHedged && this.#hasFailedInOutage(this.#tries.of(attempt));

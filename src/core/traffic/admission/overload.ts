@@ -10,8 +10,9 @@
  *   client has left for a while, one request a second waits longer. If those clients stay too, the overload ends.
  * - OVERLOAD-5. The overload also ends if far fewer clients are served than before the refusals, and no faster, or hardly any for a
  *   long time. The service then has no queue, but takes about as long as its clients wait.
- * - OVERLOAD-6. OVERLOAD-3 does not apply in the first seconds of an overload, or after a data store's outage. A backlog may clear by then, and
- *   many clients retry a timeout but no 503. A request that waits at the edge costs the service nothing.
+ * - OVERLOAD-6. OVERLOAD-3 does not apply in the first seconds of an overload, after a data store's outage, or while instances report
+ *   that their database does not confirm commits. A backlog may clear by then, and many clients retry a timeout but no 503.
+ *   A request that waits at the edge costs the service nothing.
  */
 import type { RegionName } from "../../model/id.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
@@ -56,6 +57,7 @@ export class Overload {
   #trialAt: InstantMs = Number.NEGATIVE_INFINITY;
   #enforcedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #beganAt: InstantMs = Number.NEGATIVE_INFINITY;
+  #storeFailedAt: InstantMs = Number.NEGATIVE_INFINITY;
   #until: InstantMs = Number.NEGATIVE_INFINITY;
   #benefit: BenefitCheck | null = null;
 
@@ -64,8 +66,13 @@ export class Overload {
   }
 
   /** OVERLOAD-6 */
-  isNew(now: InstantMs): boolean {
-    return now < this.#beganAt + refusesAfterMs;
+  mayClear(now: InstantMs): boolean {
+    return now < Math.max(this.#beganAt, this.#storeFailedAt) + refusesAfterMs;
+  }
+
+  /** OVERLOAD-6. An instance has responded with `writer-changing`. */
+  storeFailed(now: InstantMs): void {
+    this.#storeFailedAt = now;
   }
 
   get patienceMs(): SpanMs {
