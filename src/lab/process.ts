@@ -1,6 +1,6 @@
 /** A real process of the lab: started with its own log, ready when its output says so, and restarted after an unexpected death. */
 import { type ChildProcess, spawn } from "node:child_process";
-import { closeSync, lstatSync, mkdirSync, openSync, readFileSync, statSync } from "node:fs";
+import { closeSync, lstatSync, mkdirSync, openSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { setPriority, tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -243,7 +243,10 @@ export function isOwnDirectory(path: string): boolean {
 
 function trySetPriority({ pid }: ChildProcess, priority: number | undefined): void {
   try {
-    if (pid !== undefined && priority !== undefined) setPriority(pid, priority);
+    if (pid === undefined || priority === undefined) return;
+    setPriority(pid, priority);
+    // Linux divides CPU time among sessions first, and agents and edges raise the priority of theirs.
+    writeFileSync(`/proc/${pid}/autogroup`, String(priority));
   } catch {
     // Without root the process keeps the normal priority.
   }
