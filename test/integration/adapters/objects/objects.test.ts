@@ -3,7 +3,16 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, utimesSync, writeFileSync } from "node:fs";
+import {
+  chownSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  statSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -119,4 +128,15 @@ test("a bucket keeps the same contract, and a late, truncated or failed response
   );
   server.disturb(() => "never");
   await assert.rejects(place.get(name, AbortSignal.timeout(500)));
+});
+
+test("what root stores in a directory belongs to the owner of the archive, whose agent must read it", {
+  skip: process.getuid?.() !== 0 && "needs root",
+}, async (t) => {
+  const root = temporaryDirectory(t);
+  mkdirSync(join(root, "db"));
+  chownSync(join(root, "db"), 4242, 4243);
+  await new DirectoryObjects(root, "db").put("damage/a.json", Buffer.from("{}"));
+  for (const name of ["damage", "damage/a.json", ".unfinished"])
+    assert.partialDeepStrictEqual(statSync(join(root, "db", name)), { uid: 4242, gid: 4243 }, name);
 });
