@@ -1,4 +1,5 @@
 /** An installation with incremental backups in Azure Blob Storage: through a major upgrade and a new key, to the loss of all hosts. */
+import "../../adapters/postgres/archive/assume-fixed-in-agents.ts";
 import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -21,7 +22,6 @@ const hosts = new Hosts(addresses);
 after(() => hosts.remove(members));
 process.env.HOLDFAST_PG_BIN = programsOf(15);
 process.env.PATH = `${process.env.PATH}:${incrementalBinDir}`;
-process.env.NODE_OPTIONS = `--import=${import.meta.resolve("../../adapters/postgres/archive/assume-fixed-postgres.ts")}`;
 
 const { home, configDir, stateDir } = hosts;
 const topologyFile = join(configDir("west"), "holdfast.yaml");
