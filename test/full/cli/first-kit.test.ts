@@ -14,6 +14,7 @@ import {
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { generateIdentity } from "age-encryption";
+import { openDestination, planRestore } from "../../../src/adapters/adapters.ts";
 import type { StatusView } from "../../../src/core/model/status.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
 import { findProgram } from "../../../src/host/find-program.ts";
@@ -107,14 +108,18 @@ test("the kit of init restores every row, although the newest backup is damaged"
   );
 
   await hosts.end(members);
+  // The last directory in base/ may be that of a backup which was interrupted.
+  const to = { kind: "folder", region: "east", path: archive } as const;
+  const place = openDestination({ name: "main", to }, "shop-db", join(secretsDir, "archive.key"));
+  const newest = (await planRestore(place, null, t.signal)).backup.name;
+  t.diagnostic(`${newest} of ${readdirSync(join(archive, "shop-db/base")).join(", ")}`);
   for (const lost of ["west", "east", "north"]) rmSync(join(home, lost), { recursive: true });
-  const newest = readdirSync(join(archive, "shop-db/base")).sort().at(-1) ?? "";
   const piece = join(archive, "shop-db/base", newest, "base.tar.000002.zst.age");
   // As on a failing disk, the size and the time stay.
   const { atime, mtime } = statSync(piece);
   writeFileSync(
     piece,
-    readFileSync(piece).map((byte, at) => (at === 1000 ? byte ^ 1 : byte)),
+    readFileSync(piece).map((byte, at, all) => (at === all.length - 1 ? byte ^ 1 : byte)),
   );
   utimesSync(piece, atime, mtime);
 
