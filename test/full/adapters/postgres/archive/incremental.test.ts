@@ -247,6 +247,8 @@ test("every table is restored from incremental backups, whatever has happened si
       await pruneArchive(place, 0, Date.now() + day, signal);
       renameSync(join(lab.root, "aside"), path);
     }
+    // This clears the records of the damage.
+    assert.deepEqual((await current.verifyArchive(place, onProgress, signal)).damages, []);
     await requireRestored(last);
   });
 
@@ -346,8 +348,8 @@ test("every table is restored from incremental backups, whatever has happened si
     rmSync(join(files, "base", newer.name), { recursive: true });
     assert.match((await archive.plan(null)).plan.skipped ?? "", new RegExp(newer.name));
     await requireRestored(last);
-    full = await backUpFrom("pg-b");
-    assert.match(full.whyFull ?? "", /is missing/);
+    assert.notEqual((await backUpFrom("pg-b")).base?.name, newer.name);
+    full = await backUpFrom("pg-b", Date.now());
   });
 
   await step(
