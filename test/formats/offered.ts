@@ -28,7 +28,7 @@ export async function offeredBy(root: string, offered: Offered = new Map()): Pro
   for (const file of globSync("cli/commands/*.ts", { cwd: join(root, "src") }))
     (await load(file)).register?.(program);
   addCommand(add, "holdfast", program);
-  addRoutes(add, (await load("agent/api/routes.ts")).openApi());
+  addRoutes(add, await (await load("agent/api/routes.ts")).openApi());
   // Releases before 0.5.0 have this module in `core/spec`.
   const config = existsSync(join(root, "src/core/config")) ? "config" : "spec";
   const { definitions } = (await load(`core/${config}/json-schema.ts`)).topologySchema();

@@ -98,6 +98,9 @@ const submitTimeoutMs = 2_500;
 /** The time that in-flight requests get to finish. */
 const closeGraceMs = 500;
 
+/** Anyone may ask for the document, so it is built once. */
+let openApiText: Promise<string> | undefined;
+
 export function createApi(options: ApiOptions): Api {
   const { handlers, clock, logger } = options;
   /** The signal aborts with the request, or before the client times out. */
@@ -154,7 +157,10 @@ export function createApi(options: ApiOptions): Api {
     return refusal("HOLDFAST_REQUEST_UNAVAILABLE", because);
   });
   serve("metrics", (c) => c.body(handlers.metrics(), 200, { "content-type": "text/plain; version=0.0.4" }));
-  serve("openapi", (c) => c.json(openApi()));
+  serve("openapi", async (c) => {
+    openApiText ??= openApi().then((document) => JSON.stringify(document));
+    return c.body(await openApiText, 200, { "content-type": "application/json" });
+  });
   serve("status", (c) => c.json(handlers.status()));
   serve("recent", (c) => c.json(handlers.recent()));
   serve("outcomeHistory", (c) =>

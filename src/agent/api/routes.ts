@@ -1,5 +1,6 @@
 /** The routes of the API: the one table that the server serves and `/v1/openapi.json` describes. */
 
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { z } from "zod";
 import type { Action } from "../../core/auth/rules.ts";
 import { alertRoutes } from "../../features/alerts/routes.ts";
@@ -267,11 +268,13 @@ export type BodyOf<N extends RouteName> = (typeof routes)[N]["requestSchema"] ex
 
 /** Responses may have more fields than are described. */
 const described = (response: z.ZodType) => z.toJSONSchema(response, { io: "output" });
-const problemSchema = described(problemDetails);
 
-export function openApi(): object {
+/** Describes one route in each turn of the event loop, because all of them take longer than an agent may pause. */
+export async function openApi(): Promise<object> {
+  const problemSchema = described(problemDetails);
   const paths: Record<string, Record<string, object>> = {};
   for (const [operationId, route] of Object.entries(routes) as [string, Route][]) {
+    await nextTurn();
     const path = route.path.replace(/:(\w+)/g, "{$1}");
     const inPath = [...route.path.matchAll(/:(\w+)/g)].map(([, name]) => ({
       name,

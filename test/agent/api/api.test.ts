@@ -270,7 +270,7 @@ test("listening on an address in use fails with HOLDFAST_ADDRESS_UNUSABLE", asyn
 
 test("the OpenAPI document lists exactly the routes that are served", async (t) => {
   const { call } = await scene(t);
-  const described = openApi() as { paths: Record<string, Record<string, { responses: object }>> };
+  const described = (await openApi()) as { paths: Record<string, Record<string, { responses: object }>> };
   const source = ["api.ts", "auth-handlers.ts"]
     .map((file) => readFileSync(new URL(`../../../src/agent/api/${file}`, import.meta.url), "utf8"))
     .join();
@@ -322,7 +322,7 @@ function leastOf(schema: Schema): unknown {
 
 test("requests built from the OpenAPI document are accepted, and get only documented responses", async (t) => {
   const { call } = await scene(t);
-  const { paths } = openApi() as {
+  const { paths } = (await openApi()) as {
     paths: Record<
       string,
       Record<

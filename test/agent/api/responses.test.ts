@@ -34,9 +34,11 @@ function undescribed(schema: Schema, value: unknown, path: string): readonly str
   });
 }
 
+const document = await openApi();
+
 function schemaOf(name: keyof typeof routes): Schema {
   const { method, path } = routes[name];
-  const { paths } = openApi() as {
+  const { paths } = document as {
     readonly paths: Record<string, Record<string, { responses: Record<string, { content: object }> }>>;
   };
   const content = paths[path.replace(/:(\w+)/g, "{$1}")]?.[method]?.responses[200]?.content;
@@ -112,7 +114,7 @@ test("the responses of the other routes match the OpenAPI document", async () =>
 });
 
 test("the OpenAPI document describes each request's required inputs and error responses", () => {
-  const { paths } = openApi() as {
+  const { paths } = document as {
     readonly paths: Record<string, Record<string, Operation>>;
   };
   const request = paths["/v1/requests"]?.post;

@@ -96,7 +96,7 @@ test("every route admits exactly the roles that the guide lists", async () => {
   try {
     const tokens = new Map<string, string>([["no token", ""]]);
     for (const role of roles) tokens.set(role, await west.add(role, role));
-    const { paths } = openApi() as { paths: Record<string, Record<string, Operation>> };
+    const { paths } = (await openApi()) as { paths: Record<string, Record<string, Operation>> };
     const operations = Object.entries(paths).flatMap(([path, methods]) =>
       Object.entries(methods).map(([method, operation]) => ({
         path,
