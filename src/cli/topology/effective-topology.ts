@@ -71,13 +71,9 @@ export function effectiveTopology(
   options: LoadOptions = {},
 ): ActiveTopology & { readonly loaded: Extract<LoadedTopology, { kind: "valid" }> } {
   const stored = readStoredTopology(stateDir);
-  const compiled = stored && compileInPlace(file, stored.text);
-  if (stored === null || compiled?.kind !== "valid") {
-    const loaded = requireTopology(file, options);
-    return { loaded, topology: loaded.topology, text: loaded.text, number: 0, overrides: null };
-  }
-  const local = loadTopology(file);
-  if (local.kind === "valid" && local.text === stored.text)
+  const local = stored && loadTopology(file);
+  // Usually both texts are the same, and one compilation is enough.
+  if (local?.kind === "valid" && local.text === stored?.text)
     return {
       loaded: local,
       topology: local.topology,
@@ -85,6 +81,11 @@ export function effectiveTopology(
       number: stored.number,
       overrides: null,
     };
+  const compiled = stored && compileInPlace(file, stored.text);
+  if (stored === null || local === null || compiled?.kind !== "valid") {
+    const loaded = requireTopology(file, options);
+    return { loaded, topology: loaded.topology, text: loaded.text, number: 0, overrides: null };
+  }
   if (local.kind === "valid" && stored.file !== digestOf(file))
     return {
       loaded: local,

@@ -19,6 +19,7 @@ import { reachabilityWarnings } from "./reachability.ts";
 import { tcpRouteWarnings } from "./tcp-routes.ts";
 
 export function findWarnings(drafts: Drafts): readonly DraftWarning[] {
+  const checkJourneys = journeysCheck(drafts);
   return once([
     ...pathWarnings(drafts),
     ...postgresWarnings(drafts),
@@ -32,7 +33,7 @@ export function findWarnings(drafts: Drafts): readonly DraftWarning[] {
       ...limitsOnPaths(draft),
       ...weights(draft),
       ...availability(draft),
-      ...journeys(drafts, draft),
+      ...checkJourneys(draft),
     ]),
     ...drafts.DataStore.flatMap(members),
     ...drafts.DataStore.flatMap(tcpRouteWarnings),
@@ -126,8 +127,8 @@ function availability(draft: Draft<"Service">): readonly DraftWarning[] {
   return [{ severity, cause: `availability ${draft.name}`, draft, path, message, hint }];
 }
 
-function journeys(drafts: Drafts, draft: Draft<"Service">): readonly DraftWarning[] {
-  const found: DraftWarning[] = [];
+/** Returns the check of one service. All share the table of routes, which takes long to compile for hundreds of services. */
+function journeysCheck(drafts: Drafts): (draft: Draft<"Service">) => readonly DraftWarning[] {
   const services = drafts.Service.map(({ name = "", spec }) => ({
     name,
     routes: spec.routes?.map((route) =>
@@ -135,6 +136,16 @@ function journeys(drafts: Drafts, draft: Draft<"Service">): readonly DraftWarnin
     ),
   }));
   const findService = compileServiceFinder(services);
+  const routesByName = new Map(services.map(({ name, routes }) => [name, routes]));
+  return (draft) => journeys(draft, routesByName.get(draft.name ?? ""), findService);
+}
+
+function journeys(
+  draft: Draft<"Service">,
+  routes: readonly ReturnType<typeof assembleRoute>[] | undefined,
+  findService: ReturnType<typeof compileServiceFinder>,
+): readonly DraftWarning[] {
+  const found: DraftWarning[] = [];
   for (const [index, journey] of (draft.spec.journeys ?? []).entries()) {
     for (const [at, step] of (journey?.steps ?? []).entries()) {
       const path = (field: string): Path => ["spec", "journeys", index, "steps", at, field];
@@ -154,7 +165,6 @@ function journeys(drafts: Drafts, draft: Draft<"Service">): readonly DraftWarnin
           "expect 200 or above",
         );
       if (step?.path === undefined || draft.name === undefined) continue;
-      const routes = services.find(({ name }) => name === draft.name)?.routes;
       const host = Object.entries(step.headers ?? {}).find(([name]) => name.toLowerCase() === "host")?.[1];
       if (findService(host ?? routedHost(step.path, routes) ?? "", step.path) === draft.name) continue;
       add(
