@@ -45,7 +45,7 @@ export function commandReference(program: Command): string {
 
 <!-- Made from the commands: UPDATE=1 node --test test/cli/reference.test.ts -->
 
-In a clone that is not installed, \`alias holdfast="node $PWD/bin/holdfast.mjs"\`; in scripts \`npm run -s holdfast -- COMMAND\`. Every command has \`--help\`, which says the same as this page. Results go to standard output, everything else to standard error; colour only where there is a terminal, and never with \`NO_COLOR\`. Compiled code is cached in \`~/.cache/holdfast\` (6 MB), so commands start faster from the second run on. \`NODE_DISABLE_COMPILE_CACHE=1\` turns it off.
+In a clone that is not installed, \`alias holdfast="node $PWD/bin/holdfast.mjs"\`; in scripts \`npm run -s holdfast -- COMMAND\`. Every command has \`--help\`, which says the same as this page. Results go to standard output, everything else to standard error; colour only on a terminal or with \`FORCE_COLOR\`, and not with \`NO_COLOR\`. A clone caches compiled code in \`~/.cache/holdfast\` (6 MB), so commands start faster from the second run on. \`NODE_DISABLE_COMPILE_CACHE=1\` turns it off.
 
 | task | commands |
 |---|---|

@@ -1,18 +1,13 @@
 /** When output is coloured. */
 import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
 import { test } from "node:test";
-import { paintFor } from "../../src/cli/output/paint.ts";
 
-test("colour is used only on terminals, and NO_COLOR disables it", (t) => {
-  const before = { ...process.env };
-  t.after(() => {
-    process.env = before;
-  });
-  process.env = { ...before, TERM: "xterm" };
-  delete process.env.NO_COLOR;
-  assert.equal(paintFor({ isTTY: true })("red", "x"), "\u001b[31mx\u001b[39m");
-  assert.equal(paintFor({ isTTY: false })("red", "x"), "x");
-  assert.equal(paintFor({})("red", "x"), "x");
-  process.env.NO_COLOR = "1";
-  assert.equal(paintFor({ isTTY: true })("red", "x"), "x");
+test("a pipe gets colours only with FORCE_COLOR", () => {
+  const script = `import { paintFor } from "${new URL("../../src/cli/output/paint.ts", import.meta.url)}";
+    process.stdout.write(paintFor(process.stdout)("red", "x"));`;
+  const output = (env: NodeJS.ProcessEnv) =>
+    spawnSync(process.execPath, ["--input-type=module", "-e", script], { env, encoding: "utf8" }).stdout;
+  assert.equal(output({ TERM: "xterm" }), "x");
+  assert.equal(output({ FORCE_COLOR: "1" }), "\u001b[31mx\u001b[39m");
 });

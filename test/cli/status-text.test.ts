@@ -1,7 +1,7 @@
 /** The text of `holdfast status` in the situations that operators meet most. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { paintFor } from "../../src/cli/output/paint.ts";
+import { plain } from "../../src/cli/output/paint.ts";
 import { statusText } from "../../src/cli/status/status.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { about, led, lost, shop, store, whole } from "../core/review/worlds.ts";
@@ -40,7 +40,7 @@ const situations: readonly (readonly [title: string, level: string, view: Status
   ],
 ];
 
-const textOf = (view: StatusView) => statusText({ ...view, servedBy: "" }, paintFor({}));
+const textOf = (view: StatusView) => statusText({ ...view, servedBy: "" }, plain);
 
 test("the status begins with its severity, even if an older agent sends no summary", () => {
   for (const [title, level, view] of situations) {

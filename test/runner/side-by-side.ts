@@ -89,6 +89,8 @@ async function runJob(job: Job, folder: string, options: Options, isLive: boolea
       [runMark]: folder,
       [costFile]: cost,
       [clustersFolder]: join(options.folder, "clusters"),
+      // Tests read the output of commands.
+      FORCE_COLOR: undefined,
       HOLDFAST_TEST_OVERWRITE_READS: "1",
       HOLDFAST_TEST_THOROUGH: job.isThorough ? "1" : undefined,
       ...networkOf(job.network),

@@ -1,4 +1,5 @@
 /** An agent's log on stderr: JSON lines, or plain lines on a terminal. */
+import { styleText } from "node:util";
 import type { LogRecord } from "../../host/telemetry/log-exporter.ts";
 import { linesTo, type Send, toStderr } from "../../host/telemetry/log-lines.ts";
 
@@ -25,7 +26,7 @@ export interface LoggerOptions {
 }
 
 const ranks: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
-const colours: Readonly<Record<LogLevel, string>> = { debug: "90", info: "36", warn: "33", error: "31" };
+const colours = { debug: "gray", info: "cyan", warn: "yellow", error: "red" } as const;
 
 export function createLogger(options: LoggerOptions): Logger {
   const lines = linesTo(options.write ?? toStderr);
@@ -59,7 +60,9 @@ function prettyLine(level: LogLevel, text: string, details: Readonly<Record<stri
     )
     .join("");
   const time = new Date().toISOString().slice(11, 23);
-  return `\u001b[90m${time}\u001b[0m \u001b[${colours[level]}m${level.padEnd(5)}\u001b[0m ${text}\u001b[90m${rest}\u001b[0m`;
+  const paint = (colour: (typeof colours)[LogLevel], part: string) =>
+    styleText(colour, part, { stream: process.stderr });
+  return `${paint("gray", time)} ${paint(colours[level], level.padEnd(5))} ${text}${paint("gray", rest)}`;
 }
 
 /** Ids by which other programs join lines with traces and metrics. */

@@ -1,7 +1,7 @@
 /** An external data store under whole agents: modelled databases, commands with a defect, and an operator who follows the status. */
 
 import { outlookOf, withAccount } from "../../../src/agent/status/outlook.ts";
-import { paintFor } from "../../../src/cli/output/paint.ts";
+import { plain } from "../../../src/cli/output/paint.ts";
 import { statusText } from "../../../src/cli/status/status.ts";
 import type { ExternalStore } from "../../../src/core/model/database/external.ts";
 import type { RoutingTable } from "../../../src/core/model/routing.ts";
@@ -154,7 +154,7 @@ export function externalStore(
       write();
       // These read the status of every data store, whether Holdfast runs it or not.
       const [{ topology }, view] = [agent.running.state(), agent.running.view()];
-      statusText(withAccount(topology, view), paintFor({}));
+      statusText(withAccount(topology, view), plain);
       outlookOf(topology, view);
       const viewOf = ({ running }: WholeAgent) => running.view().dataStores.find(({ external }) => external);
       const { external, members = [], primary } = viewOf(agent) ?? {};
