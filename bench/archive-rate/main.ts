@@ -11,7 +11,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { monitorEventLoopDelay } from "node:perf_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
-import { generateIdentity } from "age-encryption";
+import { generateX25519Identity } from "age-encryption";
 import { openDestination } from "../../src/adapters/adapters.ts";
 import { startS3, whyNoS3 } from "../../test/adapters/objects/s3-server.ts";
 import { shipAll } from "../../test/adapters/postgres/archive/archived.ts";
@@ -41,7 +41,7 @@ async function measure() {
   ok(await member.initialize({ epoch: 1 }, hour));
   ok(await member.promote({ epoch: 1, acknowledgements: 0, standbys: [] }, hour));
   const keyFile = join(lab.root, "archive.key");
-  writeFileSync(keyFile, await generateIdentity());
+  writeFileSync(keyFile, await generateX25519Identity());
   const archives = [];
   for (let run = 0; run < 2 * runs; run++) {
     const isEncrypted = run % 2 === 1;

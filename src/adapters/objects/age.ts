@@ -51,9 +51,9 @@ export async function parseKeyFile(text: string): Promise<AgeKeys> {
   };
 }
 
-/** The text of a key file with one new key. */
+/** The text of a key file with one new key. A classic one, which every version of the program `age` reads. */
 export async function generateKeyFile(): Promise<string> {
-  return `${await (await library()).generateIdentity()}\n`;
+  return `${await (await library()).generateX25519Identity()}\n`;
 }
 
 export async function encrypt(content: Buffer, { recipients }: AgeKeys): Promise<Buffer> {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { generateIdentity } from "age-encryption";
+import { generateX25519Identity } from "age-encryption";
 import { openDestination, planRestore, readCatalogue } from "../../../src/adapters/adapters.ts";
 import type { ReadinessView } from "../../../src/core/model/review/readiness.ts";
 import { findProgram } from "../../../src/host/find-program.ts";
@@ -65,7 +65,7 @@ test("from the kit and Azure alone, a restore of incremental backups reaches the
   mkdirSync(keys);
   const [credentialsFile, keyFile] = [join(keys, "azure"), join(keys, "archive.key")];
   writeFileSync(credentialsFile, await azurite.sasWith("rwdl"));
-  const oldKey = await generateIdentity();
+  const oldKey = await generateX25519Identity();
   writeFileSync(keyFile, `${oldKey}\n`);
   const signal = AbortSignal.timeout(880_000);
   const place = { name: "far", to: azurite.place };
@@ -125,7 +125,7 @@ test("from the kit and Azure alone, a restore of incremental backups reaches the
     assert.deepEqual([upgraded.major, (await backUp()).base?.name], [17, upgraded.name]);
   });
 
-  const newKey = await generateIdentity();
+  const newKey = await generateX25519Identity();
   writeFileSync(keyFile, `${newKey}\n${oldKey}\n`);
   await t.test("after a new key, a full backup comes first", async () => {
     const full = await backUp();

@@ -5,7 +5,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { generateX25519Identity, identityToRecipient } from "age-encryption";
+import { generateHybridIdentity, generateX25519Identity, identityToRecipient } from "age-encryption";
 import { decrypt, encrypt, NoMatchingKey, parseKeyFile } from "../../../../src/adapters/objects/age.ts";
 import { DirectoryObjects } from "../../../../src/adapters/objects/directory.ts";
 import { openDestination } from "../../../../src/adapters/objects/open.ts";
@@ -56,6 +56,16 @@ test("a key file encrypts to its first secret key and its public keys, and a bad
       ({ message }: Error) => message.includes("line 2") && !message.includes(line),
     );
   await assert.rejects(parseKeyFile("# empty"), RangeError);
+});
+
+test("a post-quantum key can replace a classic one, but objects are never encrypted to both kinds", async () => {
+  const [hybrid, content] = [await generateHybridIdentity(), Buffer.from("content")];
+  const rotated = await parseKeyFile(`${hybrid}\n${oldKey}`);
+  for (const writer of [keys, rotated])
+    assert.deepEqual(await decrypt(await encrypt(content, writer), rotated), content);
+  const mixed = await parseKeyFile(`${hybrid}\n${oldPublic}`);
+  await assert.rejects(encrypt(content, mixed), /post-quantum and classic/);
+  assert.deepEqual(await decrypt(await encrypt(content, rotated), mixed), content);
 });
 
 test("after a rotation the listed keys open old and new objects, and the retired key opens no new one", async () => {
