@@ -1,4 +1,5 @@
 /** Reduces a source map to the table of `src/host/bundles/stack-traces.ts`. Node's `SourceMap` takes seconds for a build's maps. */
+import { zstdCompressSync } from "node:zlib";
 import { entryBytes, type LineMapHeader } from "../../src/host/bundles/stack-traces.ts";
 
 const digits = new Uint8Array(128);
@@ -39,5 +40,7 @@ export function lineMapOf(header: LineMapHeader, mappings: string): Buffer {
     value = 0;
     shift = 0;
   }
-  return Buffer.concat([Buffer.from(`${JSON.stringify(header)}\n`), table.subarray(0, length)]);
+  return zstdCompressSync(
+    Buffer.concat([Buffer.from(`${JSON.stringify(header)}\n`), table.subarray(0, length)]),
+  );
 }

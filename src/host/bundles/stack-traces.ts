@@ -2,14 +2,16 @@
  * Makes stack traces name the sources instead of a bundle.
  *
  * Node's `--enable-source-maps` would decode a whole source map on the event loop, which takes longer than an agent may pause.
- * The build therefore reduces each source map to a sorted table, which is read for the first stack trace and needs no decoding.
+ * The build therefore reduces each source map to a sorted table, which is read for the first stack trace and searched as it is.
  */
 import { readFileSync } from "node:fs";
+import { zstdDecompressSync } from "node:zlib";
 import type { Bundle } from "./bundle.ts";
 
 /**
- * The first line of `NAME.lines`, as JSON. The table follows, with an entry wherever the source's line changes. An entry is four
- * unsigned 16-bit numbers, big endian and counted from 0: line and column in the bundle, index of the source, and line in it.
+ * The first line of `NAME.lines`, which is compressed with zstd. The table follows, with an entry wherever the source's line changes.
+ * An entry is four unsigned 16-bit numbers, big endian and counted from 0: line and column in the bundle, index of the source, and
+ * line in it.
  */
 export interface LineMapHeader {
   /** Of the bundle. An upgrade may replace the map of a running program. */
@@ -38,7 +40,7 @@ type Locate = (line: number, column: number) => string | null;
 
 function readLineMap(file: string, checksum: number): Locate {
   try {
-    const map = readFileSync(lineMapFileOf(file));
+    const map = zstdDecompressSync(readFileSync(lineMapFileOf(file)));
     const headerEnd = map.indexOf("\n");
     const header = JSON.parse(map.toString("utf8", 0, headerEnd)) as LineMapHeader;
     const table = map.subarray(headerEnd + 1);
