@@ -60,6 +60,8 @@ export function readRecordEnd(dataDir: string, timeline: number, lsn: Lsn): Lsn 
   }
 }
 
+const segmentMinBytes = 1024 * 1024;
+
 /**
  * The end of the last record. `inserted`: `pg_current_wal_insert_lsn()`, where the next record begins. If the last one fills its page, the
  * header of the next page lies between the two, and a standby that has the last record ends before that header.
@@ -67,7 +69,8 @@ export function readRecordEnd(dataDir: string, timeline: number, lsn: Lsn): Lsn 
 export function lastRecordEnd(walDir: string, inserted: Lsn): Lsn {
   const offset = inserted % pageBytes;
   if (offset !== shortHeaderBytes && offset !== longHeaderBytes) return inserted;
-  const isFirstPage = inserted % segmentSize(walDir) < pageBytes;
+  // Segments are multiples of 1 MiB, so few pages need a look at the directory, which blocks the agent.
+  const isFirstPage = inserted % segmentMinBytes < pageBytes && inserted % segmentSize(walDir) < pageBytes;
   return offset === (isFirstPage ? longHeaderBytes : shortHeaderBytes) ? inserted - offset : inserted;
 }
 
