@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
 
 /** The priority before `raiseOwnPriority`, for the programs that this process starts. */
-export const initialPriority = getPriority();
+const initialPriority = getPriority();
 
 /**
  * Raises the priority of this process, if it is permitted (root, or systemd's `LimitNICE=`). In the second after a failover,
@@ -19,6 +19,27 @@ export function raiseOwnPriority(priority = -10): void {
     if (leadsSession()) writeFileSync("/proc/self/autogroup", String(priority));
   } catch {
     // It is not permitted, or this is not Linux.
+  }
+}
+
+/**
+ * Under systemd, PostgreSQL's backends share the agent's cgroup, where only `nice` counts. Beside 300 busy processes on one core, a
+ * program that needs 8 % of it got a quarter of that at -10, and three quarters at -20.
+ */
+export function outrankBackends(): void {
+  try {
+    if (leadsSession()) setPriority(-20);
+  } catch {
+    // It is not permitted, or this is not Linux.
+  }
+}
+
+/** Gives a program that this process has started the priority from before it was raised. */
+export function resetPriority({ pid }: { readonly pid?: number | undefined }): void {
+  try {
+    if (pid !== undefined) setPriority(pid, initialPriority);
+  } catch {
+    // The process has already exited.
   }
 }
 

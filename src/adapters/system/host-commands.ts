@@ -7,6 +7,7 @@
  *   as: importer
  * ```
  */
+
 import { spawn } from "node:child_process";
 import { accessSync, constants, statSync } from "node:fs";
 import { isAbsolute } from "node:path";
@@ -15,6 +16,7 @@ import { parse } from "yaml";
 import { z } from "zod";
 import { type Account, readAccounts } from "../../host/accounts.ts";
 import { readTextIfAny } from "../../host/files/text-file.ts";
+import { resetPriority } from "../../host/priority.ts";
 import type { CommandOutcome, HostCommands } from "../../ports/host-commands.ts";
 
 const commandsFile = z.record(
@@ -138,6 +140,7 @@ export function runCommand(
       ...spawnOptions(command, variables, inherited),
       stdio: ["ignore", "pipe", "pipe"],
     });
+    resetPriority(child);
     let output = "";
     const onOutput = (part: Buffer) => {
       output = `${output}${part}`.slice(-outputTailChars);

@@ -28,7 +28,7 @@ import { handOverPrimaries } from "../../features/shutdown/handover.ts";
 import type { OrderTimes } from "../../features/traffic-orders/orders.ts";
 import { startHangMonitor } from "../../host/hang-monitor.ts";
 import { dnsCacheFile, installDnsCache } from "../../host/network/dns-cache.ts";
-import { raiseOwnPriority } from "../../host/priority.ts";
+import { outrankBackends, raiseOwnPriority } from "../../host/priority.ts";
 import { setProcessName } from "../../host/process-name.ts";
 import { logResource } from "../../host/telemetry/log-resource.ts";
 import { isWitness } from "../../host/witness-secrets.ts";
@@ -68,6 +68,7 @@ export async function runAgentProcess(options: AgentProcessOptions): Promise<voi
   const { region, stateDir, file } = options;
   setProcessName("agent");
   raiseOwnPriority();
+  outrankBackends();
   leaveParserUnoptimized();
   // The young generation has 2 MB: waking four threads costs more than collecting it.
   setFlagsFromString("--no-parallel-scavenge");

@@ -2,11 +2,10 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, fchownSync, fstatSync, openSync, readSync, rmSync } from "node:fs";
-import { setPriority } from "node:os";
 import { dirname, join } from "node:path";
 import { noInspector } from "../../../../host/exec.ts";
 import { rotateLogIfLarge } from "../../../../host/files/log-rotation.ts";
-import { initialPriority } from "../../../../host/priority.ts";
+import { resetPriority } from "../../../../host/priority.ts";
 import { programFile } from "../../../../host/program-file.ts";
 import { signalTo } from "../../../../host/signal.ts";
 import { DatabaseError } from "../../database-error.ts";
@@ -21,14 +20,6 @@ import {
   type TreeProcess,
 } from "./process-tree.ts";
 import { type Access, hostSandbox } from "./sandbox.ts";
-
-function resetPriority({ pid }: ChildProcess): void {
-  try {
-    if (pid !== undefined) setPriority(pid, initialPriority);
-  } catch {
-    // The process has already exited.
-  }
-}
 
 interface Confinement {
   readonly binaries: Binaries;
