@@ -19,7 +19,6 @@ import {
 import type { Problem, RequestBody, StatusView } from "../core/model/status.ts";
 import { describeHolds, holdsOf, repeatedWithinMs } from "../core/model/traffic/drain.ts";
 import {
-  agentsRunMaintenance,
   drainOrder,
   type MaintenanceAction,
   type MaintenanceRequest,
@@ -70,7 +69,7 @@ export async function beginMaintenance(options: Maintenance): Promise<void> {
     print(
       `note: until ${region} is back, new writes may exist only in the primary's region, and would be lost with it`,
     );
-  const finish = await startPlan(options, view, request);
+  const finish = await startPlan(options, request);
   using _ = onInterrupt(
     `the agents continue, and ${region} stays in maintenance, but do not switch its hosts off yet. Run the same command to continue, or "holdfast maintenance ${region} --end" to return it to service`,
   );
@@ -175,7 +174,7 @@ async function startReturn(options: Maintenance, request: MaintenanceRequest) {
     if (missing) fail(`${missing.because}; ${region} stays in maintenance`, exit.refused);
     const view = await connection.ask((client) => client.status());
     try {
-      return { view, finish: await startPlan(options, view, request) };
+      return { view, finish: await startPlan(options, request) };
     } catch (error) {
       const { code, cause } = error as HoldfastError;
       const isBlocked = (cause as Partial<Problem> | undefined)?.blockedBy !== undefined;
@@ -237,10 +236,9 @@ async function afterEarlierRun(options: Maintenance): Promise<StatusView> {
 const idleRunMaxMs = 1_200_000;
 
 /** Returns a function that waits for a step, and resolves with an error message or "". */
-async function startPlan(options: Maintenance, view: StatusView, request: MaintenanceRequest) {
+async function startPlan(options: Maintenance, request: MaintenanceRequest) {
   const { connection, why } = options;
   const oneByOne = ({ act }: MaintenanceStep) => sendOrder(options, act);
-  if (!agentsRunMaintenance(view)) return oneByOne;
   const { direction, region, ...maintenance } = request;
   const body = { plan: `${direction} ${region}`, maintenance, by: userName(), why };
   const key = randomUUID();

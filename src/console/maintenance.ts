@@ -7,7 +7,6 @@ import type { RunView } from "../core/model/run.ts";
 import { primariesIn, quorumStandbysIn, shutdownBlockers } from "../core/model/shutdown-blockers.ts";
 import type { DrainView, RegionView, StatusView } from "../core/model/status.ts";
 import {
-  agentsRunMaintenance,
   drainOrder,
   type MaintenanceAction,
   type MaintenanceRequest,
@@ -94,7 +93,7 @@ async function runPlan(request: MaintenanceRequest, by: string, why: string): Pr
   const { direction, region, ...maintenance } = request;
   const body = { plan: `${direction} ${region}`, maintenance, by, why };
   const ifForbidden = (error: ApiError) => (error.status === 403 ? null : Promise.reject(error));
-  let run = agentsRunMaintenance(view) && (await send<RunView>("POST", "/v1/runs", body).catch(ifForbidden));
+  let run = await send<RunView>("POST", "/v1/runs", body).catch(ifForbidden);
   if (!run) {
     for (const { act } of maintenanceSteps(view, request)) await sendOrder(act, by, why);
     return;

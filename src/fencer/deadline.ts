@@ -9,8 +9,7 @@
  * - FENCER-4. After it fired in epoch E, the fencer accepts no keepalive for E or lower. Otherwise an agent that was frozen while its
  *   member was killed would wake up and renew the lease of a dead member for ever.
  * - FENCER-5. After it fired, the fencer cannot be armed until all processes of the member are gone.
- * - FENCER-6. The fencer confirms no singleton while the previous primary may still run (EARLY-3). So they also wait if the agent is
- *   downgraded to a version that does not know that rule. If such an agent begins an epoch, they wait for its first deadline.
+ * - FENCER-6. The fencer confirms no singleton while the previous primary may still run (EARLY-3).
  */
 
 import type { KeepAliveRequest } from "../core/model/database/keepalive.ts";
@@ -57,7 +56,7 @@ export function keepAlive(
   now: InstantMs,
   aheadMaxMs: SpanMs,
 ): DeadlineOutcome {
-  const { epoch, deadline, singletonsAfter = state.epoch < epoch ? deadline : 0 } = request;
+  const { epoch, deadline, singletonsAfter = 0 } = request;
   if (isExpired(state, now)) return refuse(`the deadline of epoch ${state.epoch} has passed`);
   if (epoch < 1) return refuse("epochs start at 1");
   if (epoch <= state.firedEpoch) return refuse(`the fencer has fired in epoch ${state.firedEpoch}`);

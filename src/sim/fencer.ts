@@ -48,11 +48,7 @@ export class Fencer {
   }
 
   /** Returns true if the keepalive was accepted. */
-  keepAlive(
-    epoch: number,
-    deadlineMs: number,
-    singletonsAfterMs = this.epoch < epoch ? deadlineMs : 0,
-  ): boolean {
+  keepAlive(epoch: number, deadlineMs: number, singletonsAfterMs = 0): boolean {
     this.#checkDeadline();
     if (epoch < this.epoch || epoch <= this.firedEpoch) return false;
     if (this.kind === "fired" && !this.#isKillConfirmed) return false;

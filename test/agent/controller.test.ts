@@ -135,7 +135,7 @@ test("replaying a recording gives identical results, and detects a modified line
   const story: readonly AgentEventBody[] = [
     { kind: "store-loaded" },
     looked,
-    { kind: "probed", service: "orders", region: "central", ok: true },
+    { kind: "sighted", sees: { "orders/central": "up" } },
     { kind: "store-heard" },
   ];
   for (const body of story) {

@@ -99,7 +99,7 @@ test("after a new commit, only the release stages that depend on its changed fil
     new Progress(file, { id: "b", tree: [] }).hasPassed({ ...shard, files: ["new.test.ts"] }),
     false,
   );
-  assert.deepEqual(repeatedBy("release/0.5.0/stages.json"), []);
+  assert.deepEqual(repeatedBy("release/0.9.0/stages.json"), []);
 });
 
 test("a recorded pass does not count in a clone that lacks the stage's output", (t) => {

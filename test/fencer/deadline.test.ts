@@ -50,7 +50,7 @@ test("a keepalive is accepted only if it is newer, in time, and for an allowed e
   check(fired, 8, 2000, 1001, "accepted");
 });
 
-test("FENCER-6: singletons wait for the previous primary, also when an older agent sends the keepalives", () => {
+test("FENCER-6: singletons wait for the previous primary", () => {
   const mayStartAt = (now: number, ...waits: (number | undefined)[]) => {
     let state = neverArmed;
     for (const [index, singletonsAfter] of waits.entries()) {
@@ -70,10 +70,6 @@ test("FENCER-6: singletons wait for the previous primary, also when an older age
     [true, true, false],
   );
   assert.deepEqual([mayStartAt(2000, 2000, undefined), mayStartAt(2001, 2000, undefined)], [false, true]);
-  assert.deepEqual(
-    [mayStartAt(3000, undefined, undefined), mayStartAt(3001, undefined, undefined)],
-    [false, true],
-  );
 });
 
 test("disarming a fencer that has fired is accepted, but keepalives for the fired epoch are still refused", () => {

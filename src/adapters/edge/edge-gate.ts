@@ -50,8 +50,7 @@ export class EdgeGate implements Gate {
     const within = AbortSignal.timeout(order.leave ? 2 * orderTimeoutMs : orderTimeoutMs);
     try {
       const { status } = await this.#client.call("POST", "/v1/gate/readers", order, within);
-      // An older edge responds with 404.
-      return status === 200 || status === 404;
+      return status === 200;
     } catch (error) {
       // The main process is gone. A frozen worker outlives it with its sessions, and then still has the gate's port.
       if (isRefused((error as EdgeError).cause) && this.#address && (await isClosed(this.#address, within)))

@@ -94,7 +94,6 @@ export class EdgeRouter implements Router {
     return countsIn(await this.#client.text("/metrics", signal));
   }
 
-  /** An edge before 0.4.0 responds with 404. */
   async traffic(signal: AbortSignal): Promise<readonly ServiceTraffic[] | null> {
     const { status, body } = await this.#client.call("GET", "/v1/traffic", undefined, signal);
     return status === 200 ? (body as { readonly services: readonly ServiceTraffic[] }).services : null;
@@ -102,11 +101,9 @@ export class EdgeRouter implements Router {
 
   async trust(notice: SignedTrust, signal: AbortSignal): Promise<string> {
     const { status, body } = await this.#client.call("PUT", "/v1/trust", notice, signal);
-    if (status === 404) return "the edge has an older version: update it";
     return (body as { readonly because?: string }).because ?? `the edge answered with status ${status}`;
   }
 
-  /** An edge of an older version does not know this call, and moves no sessions. */
   async setRoleKeys(dataStore: StoreName, settings: SessionMoveSettings, signal: AbortSignal): Promise<void> {
     await this.#client.call("POST", "/v1/roles", { dataStore, ...settings }, signal);
   }
@@ -118,7 +115,6 @@ export class EdgeRouter implements Router {
 
   async purgeCache(service: string | null, signal: AbortSignal): Promise<void> {
     const { status } = await this.#client.call("POST", "/v1/cache/purge", { service }, signal);
-    if (status === 404) throw new Error("the edge is older than 0.7.0");
     if (status !== 200) throw new Error(`the edge responded with status ${status}`);
   }
 

@@ -41,7 +41,6 @@ export class GateOrders {
       gathering.delete(key);
       if (orders.length === 1) return [];
       const { status, body } = await this.#post("/v1/gates", orders);
-      // An edge of an older version responds with 404.
       return status === 200 ? (body as readonly AdminResponse[]) : [];
     });
     const batch = { orders, responses };

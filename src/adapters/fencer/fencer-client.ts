@@ -43,7 +43,7 @@ export class FencerClient implements Fencer {
   }
 
   async keepAlive(request: KeepAliveRequest): Promise<boolean> {
-    // Without this field, the fencer assumes an agent before 0.9.0 (FENCER-6).
+    // Without this field, a fencer of 0.9.0 would delay the singletons (FENCER-6).
     const { singletonsAfter = 0 } = request;
     const reply = await this.#request({ ask: "pet", ...request, singletonsAfter }, this.#timeoutMs);
     this.lastRefusal = reply.because;

@@ -111,11 +111,11 @@ export class PeersClient implements Peers {
   }
 
   readHotPages(region: RegionName, member: string, signal: AbortSignal): Promise<readonly HotFile[]> {
-    return this.#call<readonly HotFile[]>(region, "hot-pages", { member }, signal, []);
+    return this.#call<readonly HotFile[]>(region, "hot-pages", { member }, signal);
   }
 
   topUpCache(region: RegionName, target: object, signal: AbortSignal): Promise<WarmingProgress> {
-    return this.#call(region, "top-up-cache", target, signal, { isDone: true });
+    return this.#call(region, "top-up-cache", target, signal);
   }
 
   async #read(
@@ -128,13 +128,11 @@ export class PeersClient implements Peers {
     return { ...piece, bytes: Buffer.from(piece.bytes, "base64") };
   }
 
-  /** `ifUnknown` is the result from an older agent, which lacks the route. */
   async #call<T>(
     region: RegionName,
     route: keyof typeof subjects,
     payload: object,
     signal: AbortSignal,
-    ifUnknown?: T,
   ): Promise<T> {
     const address = this.#options.agents[region];
     const errorPrefix = `cannot read ${subjects[route]} from the agent of ${region}`;
@@ -154,7 +152,6 @@ export class PeersClient implements Peers {
       );
     });
     const text = await response.body.text();
-    if (response.statusCode === 404 && ifUnknown !== undefined) return ifUnknown;
     if (response.statusCode !== 200)
       throw new HoldfastError(
         "HOLDFAST_PEER_ANSWER",

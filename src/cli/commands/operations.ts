@@ -1,6 +1,5 @@
 /** `holdfast operations`: list everything that is in progress, or cancel one operation. */
 import type { Command } from "commander";
-import { isOlder } from "../../core/model/version.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { exit, fail } from "../exit.ts";
 import { cancel, operationLines } from "../operations.ts";
@@ -36,8 +35,6 @@ export function register(program: Command): void {
 
 async function statusFrom(connection: Connection) {
   const view = await connection.ask((client) => client.status());
-  if (isOlder(view.version ?? "0.1.0", "0.9.0"))
-    fail(`the agent of ${view.region} is older than 0.9.0: choose another one with --agent`, exit.refused);
   if (view.isStoreLost)
     process.stderr.write("warning: the control store does not respond, so this may be outdated\n");
   return view;

@@ -1,6 +1,5 @@
 /** `holdfast traffic purge`: empty the response caches of all edges. */
 import type { Command } from "commander";
-import { HoldfastError } from "../../core/model/error-code.ts";
 import type { EdgePurge } from "../../core/model/traffic/data-plane.ts";
 import { userName } from "../../host/accounts.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
@@ -20,14 +19,7 @@ export function register(program: Command): void {
 
 async function purge(options: Options): Promise<void> {
   const body = { service: options.service ?? null, by: userName() };
-  const responses = await connect(options).askEach((client) =>
-    client.purgeCache(body).catch((error: unknown) => {
-      // An agent before 0.7.0 lacks the route. The other hosts are still purged.
-      if (error instanceof HoldfastError && error.code === "HOLDFAST_REQUEST_UNKNOWN")
-        throw new HoldfastError("HOLDFAST_AGENT_UNREACHABLE", "its agent is older than 0.7.0");
-      throw error;
-    }),
-  );
+  const responses = await connect(options).askEach((client) => client.purgeCache(body));
   // Every agent also manages the edges of regions without an agent, and one success is enough.
   const byEdge = new Map<string, EdgePurge>();
   for (const result of responses.flatMap(({ answer }) => answer ?? []))

@@ -129,9 +129,6 @@ export async function change(
   const survey = await requireSurvey(allAgents);
   const outdated = survey.find(({ isOutdated }) => isOutdated);
   if (outdated) return reportError(`${outdated.region}: ${outdated.because}`, exit.refused);
-  const downgraded = survey.find(({ view }) => view !== null && view.isRestricted === undefined);
-  if (downgraded && survey.some(({ view }) => view?.isRestricted))
-    return reportError(`the agent of ${downgraded.region} is older than 0.5.0: upgrade it`, exit.refused);
   if (name === "app" && !hasAppRole(survey))
     return reportError(
       "this cluster has no role app, only roles of its own: rotate one that the topology names, or change its password with ALTER ROLE",

@@ -37,7 +37,6 @@ export async function restrictSecrets(options: ConnectOptions): Promise<readonly
 
 function obstaclesOn({ region, view }: Survey[number]): readonly string[] {
   if (view === null) return [];
-  if (view.isRestricted === undefined) return [`the agent of ${region} is older than 0.5.0: upgrade it`];
   return view.staged.map(
     (name) => `${region} has an unfinished rotation: run "holdfast security secrets rotate ${name}"`,
   );

@@ -35,8 +35,6 @@ export function statusText(view: StatusView, paint: Paint): string {
     titled("Regions", regionLines(view, paint)),
     titled("Services", serviceLines(view, paint)),
     titled("Control plane", controlLines(view, paint)),
-    // Agents before 0.9.0 list no operations.
-    titled("Requests", view.operations ? [] : requestLines(view, paint)),
   ]);
 }
 
@@ -184,11 +182,4 @@ function topologyLines({ inForce, region }: StatusView, paint: Paint): readonly 
     source === "applied" ? `number ${number} (applied)` : "from the agent's file",
     ...(warning ? [paint("yellow", warning)] : []),
   ];
-}
-
-function requestLines({ requests }: StatusView, paint: Paint): readonly string[] {
-  return requests.map(
-    ({ status, kind, dataStore, by, detail, why }) =>
-      `  ${paint("yellow", status)}: ${kind} of ${dataStore}, requested by ${by}: ${detail || why}`,
-  );
 }

@@ -5,7 +5,7 @@ import type { ExternalWriter } from "../model/database/external.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { ReachabilityReport } from "../model/database/reachability.ts";
 import type { FeatureLevel, LocalProcessVersions } from "../model/formats.ts";
-import type { Epoch, MemberName, RegionName, Revision, ServiceName, StoreName } from "../model/id.ts";
+import type { Epoch, MemberName, RegionName, Revision, StoreName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import type {
   AgentRecord,
@@ -95,13 +95,6 @@ export type AgentEventBody =
       readonly kind: "sighted";
       readonly sees: Readonly<Record<string, Observation>>;
       readonly unlisted?: "up";
-    }
-  /** One sample of a service in a region. Only recordings of 0.1.0 have these events. */
-  | {
-      readonly kind: "probed";
-      readonly service: ServiceName;
-      readonly region: RegionName;
-      readonly ok: boolean;
     }
   /** All data planes of this region have the table of this generation, or a later one. */
   | { readonly kind: "table-applied"; readonly generation: number }

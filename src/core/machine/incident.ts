@@ -13,7 +13,7 @@ import { isRestoring } from "./restore.ts";
 import { isAppliedByAll } from "./routing.ts";
 import type { LeaseWrite, OpenIncident, PlannedChange } from "./state.ts";
 import { completeRequest } from "./switchover.ts";
-import { recordedWriteGap, writeGapOf } from "./write-gap.ts";
+import { writeGapOf } from "./write-gap.ts";
 
 /** Applications have reconnected by then, so a check that still fails needs an operator. */
 const validationMs: SpanMs = 20_000;
@@ -28,7 +28,8 @@ export function openIncident(
   const stall = before ? recordedStallOf(before) : undefined;
   const vacant = before?.phase === "vacant" ? before : null;
   // A restore in place claims the next epoch without a vacant lease.
-  const gap = vacant ? recordedWriteGap(vacant) : draft.holderState && writeGapOf(draft.holderState, sentAt);
+  const recordedGap = vacant?.writeGap?.epoch === vacant?.epoch ? vacant?.writeGap : undefined;
+  const gap = vacant ? recordedGap : draft.holderState && writeGapOf(draft.holderState, sentAt);
   const stuckMs =
     stall?.stalledMs ?? (vacant && (abandonedPrimaryOf(vacant)?.unusableMs ?? gap?.stuckMs)) ?? 0;
   const pauseMs = gap?.pauseMs ?? null;

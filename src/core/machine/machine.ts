@@ -19,7 +19,6 @@ import { standbysAndFollowers } from "../model/survival.ts";
 import { NEVER } from "../model/time.ts";
 import type { LevelRecord } from "../model/traffic/degradation.ts";
 import type { DrainRecord } from "../model/traffic/drain.ts";
-import { emptyWindow, observe } from "../observe/window.ts";
 import { adaptTiming, measureLateness, settleStoreDelay } from "./adaptive-timing.ts";
 import type { Command } from "./command.ts";
 import {
@@ -166,14 +165,6 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
       return recordObservations(context, event.sees, event.unlisted)
         ? invalidateRoutingThrottled(context)
         : undefined;
-    case "probed": {
-      const target = `${event.service}/${event.region}`;
-      const window = observe(context.state.windows[target] ?? emptyWindow, event.ok);
-      context.state.windows = { ...context.state.windows, [target]: window };
-      return recordObservations(context, { [target]: window.sight })
-        ? invalidateRoutingThrottled(context)
-        : undefined;
-    }
     case "table-applied":
       handleTableApplied(context, event.generation);
       return forAll(context, () => {});

@@ -47,7 +47,7 @@ import type { DrainRecord } from "../model/traffic/drain.ts";
 import type { VersionInfo } from "../model/version.ts";
 import type { ReplayRate } from "../observe/replay.ts";
 import type { StorageWatch } from "../observe/storage.ts";
-import type { Observation, Window } from "../observe/window.ts";
+import type { Observation } from "../observe/window.ts";
 import type { IncidentRecord } from "../review/incident.ts";
 import type { MemberOp } from "./command.ts";
 import { type Timing, timing } from "./timing.ts";
@@ -117,8 +117,6 @@ export interface AgentState {
   readonly levels: Readonly<Record<ServiceName, ObservedLevel>>;
   /** Drain orders, by the name in `recordKeys.drain`. */
   readonly drains?: Readonly<Record<string, ObservedDrain>>;
-  /** Health check samples from `probed` events, by target. */
-  readonly windows: Readonly<Record<string, Window>>;
   /** Service health as this agent observes it, by target. The object is replaced only when an observation changes. */
   readonly healthByTarget: Readonly<Record<string, Observation>>;
   /**
@@ -580,7 +578,6 @@ export function initialState(options: {
     directReports: {},
     requests: {},
     levels: {},
-    windows: {},
     healthByTarget: {},
     heartbeat: { revision: 0, sequence: 0, dirty: true, pending: null, nextWriteAt: at, roundTripsMs: [] },
     routing: {

@@ -22,11 +22,8 @@ const typeArguments: Readonly<Record<string, string>> = {
 /** Services only receive these, so a release may add fields. */
 const onlyReceived = ["RequestContext", "EdgeTold", "LevelFlags"];
 
-/** Services create these, and since 0.3.0 the headers of an `Answer` may also be numbers or undefined. */
-const widenedIn030 = ["Answer", "Work", "Route"];
-
 /** Each function must still fit its old type. Each type must fit in both directions: services pass values in, and read them. */
-function checksOf(version: string, index: string): readonly string[] {
+function checksOf(index: string): readonly string[] {
   const exported = [...index.matchAll(/^export (type )?\{([^}]*)\}/gm)].flatMap(([, allTypes, names = ""]) =>
     [...names.matchAll(/(type )?(\w+)/g)].map(([, type, name = ""]) => ({
       name,
@@ -39,7 +36,6 @@ function checksOf(version: string, index: string): readonly string[] {
     const type = name + (typeArguments[name] ?? "");
     const passed = `export const pass${name} = (value: old.${type}): now.${type} => value;`;
     const read = `export const read${name} = (value: now.${type}): old.${type} => value;`;
-    if (["0.1.0", "0.2.0"].includes(version) && widenedIn030.includes(name)) return [passed];
     return onlyReceived.includes(name) ? [read] : [passed, read];
   });
 }
@@ -48,7 +44,7 @@ test("the types of every released SDK still fit", (t) => {
   const folder = temporaryDirectory(t);
   symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
   const versions = readdirSync(released).map((file) => file.replace(/\.txt$/, ""));
-  assert.ok(["0.1.0", "0.2.0", "0.3.0"].every((version) => versions.includes(version)));
+  assert.ok(versions.length > 0);
   for (const version of versions) {
     mkdirSync(join(folder, version));
     const [, ...parts] = readFileSync(join(released, `${version}.txt`), "utf8").split(/^=== (\S+)\n/m);
@@ -58,7 +54,7 @@ test("the types of every released SDK still fit", (t) => {
       'import type { PoolClient } from "pg";',
       'import type * as old from "./sdk.js";',
       `import * as now from ${JSON.stringify(join(root, "src/sdk/sdk.ts"))};`,
-      ...checksOf(version, readFileSync(join(folder, version, "sdk.d.ts"), "utf8")),
+      ...checksOf(readFileSync(join(folder, version, "sdk.d.ts"), "utf8")),
       "export const own = (connect: () => Promise<old.SqlSession>) => now.createIdempotency({ connect });",
       'export const listen = (session: now.SqlSession) => session.on?.("end", () => undefined);',
     ];

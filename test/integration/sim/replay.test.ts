@@ -30,7 +30,7 @@ function recording(): string[] {
   };
   tell(1001, { kind: "store-loaded" });
   tell(1010, { kind: "woken" });
-  tell(1020, { kind: "probed", service: "orders", region: "east", ok: false });
+  tell(1020, { kind: "sighted", sees: { "orders/east": "down" } });
   tell(1030, { kind: "write-replied", id: 1, outcome: { kind: "unknown", because: "no answer" } });
   tell(2500, { kind: "woken" });
   return lines;

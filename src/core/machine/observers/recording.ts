@@ -11,7 +11,7 @@
  * rotated file; since the file begins with `state`, older files may be deleted. `digest` is that of the canonical JSON of the commands, so
  * equal digests mean equal commands. Numbers that JSON lacks are written as {"$number":"-Infinity"}.
  *
- * `version` is that of the product; 0.1.0 did not write it. Another version may decide differently, which is not an error.
+ * `version` is that of the product; 0.1.0 did not write it. A recording replays only with the version that wrote it.
  *
  * - Entries are in the order of the transitions, without gaps. `state` is the state after the step before it.
  * - Recording does not affect the agent. If it cannot write an entry, it continues later with a new `state`.
@@ -22,7 +22,7 @@ import type { Command } from "../command.ts";
 import type { Hasher } from "../context.ts";
 import type { AgentEvent } from "../event.ts";
 import { transition } from "../machine.ts";
-import { type AgentState, type DataStoreState, initialState } from "../state.ts";
+import { type AgentState, initialState } from "../state.ts";
 
 export type StartOptions = Parameters<typeof initialState>[0];
 
@@ -59,8 +59,8 @@ export function encodeEntry(entry: RecordingEntry): string {
   if (entry.kind === "step" && entry.event.kind === "record-changed") return JSON.stringify(entry);
   if (entry.kind !== "state") return textOf(entry);
   const { state, ...head } = entry;
-  const { routing, keepers, ...rest } = translate(state, stateNames, "encode") as RecordedState;
-  const encoded = textOfFields({ ...rest, keepers }, { routing: textOfFields(routing) });
+  const { routing, ...rest } = state;
+  const encoded = textOfFields(rest, { routing: textOfFields(routing) });
   return textOfFields(head, { state: encoded });
 }
 
@@ -68,7 +68,13 @@ export function encodeEntry(entry: RecordingEntry): string {
  * Fields that were parsed from JSON, and so contain no infinities. With thousands of services they are most of a state, and
  * searching them would block the agent ten times as long.
  */
-const plainFields: ReadonlySet<string> = new Set(["topology", "signed", "levels", "drains", "sees"]);
+const plainFields: ReadonlySet<string> = new Set([
+  "topology",
+  "signed",
+  "levels",
+  "drains",
+  "healthByTarget",
+]);
 
 /** `encoded` holds fields that are already encoded; they come last. */
 function textOfFields(fields: object, encoded: Readonly<Record<string, string>> = {}): string {
@@ -113,122 +119,7 @@ export function decodeEntry(line: string): Decoded {
     (entry?.kind === "step" && entry.event !== undefined && typeof entry.digest === "string");
   if (!complete)
     return { kind: "malformed", because: "the line is not a start, state or step record of schema 1" };
-  if (entry.kind !== "state" || !entry.state) return { kind: "entry", entry: entry as RecordingEntry };
-  const state = translate(entry.state, stateNames, "decode");
-  return { kind: "entry", entry: { ...entry, state } as RecordingEntry };
-}
-
-type RecordedState = Readonly<Record<"routing" | "keepers", object>>;
-
-/** How recordings name the fields of a `T`. These names are released, and must not change. */
-interface RecordedNames<T> {
-  /** The recorded name of each field that has another name in the code. */
-  readonly names?: { readonly [K in keyof T]?: string };
-  /** The names within the objects that these fields hold. */
-  readonly nested?: { readonly [K in keyof T]?: RecordedNames<NonNullable<T[K]>> };
-  /** The names within every value of a dictionary. */
-  readonly values?: RecordedNames<T[keyof T]>;
-}
-
-const dataStoreNames: RecordedNames<DataStoreState> = {
-  names: {
-    stopReport: "toldEnd",
-    unknownOutcomeRevision: "doubtful",
-    holderState: "tenure",
-    lastRenewalSeenAt: "heardAt",
-    leaseEndedAt: "overSince",
-    waitReason: "holding",
-    pendingDecision: "asked",
-  },
-  nested: {
-    pendingDecision: { names: { decision: "ask" } },
-    holderState: {
-      names: {
-        unconfirmedWrites: "unanswered",
-        giveUpReason: "over",
-        isMemberStopped: "ended",
-        cloneWatchSince: "unseenSince",
-        announcedBasis: "endBasis",
-        diskFullSince: "fullSince",
-        vacateRevision: "vacatedOn",
-        extensionRequests: "asks",
-        underReplicatedUpTo: "looseTo",
-        healthySince: "calmSince",
-        waitReportedAt: "saidAt",
-        walSamples: "track",
-        walSampledAt: "trackedAt",
-      },
-    },
-    local: {
-      names: {
-        inspection: "sight",
-        inspectionStartedAt: "sightAt",
-        lastResponsive: "late",
-        fencingOp: "guard",
-        fencingRetryAt: "guardRetryAt",
-        publicationRetryAt: "rememberAt",
-        fetchedWal: "taken",
-      },
-      nested: { lastResponsive: { names: { inspection: "sight" } } },
-    },
-  },
-};
-
-const stateNames: RecordedNames<AgentState> = {
-  names: {
-    localProcesses: "neighbours",
-    unresponsivePlanes: "silentPlanes",
-    lastStoreWriteAt: "storeSeenAt",
-    lastStoreResponseAt: "storeHeardAt",
-    directReports: "told",
-    heartbeat: "own",
-    versionInfo: "speaks",
-    healthByTarget: "sees",
-    dataStores: "keepers",
-  },
-  nested: {
-    timing: {
-      names: {
-        extensionAfterMs: "askAfterMs",
-        extensionIntervalMs: "askEveryMs",
-        heartbeatMs: "beatMs",
-        reportSealWithinMs: "tellSealWithinMs",
-        reportAppliedWithinMs: "tellAppliedWithinMs",
-        candidateWaitMs: "patienceMs",
-        fencingRetryMs: "guardRetryMs",
-      },
-    },
-    heartbeat: {
-      names: {
-        sequence: "beat",
-        nextWriteAt: "nextBeatAt",
-        roundTripsMs: "took",
-        unknownOutcomeAt: "slowAt",
-      },
-    },
-    routing: { names: { throttledUntil: "restUntil", areAllRegionsAlive: "isWhole" } },
-    requests: { values: { names: { pendingUpdate: "answer" } } },
-    dataStores: { values: dataStoreNames },
-  },
-};
-
-/** Renames the fields of `value` to or from their recorded names, and keeps their order. */
-function translate<T>(
-  value: unknown,
-  table: RecordedNames<T> | undefined,
-  direction: "encode" | "decode",
-): unknown {
-  if (!table || typeof value !== "object" || value === null) return value;
-  const pairs = Object.entries(table.names ?? {}) as [string, string][];
-  const renamed = new Map(direction === "encode" ? pairs : pairs.map(([name, recorded]) => [recorded, name]));
-  return Object.fromEntries(
-    Object.entries(value).map(([from, field]: [string, unknown]) => {
-      const to = renamed.get(from) ?? from;
-      if (table.values) return [to, translate(field, table.values, direction)];
-      const name = (direction === "encode" ? from : to) as keyof T;
-      return [to, translate(field, table.nested?.[name], direction)];
-    }),
-  );
+  return { kind: "entry", entry: entry as RecordingEntry };
 }
 
 /** Progress of a replay: the current state, and the number of steps with the same result. */
@@ -286,10 +177,5 @@ export function replayEntry(replay: Replay, entry: RecordingEntry, hasher: Hashe
 }
 
 function commandsDigest(commands: readonly Command[], hasher: Hasher): string {
-  return commands.length === 0 ? "none" : hasher.digest(canonicalJson(commands.map(asRecorded)));
-}
-
-/** Digests use the command names of version 0.1.0, so that its recordings can be replayed. */
-function asRecorded(command: Command): object {
-  return command.kind === "keepalive" ? { ...command, kind: "pet" } : command;
+  return commands.length === 0 ? "none" : hasher.digest(canonicalJson(commands));
 }

@@ -5,6 +5,6 @@ import type { InstantMs } from "../time.ts";
 export interface KeepAliveRequest {
   readonly epoch: Epoch;
   readonly deadline: InstantMs;
-  /** The previous primary may run until then (FENCER-6). Fencers before 0.9.0 ignore it. */
+  /** The previous primary may run until then (FENCER-6). */
   readonly singletonsAfter?: InstantMs | undefined;
 }

@@ -15,7 +15,7 @@ import type {
 } from "../../../core/model/plan.ts";
 import type { Topology } from "../../../core/model/topology.ts";
 import { allStoresOf } from "../../../core/model/topology.ts";
-import { agentsRunMaintenance, maintenanceNames, maintenanceSteps, whyNoMaintenance } from "./maintenance.ts";
+import { maintenanceNames, maintenanceSteps, whyNoMaintenance } from "./maintenance.ts";
 import {
   drillEffects,
   drillSteps,
@@ -118,9 +118,7 @@ export function expandMaintenance(
   if (!region || (direction !== "leave" && direction !== "return")) return null;
   const request = { ...options, direction, region } as const;
   const names = maintenanceNames(region);
-  const refusal = agentsRunMaintenance(view)
-    ? whyNoMaintenance(view, request)
-    : 'an agent is older than 0.4.0, and cannot run this plan: use "holdfast maintenance"';
+  const refusal = whyNoMaintenance(view, request);
   const steps = maintenanceSteps(view, request);
   return { name: names[direction], region, effects: [], steps, excludes: Object.values(names), refusal };
 }

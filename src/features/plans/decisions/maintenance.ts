@@ -17,7 +17,6 @@ import {
   whyNoSwitchoverTarget,
 } from "../../../core/model/shutdown-blockers.ts";
 import { type DrainBody, fullDrain, type StatusView } from "../../../core/model/status.ts";
-import { firstVersion } from "../../../core/model/version.ts";
 import { inSequence } from "./region-plans.ts";
 
 export interface MaintenanceRequest extends MaintenanceOptions {
@@ -104,13 +103,6 @@ function whyNotBeside(view: StatusView, region: Scope): string {
     .filter(({ kind }) => kind === "maintenance")
     .map((one) => `; ${describeOperation(one, view.saidAt ?? one.at)}`);
   return `without the hosts of ${region}, ${added.map(({ because }) => because).join("; ")}${holders.join("")}`;
-}
-
-/** FORMAT-3: an agent before 0.4.0 would order an ordinary drain. Clients decide this too, and the status has only versions. */
-export function agentsRunMaintenance({ regions }: StatusView): boolean {
-  return regions.every(
-    ({ hasAgent, version }) => hasAgent === false || !/^0\.[123]\./.test(version ?? firstVersion),
-  );
 }
 
 /** The order that performs a step. */

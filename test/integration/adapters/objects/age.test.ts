@@ -9,7 +9,6 @@ import { generateHybridIdentity, generateX25519Identity, identityToRecipient } f
 import { decrypt, encrypt, NoMatchingKey, parseKeyFile } from "../../../../src/adapters/objects/age.ts";
 import { DirectoryObjects } from "../../../../src/adapters/objects/directory.ts";
 import { openDestination } from "../../../../src/adapters/objects/open.ts";
-import * as released from "../../../adapters/objects/released/age-0.3.0.ts";
 import { temporaryDirectory } from "../../../temporary-directory.ts";
 
 const age = ["/opt/holdfast-parts/bin/age", "/usr/bin/age"].find((path) => existsSync(path));
@@ -102,7 +101,7 @@ test("a host with only the public key archives, and cannot read", async () => {
   assert.equal(String(await place.get(name, signal)), "one");
 });
 
-test("objects written by 0.3.0 are read, and 0.3.0 reads what is written now", async () => {
+test("objects written by 0.3.0 are read", async () => {
   const fixture = readFileSync(
     new URL("../../../adapters/objects/released/objects-0.3.0.json", import.meta.url),
     "utf8",
@@ -117,12 +116,6 @@ test("objects written by 0.3.0 are read, and 0.3.0 reads what is written now", a
     assert.deepEqual(await place.get(name, signal), content);
   }
   assert.equal(await place.put("wal/encrypted", content, signal), "there");
-  for (const text of [keyFile, `${keyFile}${newKey}\n`, `${newPublic}\n${keyFile}`])
-    for (const size of sizes) {
-      const plain = randomBytes(size);
-      const sealed = await encrypt(plain, await parseKeyFile(text));
-      assert.deepEqual(await released.decrypt(sealed, released.readAgeKey(text)), plain);
-    }
 });
 
 test("the program age opens an object with the same key, and we open what it makes", {
