@@ -46,7 +46,7 @@ export function createTicket(ask: Ask): Ticket {
 }
 
 /** Scripts cannot foresee the restart after a package update, or the last seconds of a rollback. */
-export function waitsUnasked({ kind, isCancellable }: Operation, waitedMs: number): boolean {
+export function shouldWaitWithoutFlag({ kind, isCancellable }: Operation, waitedMs: number): boolean {
   return kind === "housekeeping"
     ? waitedMs < 600_000
     : kind === "rollout" && !isCancellable && waitedMs < 15_000;
@@ -75,7 +75,8 @@ export async function queued<T>(
       return await ask(call);
     } catch (error) {
       const { blockedBy, scope } = ((error as Error).cause ?? {}) as Partial<Problem>;
-      const waits = (blocker: Operation) => queues || waitsUnasked(blocker, performance.now() - since);
+      const waits = (blocker: Operation) =>
+        queues || shouldWaitWithoutFlag(blocker, performance.now() - since);
       if (!blockedBy || !waits(blockedBy)) throw error;
       if (neverWaitsFor.includes(blockedBy.kind))
         fail(

@@ -6,7 +6,7 @@ import { blockerOf } from "../core/model/operations/overlaps.ts";
 import type { StatusView } from "../core/model/status.ts";
 import type { Connection } from "./connect.ts";
 import { exit, fail } from "./exit.ts";
-import { createTicket, type QueueOptions, queuedText, queuePollMs, waitsUnasked } from "./queue.ts";
+import { createTicket, type QueueOptions, queuedText, queuePollMs, shouldWaitWithoutFlag } from "./queue.ts";
 
 export interface GroupMove {
   readonly to: RegionName;
@@ -82,7 +82,7 @@ export async function awaitGroupTurn(
       view.operations?.filter(({ record }) => !same.includes(record)),
     );
     if (!blocker && ahead === 0) break;
-    if (blocker && !queues && !waitsUnasked(blocker, performance.now() - since))
+    if (blocker && !queues && !shouldWaitWithoutFlag(blocker, performance.now() - since))
       fail(
         `another operation is in progress: ${describeOperation(blocker, view.saidAt ?? Date.now())}. Nothing was changed; to wait for it, add --wait`,
         exit.refused,

@@ -48,7 +48,7 @@ function withoutComments(text: string): string {
 
 /** Sources of nondeterminism: clocks, randomness, timers, promises and the process. */
 const nondeterminism =
-  /\bDate\b|\bMath\.random\b|\bset(Timeout|Interval|Immediate)\b|\bqueueMicrotask\b|(?<![\w.])performance\.|(?<![\w.])process\.(?!ts\b)[a-z]|\bcrypto\b|\bPromise\b|\basync\b|\bawait\b/;
+  /\bDate\b(?!\.UTC)|\bMath\.random\b|\bset(Timeout|Interval|Immediate)\b|\bqueueMicrotask\b|(?<![\w.])performance\.|(?<![\w.])process\.(?!ts\b)[a-z]|\bcrypto\b|\bPromise\b|\basync\b|\bawait\b/;
 
 test("every module imports only what the import rules allow", () => {
   const forbidden = sources

@@ -11,14 +11,12 @@ import { temporaryDirectory } from "../temporary-directory.ts";
 const text = "name: Köln\r\npassword: hush\n";
 const swapped = (bytes: Buffer) => Buffer.from(bytes).swap16();
 
-test("UTF-8 and UTF-16 with and without a byte-order mark are the same text", () => {
+test("UTF-8, and UTF-16 with a byte-order mark, are the same text", () => {
   const marked = `\uFEFF${text}`;
   for (const [name, bytes] of Object.entries({
     "UTF-8": Buffer.from(text),
     "UTF-8 with a mark": Buffer.from(marked),
-    "UTF-16LE": Buffer.from(text, "utf16le"),
     "UTF-16LE with a mark": Buffer.from(marked, "utf16le"),
-    "UTF-16BE": swapped(Buffer.from(text, "utf16le")),
     "UTF-16BE with a mark": swapped(Buffer.from(marked, "utf16le")),
   }))
     assert.deepEqual(decodeText(bytes), { kind: "text", text }, name);
@@ -55,7 +53,7 @@ test("an unsupported encoding is reported with its line, without the content", (
   assert.match(decoded.because, /^line 2, column 8 is not UTF-8: .*save it as UTF-8$/);
   assert.doesNotMatch(decoded.because, /hush|K/);
   const wide = decodeText(Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0]));
-  assert.ok(wide.kind === "undecodable" && wide.because.includes("UTF-32"));
+  assert.ok(wide.kind === "undecodable" && wide.because.includes("saved as UTF-8"));
 });
 
 test("an unreadable file is named in the error", (t) => {

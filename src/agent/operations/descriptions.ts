@@ -19,7 +19,7 @@ export type Described = Omit<Operation, "id">;
 
 const unowned = { owner: "", dataStores: [], places: [], isCancellable: true } as const;
 
-export function ofRequest(state: AgentState, request: RequestRecord): Described {
+export function describeRequest(state: AgentState, request: RequestRecord): Described {
   const { id, by, why, at, dataStore, toRegion, toMember, status, detail, cancelledBy } = request;
   const store = state.dataStores[dataStore ?? ""]?.dataStore;
   const kind = kindOfRequest(request, store !== undefined);
@@ -81,7 +81,7 @@ export function isAgentSilent(state: AgentState, member: Member | undefined): bo
 
 type RunFacts = Pick<Run, "request" | "plan" | "now" | "by" | "why" | "at" | "steps" | "progress">;
 
-export function ofRun(topology: Topology, run: RunFacts): Described {
+export function describeRun(topology: Topology, run: RunFacts): Described {
   const { plan, by, why, at, steps, progress } = run;
   const acts = steps.map(({ act }) => act);
   const drains = acts.flatMap((act) => (act.kind === "drain" || act.kind === "undrain" ? [act] : []));
@@ -118,7 +118,7 @@ function storesIn({ dataStores }: Topology, scope: Scope): readonly string[] {
     .map(({ name }) => name);
 }
 
-export function ofHold(
+export function describeHold(
   topology: Topology,
   drain: Pick<DrainRecord, "region" | "service">,
   { owner, by, why, at, percent, forMs, isMaintenance }: DrainHold,
@@ -143,7 +143,7 @@ export function ofHold(
 
 type UpgradeFacts = Pick<UpgradeRecord, "id" | "dataStore" | "action" | "to" | "by" | "why" | "at" | "phase">;
 
-export function ofUpgrade({ id, dataStore, action, to, by, why, at, phase }: UpgradeFacts): Described {
+export function describeUpgrade({ id, dataStore, action, to, by, why, at, phase }: UpgradeFacts): Described {
   const upgrade = `upgrade of ${dataStore} to PostgreSQL ${to}`;
   const titles = {
     upgrade,
@@ -168,7 +168,7 @@ export function ofUpgrade({ id, dataStore, action, to, by, why, at, phase }: Upg
 
 type RolloutFacts = Pick<RolloutView, "number" | "by" | "why" | "at" | "regions" | "reached" | "isWell">;
 
-export function ofRollout({ number, by, why, at, regions, reached, isWell }: RolloutFacts): Described {
+export function describeRollout({ number, by, why, at, regions, reached, isWell }: RolloutFacts): Described {
   return {
     ...unowned,
     kind: "rollout",
@@ -184,7 +184,7 @@ export function ofRollout({ number, by, why, at, regions, reached, isWell }: Rol
   };
 }
 
-export function ofDrill(drill: FaultBody & { readonly at: number }): Described {
+export function describeDrill(drill: FaultBody & { readonly at: number }): Described {
   const { id, fault, by, why, at } = drill;
   return {
     ...unowned,

@@ -23,7 +23,15 @@ import type { Clock } from "../../ports/clock.ts";
 import { refuse } from "../../runtime/problem.ts";
 import type { SubmitOutcome } from "../api/handlers.ts";
 import type { OperatorOrders } from "../api/operator-orders.ts";
-import { type Described, ofDrill, ofHold, ofRequest, ofRollout, ofRun, ofUpgrade } from "./descriptions.ts";
+import {
+  type Described,
+  describeDrill,
+  describeHold,
+  describeRequest,
+  describeRollout,
+  describeRun,
+  describeUpgrade,
+} from "./descriptions.ts";
 import { type FeatureRecords, identify } from "./sources.ts";
 
 export interface OrderParts {
@@ -79,7 +87,7 @@ export function createAdmittedOrders(parts: OrderParts) {
       const isOutdated = rollout !== null && (rollout.ended === null || at < rollout.ended.at);
       return !restart || (!isOutdated && (open.owner === owner || open.owner === ""));
     };
-    return admit<SubmitOutcome>(ofRequest(state(), request), owner, signal, {
+    return admit<SubmitOutcome>(describeRequest(state(), request), owner, signal, {
       attach(open) {
         const record = state().requests[open.record.replace("request/", "")]?.record;
         const isSame = record && record.cancelledBy === undefined && isSameRequest(record, body);
@@ -93,7 +101,7 @@ export function createAdmittedOrders(parts: OrderParts) {
   const drain = (region: string, body: DrainBody, signal: AbortSignal, owner = "") => {
     const start = () => direct.drain(region, body, signal, owner);
     if (body.percent === 0) return start();
-    const hold = ofHold(state().topology, { region, ...body }, holdOf(body, owner, clock.wall()));
+    const hold = describeHold(state().topology, { region, ...body }, holdOf(body, owner, clock.wall()));
     return admit(hold, owner, signal, { start, code: "HOLDFAST_DRAIN_REFUSED", isInstant: true });
   };
 
@@ -108,7 +116,7 @@ export function createAdmittedOrders(parts: OrderParts) {
     const others = activeHoldsAfter(state().drains?.[region ?? ""]?.record.order, owner);
     if (others.length > 0)
       return refuse("HOLDFAST_DRAIN_REFUSED", `${region} stays in maintenance: ${describeHolds(others)}`);
-    return await admit<RunOutcome>(ofRun(state().topology, run), owner, signal, {
+    return await admit<RunOutcome>(describeRun(state().topology, run), owner, signal, {
       attach(open) {
         const other = records.runs().find((one) => `run/${one.request}` === open.record);
         if (other?.plan !== plan.name || other.now !== now || other.isBack) return undefined;
@@ -126,7 +134,7 @@ export function createAdmittedOrders(parts: OrderParts) {
     const { action } = body;
     const start = () => parts.upgrades.submit(body, signal);
     if (action === "cancel") return start();
-    return admit(ofUpgrade({ ...body, action, at: clock.wall(), phase: "checking" }), owner, signal, {
+    return admit(describeUpgrade({ ...body, action, at: clock.wall(), phase: "checking" }), owner, signal, {
       code: "HOLDFAST_UPGRADE_REFUSED",
       attach(open) {
         const record = records.upgrades().find(({ id }) => `upgrade/${id}` === open.record);
@@ -141,7 +149,7 @@ export function createAdmittedOrders(parts: OrderParts) {
   };
 
   const injectFault = (body: FaultBody, signal: AbortSignal, owner = "") =>
-    admit<FaultOutcome>(ofDrill({ ...body, at: clock.wall() }), owner, signal, {
+    admit<FaultOutcome>(describeDrill({ ...body, at: clock.wall() }), owner, signal, {
       code: "HOLDFAST_DRILL_REFUSED",
       attach(open) {
         const order = records.drills().find(({ id }) => `fault/${id}` === open.record);
@@ -169,7 +177,10 @@ export function createAdmittedOrders(parts: OrderParts) {
   ): Promise<TopologyOutcome> => {
     const rollout = records.rollout();
     const open =
-      rollout && "number" in body && body.number === rollout.number && openAs(ofRollout(rollout).record);
+      rollout &&
+      "number" in body &&
+      body.number === rollout.number &&
+      openAs(describeRollout(rollout).record);
     if (
       open &&
       owner !== "" &&
@@ -182,7 +193,7 @@ export function createAdmittedOrders(parts: OrderParts) {
         `topology ${rollout.number} was applied by ${ownerOf(open)}${open.why && ` ("${open.why}")`}, and you are ${owner}; to decide on it anyway, add --number ${rollout.number}`,
       );
     const outcome = await parts.rollout?.change(body, signal, (next, start, within) =>
-      admit(ofRollout({ ...next, number: next.next.number }), owner, within, { start }),
+      admit(describeRollout({ ...next, number: next.next.number }), owner, within, { start }),
     );
     return outcome ?? noRollout;
   };

@@ -10,7 +10,15 @@ import type { Run } from "../../core/model/run.ts";
 import { allStoresOf } from "../../core/model/topology.ts";
 import { holdsOf } from "../../core/model/traffic/drain.ts";
 import type { OperationSources } from "../../features/operations/controller.ts";
-import { type Described, ofDrill, ofHold, ofRequest, ofRollout, ofRun, ofUpgrade } from "./descriptions.ts";
+import {
+  type Described,
+  describeDrill,
+  describeHold,
+  describeRequest,
+  describeRollout,
+  describeRun,
+  describeUpgrade,
+} from "./descriptions.ts";
 
 export interface FeatureRecords {
   readonly state: () => AgentState;
@@ -32,7 +40,7 @@ export function operationSources(records: FeatureRecords): OperationSources {
   const holds = () => {
     const { topology, drains = {} } = records.state();
     return Object.values(drains).flatMap(({ record }) =>
-      holdsOf(record.order).map((hold) => ofHold(topology, record, hold)),
+      holdsOf(record.order).map((hold) => describeHold(topology, record, hold)),
     );
   };
   return {
@@ -40,18 +48,20 @@ export function operationSources(records: FeatureRecords): OperationSources {
       const [state, rollout] = [records.state(), records.rollout()];
       return [
         ...Object.values(state.requests).flatMap(({ record }) =>
-          isOpenRequest(record) && isOfKnownStore(state, record) ? ofRequest(state, record) : [],
+          isOpenRequest(record) && isOfKnownStore(state, record) ? describeRequest(state, record) : [],
         ),
-        ...records.runs().flatMap((run) => (run.ended ? [] : ofRun(state.topology, run))),
-        ...records.upgrades().flatMap((upgrade) => (upgrade.phase === "done" ? [] : ofUpgrade(upgrade))),
-        ...(rollout?.ended === null ? [ofRollout(rollout)] : []),
+        ...records.runs().flatMap((run) => (run.ended ? [] : describeRun(state.topology, run))),
+        ...records
+          .upgrades()
+          .flatMap((upgrade) => (upgrade.phase === "done" ? [] : describeUpgrade(upgrade))),
+        ...(rollout?.ended === null ? [describeRollout(rollout)] : []),
         // The next rollout would otherwise take the rejected topology as its base.
         ...(rollout?.ended?.how === "taken-back" &&
         rollout.problem === "" &&
         rollout.number === records.runningNumber()
-          ? [{ ...ofRollout(rollout), progress: "rolling back", isCancellable: false }]
+          ? [{ ...describeRollout(rollout), progress: "rolling back", isCancellable: false }]
           : []),
-        ...records.drills().flatMap((drill, index) => (index > 0 || drill.ended ? [] : ofDrill(drill))),
+        ...records.drills().flatMap((drill, index) => (index > 0 || drill.ended ? [] : describeDrill(drill))),
         ...holds(),
       ].map((described) => identify(records, described));
     },
@@ -62,7 +72,7 @@ export function operationSources(records: FeatureRecords): OperationSources {
       if (prefix === "run") return records.runs().some(({ request }) => request === name);
       if (prefix === "upgrade") return records.upgrades().some(({ id }) => id === name);
       if (prefix === "fault") return records.drills().some(({ id }) => id === name);
-      if (prefix === "topology") return rollout !== null && ofRollout(rollout).record === record;
+      if (prefix === "topology") return rollout !== null && describeRollout(rollout).record === record;
       return holds().some((hold) => hold.record === record);
     },
     isCurrent: () => records.state().storeLoaded && !records.isStoreLost(),

@@ -31,7 +31,7 @@ import { onInterrupt, withQueueOption } from "../operations.ts";
 import { paintFor } from "../output/paint.ts";
 import { printJson } from "../output/print.ts";
 import { describePlan, planOf } from "../plan.ts";
-import { createTicket, queuedText, queuePollMs, type Ticket, waitsUnasked } from "../queue.ts";
+import { createTicket, queuedText, queuePollMs, shouldWaitWithoutFlag, type Ticket } from "../queue.ts";
 import { parseEpoch } from "../request.ts";
 import { canAsk, parseRpo, parseZones } from "../setup/questions.ts";
 import { type LayoutOptions, nextLayoutStep } from "../topology/layout-change.ts";
@@ -318,7 +318,7 @@ async function awaitTurn(
       else if (options.json) printJson(rollout);
       return false;
     }
-    if (!options.queues && !waitsUnasked(blocker, performance.now() - since))
+    if (!options.queues && !shouldWaitWithoutFlag(blocker, performance.now() - since))
       fail(
         `another operation is in progress: ${describeOperation(blocker, saidAt)}. Nothing was changed; to wait for it, add --wait`,
         exit.refused,

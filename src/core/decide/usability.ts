@@ -3,8 +3,8 @@
  *
  * USABLE-1. A primary is unusable if a majority of regions cannot reach its gate, or the port on which commits reach its
  *   standbys, continuously or repeatedly. A gate that fails on its own host fails for all regions, unless one of them reaches it.
- * USABLE-2. Load would follow the primary, so it is no evidence. Probes run no SQL, and repeated interruptions do not count
- *   if the primary's own host sees them too, or while a backlog of WAL fills its links.
+ * USABLE-2. High load never triggers a move: the next primary would get the same load. Probes run no SQL, and repeated
+ *   interruptions do not count if the primary's own host sees them too, or while a backlog of WAL fills its links.
  * USABLE-3. The primary moves only if that majority reaches the same port of a standby that can take over.
  * USABLE-4. Heavy packet loss causes a failover, and lighter loss a switchover. So does a fault of the gate, if a failover
  *   could lose writes. `voluntary-move.ts` has the move and the limits for each cause.

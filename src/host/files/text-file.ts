@@ -2,22 +2,20 @@
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { loadBounded, readBounded } from "./bounded-file.ts";
 
+const encodingByMark: Readonly<Record<string, string>> = { fffe: "utf-16le", feff: "utf-16be" };
+
 export type DecodedText =
   | { readonly kind: "text"; readonly text: string }
   /** `because` names a position and never quotes the file, which may hold a secret. */
   | { readonly kind: "undecodable"; readonly because: string };
 
-/**
- * Decodes UTF-8, or UTF-16 as PowerShell and Notepad write it, and drops the byte-order mark. UTF-16 without a mark is
- * recognised by its first character, which is ASCII in all files that Holdfast reads (YAML 1.2.2 section 5.2 does the same).
- */
+/** Decodes UTF-8, or UTF-16 with the byte-order mark that PowerShell and Notepad write. It drops any such mark. */
 export function decodeText(bytes: Uint8Array): DecodedText {
-  // A power cut can leave a file like this.
-  if (0 < bytes.length && bytes.every((byte) => byte === 0)) return undecodable("it contains only zeros");
-  const encoding = encodingOf(bytes);
-  if (encoding === "utf-32") return undecodable("it is UTF-32 text: save it as UTF-8");
+  const encoding = encodingByMark[bytes.subarray(0, 2).toHex()] ?? "utf-8";
   try {
-    return { kind: "text", text: new TextDecoder(encoding, { fatal: true }).decode(bytes) };
+    const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
+    if (!text.includes("\0")) return { kind: "text", text };
+    return undecodable("it contains zero bytes: a power cut has damaged it, or it must be saved as UTF-8");
   } catch {
     if (encoding !== "utf-8") return undecodable("it is damaged UTF-16 text: save it as UTF-8");
     const { line, column } = firstInvalidPosition(bytes);
@@ -73,15 +71,6 @@ function unreadable(path: string, because: string, cause?: unknown): HoldfastErr
 
 function undecodable(because: string): DecodedText {
   return { kind: "undecodable", because };
-}
-
-function encodingOf([a, b, c, d]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" | "utf-32" {
-  if (a === 0xff && b === 0xfe) return c === 0 && d === 0 ? "utf-32" : "utf-16le";
-  if (a === 0xfe && b === 0xff) return "utf-16be";
-  if (a === 0 && b === 0) return "utf-32";
-  if (a === 0 && b !== undefined) return "utf-16be";
-  if (b === 0) return c === 0 ? "utf-32" : "utf-16le";
-  return "utf-8";
 }
 
 /** Line and column, from 1, of the first bytes that are not valid UTF-8. */

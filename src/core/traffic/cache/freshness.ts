@@ -158,14 +158,7 @@ function wallMs(
   const month = months.indexOf(monthName) / 3;
   if (!Number.isInteger(month) || month < 0 || day < 1 || 31 < day) return null;
   if (23 < hour || 59 < minute || 60 < second) return null;
-  return (((daysSince1970(year, month + 1, day) * 24 + hour) * 60 + minute) * 60 + second) * 1000;
-}
-
-/** Years that begin in March, so that the leap day is the last (Howard Hinnant, "chrono-compatible date algorithms"). */
-function daysSince1970(year: number, month: number, day: number): number {
-  const y = month <= 2 ? year - 1 : year;
-  const dayOfYear = Math.floor((153 * ((month + 9) % 12) + 2) / 5) + day - 1;
-  return 365 * y + Math.floor(y / 4) - Math.floor(y / 100) + Math.floor(y / 400) + dayOfYear - 719_468;
+  return Date.UTC(year, month, day, hour, minute, second);
 }
 
 function parseSecondsAsMs(text: string | undefined): SpanMs | null {
