@@ -21,8 +21,12 @@ export const firstVersion = "0.1.0";
 
 /** Compares major, minor and patch. A prerelease counts as its release. */
 export function isOlder(a: string, b: string): boolean {
-  const release = (text: string) => text.replace(/[+-].*/, "");
-  return a !== b && release(a).localeCompare(release(b), "en", { numeric: true }) < 0;
+  if (a === b) return false;
+  const [left = [], right = []] = [a, b].map((text) =>
+    text.split(".", 3).map((part) => Number.parseInt(part, 10)),
+  );
+  const at = left.findIndex((part, index) => part !== right[index]);
+  return (left[at] ?? 0) < (right[at] ?? 0);
 }
 
 export function newest(versions: readonly string[]): string {
