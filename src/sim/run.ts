@@ -47,8 +47,7 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
     for (const site of world.siteList) replaceSlowLeaders(world, site);
     detectLoss(world);
   }
-  if (plan.world.shape.mode === "approve" || hasNonVotingRegion(world.topology))
-    scheduleApprovals(world, injector);
+  scheduleApprovals(world, injector);
   if (plan.keepsSessionsFrom !== undefined) expectSessionsKept(world, plan.keepsSessionsFrom, plan.healAt);
   if (plan.resumesWithin !== null) expectWrites(world, plan.resumesWithin.after, plan.resumesWithin.span);
   try {
@@ -85,11 +84,13 @@ export function run(plan: Plan, coverage?: Coverage): RunResult {
   };
 }
 
-/** In mode `approve`, and after a cold start (COLD-1), an operator checks every few seconds, and approves. */
+/** In mode `approve`, after a cold start (COLD-1), and for a second hang (BUSY-2), an operator checks every few seconds, and approves. */
 function scheduleApprovals(world: World, injector: FaultInjector): void {
+  const approvesAll = world.options.shape.mode === "approve" || hasNonVotingRegion(world.topology);
   world.kernel.after(seconds(3), () => {
     const awaitsApproval = world.siteList.some(({ agent }) => {
-      const { pendingDecision, waitReason } = agent.state?.dataStores[storeName] ?? {};
+      const { pendingDecision, waitReason, holderState } = agent.state?.dataStores[storeName] ?? {};
+      if (!approvesAll && holderState?.move?.cause !== "unresponsive") return false;
       return pendingDecision?.decision.kind === "approval" && pendingDecision.because === waitReason;
     });
     if (awaitsApproval) {
