@@ -47,15 +47,3 @@ export function wrongStatusIn(problem: string): number | null {
 export function isTimeout(problem: string): boolean {
   return /: no answer within \d+ ms$/.test(problem);
 }
-
-/** Whether the topology needs the format `service-checks`. */
-export function hasServiceChecks({ services }: Pick<Topology, "services">): boolean {
-  return services.some(
-    ({ objectives, journeys, dependencies = [] }) =>
-      objectives.latency ||
-      dependencies.some(({ url }) => !url.startsWith("http")) ||
-      journeys.some(({ steps }) =>
-        steps.some((step) => step.expectBody || step.expectHeaders || step.secretFiles),
-      ),
-  );
-}

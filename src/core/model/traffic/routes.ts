@@ -33,10 +33,6 @@ export function hasPrefix(path: string, prefix: string): boolean {
   return prefix === "" || (path.startsWith(prefix) && "/?#".includes(path.charAt(prefix.length)));
 }
 
-export function hasRoutes({ services }: { readonly services: readonly Routed[] }): boolean {
-  return services.some(({ routes }) => routes !== undefined);
-}
-
 /** Whether the route matches a host name in lower case, and a path. */
 export function matchesRoute({ host = "*", prefix }: HttpRoute, name: string, path: string): boolean {
   return (host.startsWith("*") ? name.endsWith(host.slice(1)) : name === host) && hasPrefix(path, prefix);

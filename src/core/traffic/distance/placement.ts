@@ -109,8 +109,3 @@ function hasCapacity(regions: readonly RegionName[], { places }: PlacementFacts)
   const capacityRps = declared.reduce((sum, capacity) => sum + capacity.capacityRps, 0);
   return declared.every(({ demandRps }) => demandRps <= capacityRps);
 }
-
-/** Whether a topology has a `balance.regions` that versions before 0.5 cannot read. */
-export function followsPrimary({ services }: Pick<Topology, "services">): boolean {
-  return services.some(({ traffic }) => traffic?.balance?.regions.endsWith("follow-primary"));
-}
