@@ -27,7 +27,7 @@ See [configuration](../guide/configuration.md) for the commands that check a fil
 | \`host:port\` | host name, IPv4, or IPv6 in brackets | \`10.1.0.5:7400\`, \`[::1]:7400\` |
 | path | absolute, or relative to the directory of the file; \`~\` and \`$HOME\` are not expanded | \`./data/pg-west\` |
 
-The file is UTF-8 or UTF-16 text, with or without a byte-order mark. Unknown keys are errors. Names must be unique in the file,
+The file is UTF-8 text, or UTF-16 with a byte-order mark, as Notepad and PowerShell save it. Unknown keys are errors. Names must be unique in the file,
 listeners and data directories on their host: each host may have an edge on \`0.0.0.0:8080\`. Regions share a host if their agents
 have the same host in their addresses; with the embedded store, all regions share one. YAML anchors and merge
 keys (\`<<\`) are allowed.`;
