@@ -11,7 +11,7 @@ export type DecodedText =
 
 /** Decodes UTF-8, or UTF-16 with the byte-order mark that PowerShell and Notepad write. It drops any such mark. */
 export function decodeText(bytes: Uint8Array): DecodedText {
-  const encoding = encodingByMark[bytes.subarray(0, 2).toHex()] ?? "utf-8";
+  const encoding = encodingByMark[Buffer.from(bytes.subarray(0, 2)).toString("hex")] ?? "utf-8";
   try {
     const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
     if (!text.includes("\0")) return { kind: "text", text };
