@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { installations, Lab } from "../../../adapters/postgres/lab.ts";
 import { eventually } from "../../../contract/database.ts";
 
-const [{ binDir = "" } = {}] = await installations();
+const binDir = (await installations())[0]?.binDir ?? "";
 
 async function primaryIn(lab: Lab) {
   const [database] = await lab.cluster(0);
