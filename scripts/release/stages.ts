@@ -21,7 +21,7 @@ import type { Stage } from "./progress.ts";
 import { summarizeChaos } from "./results.ts";
 import { type Lockfile, type Sbom, withoutDevPackages } from "./sbom.ts";
 
-/** The commit of 0.8.0. */
+/** The commit of 0.9.0. */
 export const lastRelease = "9e92052cb";
 export const root = join(import.meta.dirname, "../..");
 /** With `CI`, a skipped test fails. `install-test-parts.sh` puts helm in that directory. */

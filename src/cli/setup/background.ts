@@ -39,7 +39,7 @@ export async function lockHost(stateDir: string): Promise<(() => void) | null> {
 export function runningIn(stateDir: string): number | null {
   const pid = Number(textIn(pidFile(stateDir)));
   if (!(pid > 0) || existsSync(`/proc/self/task/${pid}`)) return null;
-  // A process that is still starting has no lock, and neither has one before 0.8.0.
+  // A process that is still starting has no lock.
   return isLocked(lockFile(stateDir)) !== false && isHoldfastRun(wordsOf(pid)) ? pid : null;
 }
 

@@ -1,4 +1,4 @@
-/** Every ordered pair of operations beside a whole agent of 0.8.0, in the region of the primary or of a standby. */
+/** Every ordered pair of operations beside a whole agent of 0.9.0, in the region of the primary or of a standby. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { type OperationKind, operationKinds } from "../../../src/core/model/operations/operation.ts";
@@ -9,7 +9,7 @@ const kinds = Object.keys(operationKinds) as OperationKind[];
 const code = await loadReleasedAgent();
 
 for (const [row, first] of kinds.entries())
-  test(`${first}, then any operation, beside 0.8.0: no false success, and nothing stays open`, async () => {
+  test(`${first}, then any operation, beside 0.9.0: no false success, and nothing stays open`, async () => {
     for (const [column, second] of kinds.entries()) {
       const seed = 1 + row * kinds.length + column;
       const regions = [(row + column) % 2 === 0 ? "west" : "central"];

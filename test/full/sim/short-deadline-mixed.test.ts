@@ -1,4 +1,4 @@
-/** The short deadline beside agents of 0.8.0, whose code comes from the Git history. */
+/** The short deadline beside agents of 0.9.0, whose code comes from the Git history. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { nothingAblated } from "../../../src/sim/ablation.ts";
@@ -11,9 +11,8 @@ import { planFor } from "../../../src/sim/swarm.ts";
 import type { WorldOptions } from "../../../src/sim/world.ts";
 import { loadRelease, withRelease } from "../../sim/mixed-releases.ts";
 
-test("EARLY-5: without the gate, a sealed standby's downgrade to 0.8.0 loses no write", async () => {
+test("EARLY-5: without the gate, a sealed standby's downgrade to 0.9.0 loses no write", async () => {
   const release = await loadRelease();
-  // Both lost writes while an early seal counted for the promotion.
   for (const index of [109_163, 115_409]) {
     const plan = planFor(firstShortDeadlineSeed + index);
     assert.ok(plan.world.ablation.gate);
@@ -29,7 +28,7 @@ test("EARLY-5: without the gate, a sealed standby's downgrade to 0.8.0 loses no 
   }
 });
 
-test("FENCER-6: the new primary's singletons wait, although its agent is downgraded to 0.8.0", async () => {
+test("FENCER-6: the new primary's singletons wait, although its agent is downgraded to 0.9.0", async () => {
   const release = await loadRelease();
   const plan = planFor(firstShortDeadlineSeed);
   const createAgent: WorldOptions["createAgent"] = (options) =>
