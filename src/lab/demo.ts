@@ -15,6 +15,7 @@ import { clientLocationsOf, untilRedundant } from "./drill.ts";
 import type { FaultName } from "./faults.ts";
 import { mountMemberDisks } from "./hung-disk.ts";
 import { compileLayout, layOut, regionNames } from "./layout.ts";
+import { measureCapacity, type Rates, ratesWithin } from "./load/capacity.ts";
 import { type Load, startLoad } from "./load/load.ts";
 import type { LiveStats } from "./load/stats.ts";
 import { linksWithRoundTrip, makeDistantNetwork, seedThroughHubMegabytesPerSecond } from "./net/hub.ts";
@@ -52,7 +53,9 @@ export interface DemoOptions {
   readonly startResolver?: typeof startResolver;
   /** Creates an archive for the data store in the lab's directory. */
   readonly archive?: (root: string) => NonNullable<Composition["archive"]>;
-  readonly rates: { readonly orders: number; readonly reads: number };
+  readonly rates: Rates;
+  /** Whether to measure what the machine carries, and lower `rates` to stay well below it. */
+  readonly fitsRates?: boolean;
   readonly version: string;
   readonly reportProgress: (text: string) => void;
   /** Lets a benchmark change the topology. */
@@ -169,13 +172,21 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
       const [place] = clientLocationsOf(world);
       if (place) dnsClient = new DnsClient(place);
     }
+    let { rates } = options;
+    if (options.fitsRates) {
+      const capacity = await measureCapacity(clientLocationsOf(world), signal);
+      rates = ratesWithin(rates, capacity);
+      reportProgress(
+        `this machine carries about ${Math.round(capacity)} requests/s; the demo sends ${rates.orders + rates.reads}, to leave room for a failover (--orders and --reads set the load)`,
+      );
+    }
     control.serve({ world, observer, topology, token: secrets.token, signal, reportProgress });
     if (options.withLoad)
       load = startLoad({
         run: "demo",
         places: clientLocationsOf(world),
-        ordersPerSecond: options.rates.orders,
-        readsPerSecond: options.rates.reads,
+        ordersPerSecond: rates.orders,
+        readsPerSecond: rates.reads,
         recordFile: join(root, "demo-load.json"),
       });
     world.publish();
@@ -197,7 +208,7 @@ async function startIn(network: Network | null, options: DemoOptions): Promise<D
           observer: watching,
           topology,
           ...drill,
-          rates: options.rates,
+          rates,
           version: options.version,
           reportProgress,
           signal,

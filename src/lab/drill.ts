@@ -1,10 +1,9 @@
 /** The driver of the drills of demo and lab, and its steps: faults, planned changes of primary, and the wait for full redundancy. */
 import { randomUUID } from "node:crypto";
 import { hostOf } from "../core/model/hosts.ts";
-import type { LeaseRecord, MemberRef } from "../core/model/record.ts";
+import type { LeaseRecord } from "../core/model/record.ts";
 import type { SpanMs } from "../core/model/time.ts";
 import { regionOf, type Topology } from "../core/model/topology.ts";
-import { votersOf } from "../core/model/voters.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { dropAndRestore } from "./dropped-table.ts";
 import { type FaultName, type Injection, inject, pause } from "./faults.ts";
@@ -13,7 +12,8 @@ import { dataStoreName } from "./layout.ts";
 import type { ClientLocation } from "./load/client.ts";
 import type { Load } from "./load/load.ts";
 import type { LiveStats } from "./load/stats.ts";
-import type { Observer } from "./observer.ts";
+import type { ObservedState, Observer } from "./observer.ts";
+import { failedRecoveryCheck, failedRedundancyCheck } from "./recovery-checks.ts";
 import type { World } from "./world.ts";
 
 export interface DrillOptions {
@@ -153,18 +153,10 @@ export async function runFault(
   const { world, observer, topology, fault, signal } = options;
   const dataStoreName = topology.dataStores[0]?.name ?? "";
   const declared = (above: number) =>
-    observer.until(
+    observer.untilPassing(
       "recovery",
       Math.max(recoveryWithinMs, durationMs),
-      ({ leases, incidents }) => {
-        const record = leases.get(dataStoreName);
-        return (
-          record !== undefined &&
-          record.epoch > above &&
-          record.phase === "committed" &&
-          incidents.get(`${dataStoreName}-${record.epoch}`)?.status === "declared"
-        );
-      },
+      (seen) => failedRecoveryCheck(seen, dataStoreName, above),
       signal,
     );
   if (fault === "flap") {
@@ -246,10 +238,7 @@ export async function requestChange(
   return { at, until: monotonicNow() };
 }
 
-/**
- * Waits until there is one primary, all other members stream from it, commits wait for the configured number of copies, and every
- * agent has confirmed this recently.
- */
+/** Waits until there is one primary with all its standbys, and every agent has confirmed this since the call. */
 export function untilRedundant(
   observer: Observer,
   topology: Topology,
@@ -257,37 +246,6 @@ export function untilRedundant(
   signal: AbortSignal,
 ): Promise<void> {
   const since = monotonicNow();
-  return observer.until(
-    "a primary with all its standbys",
-    timeoutMs,
-    ({ leases, agents, beatAt, table }) =>
-      votersOf(topology).every((region) => since < (beatAt.get(region) ?? 0)) &&
-      topology.dataStores.every((store) => {
-        const lease = leases.get(store.name);
-        if (lease?.phase !== "committed" || lease.handover) return false;
-        const others = store.members.filter((member) => member.name !== lease.holder);
-        const whole = others.every((member) => {
-          const report = agents.get(hostOf(member))?.members[member.name];
-          return report?.state === "standby" && report.streaming && report.epoch === lease.epoch;
-        });
-        // Commits do not wait for a standby in the primary's own region, or with `survive: zone` for one in another.
-        const { standbys, followers = [] } = lease.durable;
-        const home = regionOf(store, lease.holder);
-        const mayFollow = ({ member }: MemberRef) =>
-          store.survive === "zone" || regionOf(store, member) === home;
-        const published = [...standbys, ...followers.filter(mayFollow)];
-        const routed = votersOf(topology).every(
-          (region) => (agents.get(region)?.applied ?? 0) >= (table?.table.generation ?? 1),
-        );
-        return (
-          whole &&
-          routed &&
-          table?.table.stores[store.name]?.epoch === lease.epoch &&
-          others.every(({ name }) => published.some(({ member }) => member === name)) &&
-          // Commits wait for a copy of the WAL only beside a single standby.
-          (!store.walCopy || 2 <= standbys.length)
-        );
-      }),
-    signal,
-  );
+  const failedCheck = (seen: ObservedState) => failedRedundancyCheck(seen, topology, since);
+  return observer.untilPassing("a primary with all its standbys", timeoutMs, failedCheck, signal);
 }

@@ -67,18 +67,30 @@ export class Observer {
   }
 
   /** Resolves when `holds` returns true. After `timeoutMs` it rejects with the last state. */
-  async until(
+  until(
     what: string,
     timeoutMs: number,
     holds: (seen: ObservedState) => boolean,
     signal?: AbortSignal,
   ): Promise<void> {
+    return this.untilPassing(what, timeoutMs, (seen) => (holds(seen) ? null : ""), signal);
+  }
+
+  /** Like `until`, for a function that names the check that fails. The error then has that name too. */
+  async untilPassing(
+    what: string,
+    timeoutMs: number,
+    failedCheck: (seen: ObservedState) => string | null,
+    signal?: AbortSignal,
+  ): Promise<void> {
     const deadline = AbortSignal.timeout(timeoutMs);
     const both = signal ? AbortSignal.any([deadline, signal]) : deadline;
-    while (!holds(this.seen)) {
+    for (let failed = failedCheck(this.seen); failed !== null; failed = failedCheck(this.seen)) {
       if (both.aborted) {
         if (signal?.aborted) throw signal.reason;
-        throw new Error(`timed out after ${timeoutMs / 1000} s waiting for ${what}; ${this.describe()}`);
+        throw new Error(
+          `timed out after ${timeoutMs / 1000} s waiting for ${what}${failed && `: ${failed}`}; ${this.describe()}`,
+        );
       }
       await new Promise<void>((resolve) => {
         const done = () => {

@@ -119,7 +119,12 @@ export function register(program: Command): void {
       "recovery point objective, such as 2s. Makes replication asynchronous; the verdict then checks the age of lost writes, not their number. Default: synchronous, no acknowledged write may be lost",
       parseRpo,
     )
-    .option("--orders <n>", "orders per second, 0 to 10000", parseRate, 50)
+    .option(
+      "--orders <n>",
+      "orders per second, 0 to 10000. Without this option and --reads, the demo lowers both on a slow machine",
+      parseRate,
+      50,
+    )
     .option("--reads <n>", "reads per second, 0 to 10000", parseRate, 100)
     .option(
       "--dns",
@@ -212,6 +217,11 @@ async function run(options: Options, command: Command): Promise<void> {
       withNames: options.dns ?? false,
       ...(options.once && options.fault === "drop-table" && { archive: archiveIn }),
       rates: ratesOf(options, command),
+      // At a distance, the measurement would be one of round trips.
+      fitsRates:
+        options.load &&
+        options.distance === undefined &&
+        ["orders", "reads"].every((name) => command.getOptionValueSource(name) === "default"),
       version,
       reportProgress: log,
       signal: stop.signal,
