@@ -5,10 +5,11 @@
  * `--beside FILE` measures the compiled command line of another version too.
  *
  * Memory is the proportional set size (pages that processes share are divided among them); CPU use is a share of one core, PostgreSQL
- * and etcd not counted. It measures the primary's region with the embedded store and the default profile with its shortest leases,
+ * and etcd not counted, and a multiple of what a bare Node needs to send itself ten datagrams a second. It measures the primary's region with the embedded store and the default profile with its shortest leases,
  * which cost most: agents begin after an hour without delays (`--profile balanced`: as on a new host). Patroni needs root and its
  * packages (`scripts/install-test-parts.sh --peers`).
  */
+import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -16,12 +17,14 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { programFile } from "../../src/host/program-file.ts";
 import { patroni } from "../peers/patroni.ts";
 import { benchFlags, numberFlag } from "../shared/flags.ts";
-import { processorSeconds } from "../shared/processor.ts";
+import { startIdleSystem } from "../shared/idle-system.ts";
+import { eventLoopMs, processorSeconds } from "../shared/processor.ts";
 import { writeResults } from "../shared/results.ts";
-import { startIdleSystem } from "./holdfast.ts";
 
 const values = benchFlags(import.meta.url, {
   stores: { type: "string", default: "1,10" },
+  services: { type: "string", default: "0" },
+  regions: { type: "string", default: "3" },
   seconds: { type: "string", default: "60" },
   settle: { type: "string", default: "20" },
   program: { type: "string" },
@@ -32,6 +35,10 @@ const values = benchFlags(import.meta.url, {
 });
 const seconds = numberFlag("seconds", values.seconds);
 const settle = numberFlag("settle", values.settle);
+const size = {
+  services: numberFlag("services", values.services, 0),
+  regions: numberFlag("regions", values.regions, 3),
+};
 const program = values.program ?? programFile("src/cli/cli.ts");
 
 interface Row {
@@ -39,23 +46,37 @@ interface Row {
   readonly process: string;
   readonly "memory MB": number;
   readonly "core %": number;
+  readonly "times a bare Node": number;
   /** A stall of the machine lengthens fitted leases or moves primaries, and both lower the cost. */
   readonly leases?: string;
 }
 
+/** Waking up is most of an idle process's cost, and differs a lot between machines. */
+const bareNode = `const socket = require("node:dgram").createSocket("udp4").on("message", (bytes) => JSON.parse(bytes));
+  const send = () => socket.send(JSON.stringify({ at: Date.now() }), socket.address().port, "127.0.0.1");
+  socket.bind(0, "127.0.0.1", () => setInterval(send, 100));`;
+
 async function measure(system: string, processes: Readonly<Record<string, number>>): Promise<Row[]> {
+  using bare = spawn(process.execPath, ["-e", bareNode], { stdio: "ignore" });
   await sleep(settle * 1000);
   const before = new Map(Object.entries(processes).map(([name, pid]) => [name, processorSeconds(pid)]));
+  const bareBeforeMs = eventLoopMs(Number(bare.pid));
   await sleep(seconds * 1000);
-  const rows = Object.entries(processes).map(([name, pid]) => ({
+  const bareSeconds = (eventLoopMs(Number(bare.pid)) - bareBeforeMs) / 1000;
+  const used = Object.entries(processes).map(([name, pid]) => ({
+    name,
+    mb: memoryMb(pid),
+    cpu: processorSeconds(pid) - (before.get(name) as number),
+  }));
+  const sum = (of: "mb" | "cpu") => used.reduce((all, one) => all + one[of], 0);
+  const together = used.length === 1 ? [] : [{ name: "together", mb: sum("mb"), cpu: sum("cpu") }];
+  return [...used, ...together].map(({ name, mb, cpu }) => ({
     system,
     process: name,
-    "memory MB": Number(memoryMb(pid).toFixed(1)),
-    "core %": Number(((100 * (processorSeconds(pid) - (before.get(name) as number))) / seconds).toFixed(2)),
+    "memory MB": Number(mb.toFixed(1)),
+    "core %": Number(((100 * cpu) / seconds).toFixed(2)),
+    "times a bare Node": Number((cpu / bareSeconds).toFixed(1)),
   }));
-  if (rows.length === 1) return rows;
-  const sum = (of: "memory MB" | "core %") => Number(rows.reduce((all, row) => all + row[of], 0).toFixed(2));
-  return [...rows, { system, process: "together", "memory MB": sum("memory MB"), "core %": sum("core %") }];
 }
 
 function memoryMb(pid: number): number {
@@ -68,7 +89,12 @@ for (const stores of values.stores.split(",").map((text) => numberFlag("stores",
   for (const [which, file] of Object.entries(programs)) {
     const folder = mkdtempSync(join(tmpdir(), "holdfast-footprint-"));
     try {
-      const system = await startIdleSystem(folder, { stores, program: file, profile: values.profile });
+      const system = await startIdleSystem(folder, {
+        ...size,
+        stores,
+        program: file,
+        profile: values.profile,
+      });
       try {
         const name = `${which}, ${stores} data ${stores === 1 ? "store" : "stores"}`;
         const measured = await measure(name, system.processes);
@@ -97,4 +123,4 @@ if (!values["without-patroni"]) {
   }
 }
 console.table(rows);
-writeResults(values.json, { seconds, rows });
+writeResults(values.json, { ...size, seconds, rows });

@@ -1,10 +1,21 @@
-/** The user and system CPU time of a process so far, in seconds, at the 10 ms resolution of proc(5). */
+/** The CPU time that processes have used so far, from proc(5). Unlike elapsed time, it depends little on the machine's other work. */
 import { readFileSync } from "node:fs";
 
-export function processorSeconds(pid: number): number {
+/** User and system time, at a resolution of 10 ms. */
+export const processorSeconds = (pid: number) => secondsIn(pid, 11);
+
+/** The same for the children that have exited, and that the process has waited for. */
+export const childrenSeconds = (pid: number) => secondsIn(pid, 13);
+
+/** The time of the thread that runs the event loop, at a resolution of a scheduler tick or better. */
+export function eventLoopMs(pid: number): number {
+  return Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/schedstat`, "utf8"), 10) / 1e6;
+}
+
+function secondsIn(pid: number, userField: number): number {
   // The name before the fields may hold spaces and brackets.
   const fields = readFileSync(`/proc/${pid}/stat`, "utf8")
     .replace(/^.*\) /s, "")
     .split(" ");
-  return (Number(fields[11]) + Number(fields[12])) / 100;
+  return (Number(fields[userField]) + Number(fields[userField + 1])) / 100;
 }

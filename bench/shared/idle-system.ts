@@ -1,7 +1,9 @@
-/** Starts three idle Holdfast regions on this machine, and waits until they are healthy. */
+/** Starts idle Holdfast regions on this machine, and waits until they are healthy. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, existsSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { chmodSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { killTree } from "../../src/adapters/postgres/server/process/process-tree.ts";
@@ -10,13 +12,19 @@ import { writeDelays } from "../../src/agent/history/stored-delays.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { packageDirectory } from "../../src/host/program-file.ts";
 
-const regions = ["west", "central", "north"] as const;
+/** Each has a member of every data store. Further regions have an agent and an edge. */
+const databaseRegions = ["west", "central", "north"];
 const roles = ["fencer", "edge", "agent"] as const;
 const wholeWithinMs = 300_000;
 
 export interface IdleSystem {
   /** The processes of the primary's region, by role. */
   readonly processes: Readonly<Record<(typeof roles)[number], number>>;
+  readonly topologyFile: string;
+  /** With these, a command asks the agents. */
+  readonly clientOptions: readonly string[];
+  /** Asks the agent of the primary's region. */
+  get(path: string): Promise<Response>;
   /** How many leases that region holds now, and their length if it is fitted. */
   leases(): Promise<string>;
   close(): Promise<void>;
@@ -24,6 +32,10 @@ export interface IdleSystem {
 
 export interface IdleOptions {
   readonly stores: number;
+  /** Default: none. Servers in this process respond to their health checks. */
+  readonly services?: number;
+  /** Default: 3. */
+  readonly regions?: number;
   /** The script that `node` runs for the CLI. */
   readonly program: string;
   /** undefined: the program's default. */
@@ -32,6 +44,15 @@ export interface IdleOptions {
 
 export async function startIdleSystem(folder: string, options: IdleOptions): Promise<IdleSystem> {
   const { stores, program } = options;
+  const further = Array.from({ length: (options.regions ?? 3) - 3 }, (_, n) => `region-${n + 4}`);
+  const regions = [...databaseRegions, ...further];
+  const origins = databaseRegions.map(() =>
+    createServer((_request, response) => response.end())
+      .listen(0, "127.0.0.1")
+      .unref(),
+  );
+  await Promise.all(origins.map((origin) => once(origin, "listening")));
+  const originPorts = origins.map((origin) => (origin.address() as AddressInfo).port);
   const ports = [...(await findFreePorts(regions.length * (3 + 3 * stores)))];
   const take = () => ports.pop() as number;
   const agents = Object.fromEntries(regions.map((region) => [region, take()]));
@@ -39,49 +60,69 @@ export async function startIdleSystem(folder: string, options: IdleOptions): Pro
   const topology = join(folder, "holdfast.yaml");
   mkdirSync(folder, { recursive: true });
   chmodSync(folder, 0o755);
-  writeFileSync(topology, describe(folder, options, agents, take, dataDirs));
+  writeFileSync(topology, describe(folder, options, agents, take, dataDirs, originPorts));
   for (const region of regions) {
     mkdirSync(join(folder, `state-${region}`));
     await writeDelays(join(folder, `state-${region}`), { hours: [20], longestMs: 0, ranMs: 0 });
   }
 
-  const children: ChildProcess[] = [];
+  const children = new Map<string, ChildProcess>();
   const log = openSync(join(folder, "log"), "a");
   const start = (region: string, role: (typeof roles)[number]): number => {
     const words = role === "edge" ? ["edge", "run"] : [role];
     const own = ["--topology", topology, "--region", region, "--state-dir", join(folder, `state-${region}`)];
     const secrets = role === "fencer" ? [] : ["--secrets-dir", join(folder, "secrets")];
     const child = spawn(process.execPath, [program, ...words, ...own, ...secrets], {
+      // As under a service manager: Linux divides CPU time among sessions first.
+      detached: true,
       stdio: ["ignore", log, log],
       env: { ...process.env, NODE_NO_WARNINGS: "1", ...(role === "agent" && unitEnvironment()) },
     });
-    children.push(child);
+    children.set(`${role} ${region}`, child);
     return child.pid as number;
   };
+  const onSignal = () =>
+    void close().finally(() => {
+      rmSync(folder, { recursive: true, force: true });
+      process.exit(130);
+    });
+  process.on("SIGINT", onSignal).on("SIGTERM", onSignal);
   const close = async () => {
-    for (const child of children) {
-      if (child.exitCode !== null || child.signalCode !== null) continue;
-      child.kill("SIGKILL");
-      await once(child, "exit");
-    }
+    for (const child of children.values()) await kill(child);
+    for (const origin of origins) origin.close();
     for (const dataDir of dataDirs)
       await killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
+    process.off("SIGINT", onSignal).off("SIGTERM", onSignal);
   };
   try {
     // One process creates the secrets, and the others read them.
     const first = start("west", "agent");
-    while (!existsSync(join(folder, "secrets", "postgres.json"))) await sleep(50);
+    while (!existsSync(join(folder, "secrets", "postgres.json"))) {
+      if (children.get("agent west")?.exitCode !== null)
+        throw new Error(
+          `the agent does not start: ${readFileSync(join(folder, "log"), "utf8").slice(0, 2000)}`,
+        );
+      await sleep(50);
+    }
     await sleep(300);
     const processes = { agent: first, fencer: start("west", "fencer"), edge: start("west", "edge") };
-    for (const region of regions.slice(1)) for (const role of roles) start(region, role);
+    for (const region of regions.slice(1))
+      for (const role of roles)
+        if (role !== "fencer" || databaseRegions.includes(region)) start(region, role);
     const token = readFileSync(join(folder, "secrets", "token"), "utf8").trim();
-    const status = () => statusOf(`http://127.0.0.1:${agents.west}`, token);
+    const headers = { authorization: `Bearer ${token}` };
+    const get = (path: string) => fetch(`http://127.0.0.1:${agents.west}${path}`, { headers });
+    const status = () =>
+      get("/v1/status")
+        .then((response) => response.json() as Promise<StatusView>)
+        .catch(() => null);
     await untilWhole(status);
     const leases = async () => {
       const held = (await status())?.dataStores.filter(({ primary }) => primary?.region === "west") ?? [];
       return held[0]?.fitted ? `${held.length} of ${held[0].fitted.leaseMs} ms` : String(held.length);
     };
-    return { processes, leases, close };
+    const clientOptions = ["--topology", topology, "--token-file", join(folder, "secrets", "token")];
+    return { processes, topologyFile: topology, clientOptions, get, leases, close };
   } catch (error) {
     await close();
     throw error;
@@ -97,10 +138,10 @@ function unitEnvironment(): Record<string, string> {
   );
 }
 
-function statusOf(agent: string, token: string): Promise<StatusView | null> {
-  return fetch(`${agent}/v1/status`, { headers: { authorization: `Bearer ${token}` } })
-    .then((response) => response.json() as Promise<StatusView>)
-    .catch(() => null);
+async function kill(child: ChildProcess | undefined): Promise<void> {
+  if (child?.exitCode !== null || child.signalCode !== null) return;
+  child.kill("SIGKILL");
+  await once(child, "exit");
 }
 
 async function untilWhole(status: () => Promise<StatusView | null>): Promise<void> {
@@ -115,11 +156,16 @@ async function untilWhole(status: () => Promise<StatusView | null>): Promise<voi
 
 function describe(
   folder: string,
-  { stores, profile }: IdleOptions,
+  { stores, services = 0, profile }: IdleOptions,
   agents: Readonly<Record<string, number>>,
   take: () => number,
   dataDirs: string[],
+  originPorts: readonly number[],
 ): string {
+  const regions = Object.keys(agents);
+  const endpoints = databaseRegions.map(
+    (region, at) => `{ region: ${region}, url: "http://127.0.0.1:${originPorts[at]}" }`,
+  );
   const names = Array.from({ length: stores }, (_, n) => `store-${n + 1}`);
   const member = (store: string, region: string) => {
     const dataDir = join(folder, "data", `${store}-${region}`);
@@ -134,7 +180,12 @@ function describe(
     ),
     ...names.map(
       (store) =>
-        `kind: DataStore\nmetadata: { name: ${store} }\nspec:\n  engine: postgresql\n  replication: { synchronous: { acknowledgements: 1 } }\n  members:\n${regions.map((region) => member(store, region)).join("\n")}`,
+        `kind: DataStore\nmetadata: { name: ${store} }\nspec:\n  engine: postgresql\n  replication: { synchronous: { acknowledgements: 1 } }\n  members:\n${databaseRegions.map((region) => member(store, region)).join("\n")}`,
+    ),
+    ...Array.from(
+      { length: services },
+      (_, n) =>
+        `kind: Service\nmetadata: { name: service-${n + 1} }\nspec:\n  objectives: { availability: 99.9%, rto: 30s, rpo: 0s }\n  dataStores: [${names[n % stores]}]\n  routes: [{ host: service-${n + 1}.example.com }]\n  endpoints: [${endpoints.join(", ")}]`,
     ),
     ...regions.map((region) => {
       const tcp = names.map((store) => `${store}: "127.0.0.1:${take()}"`).join(", ");
