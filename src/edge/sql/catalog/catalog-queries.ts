@@ -146,7 +146,8 @@ built_in as materialized (select oid::text as id, proname::text as name from pg_
 trees (kind, caller, tree) as materialized (
   select 'calls', ${ruleName}, ev_action::text from pg_rewrite where oid >= 16384 and ${isPermanent()}
   union all select 'calls', '${anyStatement}', concat(polqual, polwithcheck) from pg_policy
-  union all select 'calls', proname::text, prosqlbody::text from pg_proc where oid >= 16384 and prosqlbody is not null and ${isPermanent()}
+  union all select 'calls', proname::text, concat(prosqlbody, proargdefaults) from pg_proc
+    where oid >= 16384 and (prosqlbody is not null or proargdefaults is not null) and ${isPermanent()}
   union all select 'on-insert', relname::text, adbin::text from pg_attrdef join pg_class c on c.oid = adrelid where relpersistence <> 't'),
 uses (kind, relation, class, id) as (
   select 'contains', inhparent, 'pg_class'::regclass::oid, inhrelid from pg_inherits

@@ -58,6 +58,8 @@ export class LockWait implements MessageObserver {
     const { commands } = statement;
     const onlyPrepares = commands.length > 0 && commands.every((command) => command?.kind === "prepare");
     if (!onlyPrepares) this.#pending.add(statement);
+    // EXPLAIN and CREATE TABLE AS can run a prepared statement too.
+    if (statement.identifiers.has("execute") && commands.includes(null)) this.#pending.add(unknownEffects);
     for (const command of commands) {
       if (command?.kind === "prepare") this.#prepared.set(command.name, { ...statement, commands: [] });
       else if (command?.kind === "execute") this.#runPrepared(command.name);

@@ -20,6 +20,7 @@ before(async () => {
     create function next_job() returns int language plpgsql as $$ begin return (select id from jobs for update skip locked); end $$;
     create function atomic_job() returns int begin atomic select id from jobs for key share; end;
     create function run_sql(sql text) returns void language plpgsql as $$ begin execute sql; end $$;
+    create function is_leader(has_lock bool default pg_try_advisory_lock(7)) returns bool language sql as 'select has_lock';
     create view claimed as select id from jobs for share;
     create table accounts (id int primary key); create table teams (id int primary key, account int references accounts on delete cascade);
     create table seats (team int references teams on delete set null);
@@ -80,6 +81,7 @@ const waiting: readonly (readonly Statement[])[] = [
   ["begin", "select id from jobs for no key update skip locked", "commit"],
   ["begin", "lock table jobs in share mode", "commit"],
   ["update jobs set id = 1 where id = (select id from jobs FOR /* one */ UPDATE SKIP LOCKED)"],
+  ["select is_leader()"],
   ["select next_job()"],
   ["select atomic_job()"],
   ["table claimed"],
@@ -91,6 +93,7 @@ const waiting: readonly (readonly Statement[])[] = [
   [`select '${"x".repeat(300_000)}'`],
   [takeJob],
   ["prepare own as select from jobs for share", "execute own"],
+  ["prepare own as select from jobs for share", "create temporary table taken as execute own"],
 ];
 
 const passing: readonly (readonly Statement[])[] = [
