@@ -17,7 +17,7 @@
  * LEASE-10. A stamp includes its writer's uptime. Two writes of one process then show how long after the
  *     first the second was sent. An observer counts from no later than that long after it received the first, so a last renewal that etcd
  *     delivers late does not delay the failover. The first was received after it was sent, so the holder still starts to count earlier.
- * LEASE-11. An agent that stops states a longer fitted lease, and postpones its guards by the difference. So a restart does not race
+ * LEASE-11. An agent that stops states a longer lease, and postpones its guards by the difference. So a restart does not race
  *     against the fencer. Extensions keep their usual length, because a promise may come from an agent that has not seen that write.
  *
  * Why LEASE-1 is enough: a renewal is sent before it is received, so the holder starts to count before any observer does. The

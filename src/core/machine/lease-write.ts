@@ -91,7 +91,7 @@ function outlastsRestart(
   { isStopping, topology }: AgentState,
   { phase }: Pick<LeaseRecord, "phase">,
 ): boolean {
-  return isStopping === true && phase === "committed" && topology.profile.name === "fitted";
+  return isStopping === true && phase === "committed" && topology.profile.leaseMs < restartLeaseMs;
 }
 
 /** LEASE-11. Whether this agent holds a lease that would not outlast its restart yet. */

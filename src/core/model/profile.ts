@@ -51,7 +51,7 @@ export const fittedLeaseMinMs: SpanMs = 1900;
 /** The minimum of a fitted lease's short deadline (`lease/short-deadline.ts`). It outlasts a silence of one second. */
 export const shortDeadlineMinMs: SpanMs = 1200;
 
-/** The length of a fitted lease whose agent stops. A restart takes a second or two, and several on a busy host. */
+/** The minimum length of a lease whose agent stops. A restart takes a second or two, and several on a busy host. */
 export const restartLeaseMs: SpanMs = 10_000;
 
 /** The timing of a fitted lease of this length, interpolated between `fast` and the longest fitted lease. */
