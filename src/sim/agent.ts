@@ -358,6 +358,7 @@ export class Agent {
               replicas: [],
               waitsFor: null,
               ...(0 < loadMs && { isBusy: true }),
+              ...(load?.kind === "saturated" && { hasResponded: true }),
             }
           : actual;
         const runs =

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fitShortDeadline } from "../../src/core/lease/short-deadline.ts";
 import type { AgentEventBody } from "../../src/core/machine/event.ts";
+import type { ProfileName } from "../../src/core/model/profile.ts";
 import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
 import { nothingAblated } from "../../src/sim/ablation.ts";
 import { type Fault, fault, forever } from "../../src/sim/fault.ts";
@@ -15,12 +16,12 @@ import { firstTroubleSeed } from "../../src/sim/troubles/plans.ts";
 import { World } from "../../src/sim/world.ts";
 import { isThorough } from "../thorough.ts";
 
-function start(faults: readonly Fault[]) {
+function start(faults: readonly Fault[], { clients = 1, profile = "fitted" as ProfileName } = {}) {
   const world = new World({
     seed: 1,
-    shape: { ...plainShape, profile: "fitted", hasShortDeadline: true },
+    shape: { ...plainShape, profile, hasShortDeadline: true },
     store: "etcd",
-    clients: 1,
+    clients,
     thinkMs: 500,
     ablation: nothingAblated,
     tellStory: false,
@@ -63,10 +64,20 @@ test("BUSY-2: a successor that is suspended is replaced without the hold-down", 
 test("BUSY-3: a primary that spins is replaced after a minute, and one that is only busy never", () => {
   const spinning = start([fault("spinning", seconds(12), { lasts: forever })]);
   assert.deepEqual([spinning.leaseAt(70).epoch, spinning.leaseAt(85).epoch], [1, 2]);
+  // Without a client that writes, only the late responses show that it works.
   assert.equal(
-    start([fault("saturated", seconds(12), { size: 20_000, lasts: forever })]).leaseAt(100).epoch,
+    start([fault("saturated", seconds(12), { size: 20_000, lasts: forever })], { clients: 0 }).leaseAt(100)
+      .epoch,
     1,
   );
+});
+
+test("LEASE-11: a primary outlasts a restart of its agent with every profile, and is replaced if the agent stays away", () => {
+  for (const profile of ["fitted", "fast", "balanced", "cautious"] as const) {
+    const epochAfter = (lasts: number) =>
+      start([fault("restart-agent", seconds(12), { lasts })], { profile }).leaseAt(32).epoch;
+    assert.deepEqual([epochAfter(seconds(6)), epochAfter(forever)], [1, 2], profile);
+  }
 });
 
 /** The short deadline after the primary's agent has stood still for `stallMs`, and then gets this event first. */

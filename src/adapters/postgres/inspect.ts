@@ -152,6 +152,8 @@ export class Inspector {
   #wasPrimary = false;
   /** The queries of the last inspection that was reported as busy. They may still be running. */
   #overdue: Promise<unknown> | null = null;
+  /** The server's count of responses when the last inspection was reported. */
+  #responses = 0;
   #checkSettingsAt: number;
   #checkPasswordsAt = 0;
   #accessRepairedAt = Number.NEGATIVE_INFINITY;
@@ -198,6 +200,7 @@ export class Inspector {
       const inspection = await this.#inspectEvenIfBusy(timeoutMs, activity);
       const isRunning = inspection.state === "primary" || inspection.state === "standby";
       this.#wasPrimary = inspection.state === "primary";
+      this.#responses = this.#server.responses;
       // Not awaited, because DNS may be slow. The next check retries a failure.
       if (isRunning && activity === "" && this.#inspections % inspectionsPerAddressCheck === 0)
         void this.#server.files.followAddresses().catch(() => undefined);
@@ -257,7 +260,11 @@ export class Inspector {
     } while (!this.#server.work.hasWorked);
     isAbandoned = true;
     this.#overdue = queried.catch(() => undefined);
-    return { ...this.#fromMemberFile("PostgreSQL is busy, and responds late to its agent"), isBusy: true };
+    return {
+      ...this.#fromMemberFile("PostgreSQL is busy, and responds late to its agent"),
+      isBusy: true,
+      ...(this.#responses < this.#server.responses && { hasResponded: true }),
+    };
   }
 
   async #inspectOnce(timeoutMs: number, activity: string, isRetry = false): Promise<MemberInspection> {
@@ -365,11 +372,9 @@ export class Inspector {
       ...(row.blocked_commit !== null && { blockedCommit: row.blocked_commit }),
       ...(this.#stall?.isStalled && { areCommitsStalled: true }),
       ...(this.settings.pending.length > 0 && { pending: this.settings.pending }),
-      ...(!row.standby && this.settings.asyncCommits.length > 0 && { early: this.settings.asyncCommits }),
       connections: this.#connections.count,
       ...(this.settings.hotStandbyLimits && { coupled: this.settings.hotStandbyLimits }),
-      ...(!row.standby &&
-        this.#primaryRemarks.length > 0 && { remarks: [...this.#remarks, ...this.#primaryRemarks] }),
+      ...(!row.standby && this.#primaryFindings),
       ...(this.slots.localLogicalSlots.length > 0 && { slots: this.slots.localLogicalSlots }),
       ...(this.slots.droppedAfterFailover.length > 0 && { lostSlots: this.slots.droppedAfterFailover }),
       ...(row.standby && this.slots.syncedSlots && { slotCopies: this.slots.syncedSlots }),
@@ -428,7 +433,8 @@ export class Inspector {
   /** Falls back to the member file for a server that responds but cannot be queried. */
   #fromMemberFile(problem: string): MemberInspection {
     const { role, epoch } = this.#file.state;
-    return { ...this.#blank(), state: role, epoch, streaming: role === "standby", problem };
+    const findings = role === "primary" && this.#primaryFindings;
+    return { ...this.#blank(), ...findings, state: role, epoch, streaming: role === "standby", problem };
   }
 
   async #checkPasswords(timeoutMs: number): Promise<Pick<MemberInspection, "passwords" | "outdated">> {
@@ -521,9 +527,15 @@ export class Inspector {
     ].filter((remark) => remark !== null);
   }
 
-  get #primaryRemarks(): readonly MemberDiagnostic[] {
+  /** These stand while the primary cannot be queried. Otherwise its lease would get a short deadline although a failover loses writes. */
+  get #primaryFindings(): Pick<MemberInspection, "early" | "remarks"> {
     const { found } = this.#unlogged;
-    return [...(found.length > 0 ? [unloggedDiagnostic(found)] : []), ...this.#unfenced.diagnostics];
+    const { asyncCommits } = this.settings;
+    const remarks = [...(found.length > 0 ? [unloggedDiagnostic(found)] : []), ...this.#unfenced.diagnostics];
+    return {
+      ...(asyncCommits.length > 0 && { early: asyncCommits }),
+      ...(remarks.length > 0 && { remarks: [...this.#remarks, ...remarks] }),
+    };
   }
 
   #blank(): MemberInspection {

@@ -15,6 +15,8 @@ export interface MemberInspection extends MemberFacts {
   readonly backlog?: WalBacklog | undefined;
   /** BUSY-1. This primary works, but has not responded in time. Its position is an old one, and its standbys are unknown. */
   readonly isBusy?: true;
+  /** BUSY-3. With `isBusy`: since the previous inspection, it has responded to a query whose result was too old to report. */
+  readonly hasResponded?: true;
   /** This hung member is stopped by a signal or a debugger. */
   readonly isSuspended?: true;
   /** Whether a freeze is in force. */

@@ -51,6 +51,8 @@ export class Server {
   readonly logFile: string;
   readonly progress: ServerProgress;
   readonly work: WorkWatch;
+  /** How many monitoring queries have had a result. */
+  responses = 0;
   /** The session for operations. */
   readonly #session: Session;
   /** The session for `inspect`, which must not wait for an operation. */
@@ -115,13 +117,15 @@ export class Server {
   }
 
   /** Runs a monitoring query in the inspection session. */
-  monitoringQuery<R extends QueryResultRow>(statement: PreparedQuery, timeoutMs: number) {
+  async monitoringQuery<R extends QueryResultRow>(statement: PreparedQuery, timeoutMs: number) {
     // Each connection that a stopping server refuses is another process that it has to wait for.
-    if (this.#isStopping) return Promise.reject(new Error("it is being stopped"));
-    return this.#inspectionSession.query<R>(statement, [], timeoutMs).catch((error: unknown) => {
+    if (this.#isStopping) throw new Error("it is being stopped");
+    const rows = await this.#inspectionSession.query<R>(statement, [], timeoutMs).catch((error: unknown) => {
       if (hasLostPrivileges(error)) this.#inspectionSession.drop();
       throw error;
     });
+    this.responses += 1;
+    return rows;
   }
 
   /**

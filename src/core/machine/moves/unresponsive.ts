@@ -55,7 +55,8 @@ export function detectUnresponsive(
 /** BUSY-3 */
 function spins(context: TransitionContext, draft: DataStoreDraft): boolean {
   const before = draft.holderState?.busy;
-  if (!draft.local.inspection?.isBusy) {
+  const { isBusy, hasResponded } = draft.local.inspection ?? {};
+  if (!isBusy || hasResponded) {
     if (before) patchHolderState(draft, { busy: undefined });
     return false;
   }

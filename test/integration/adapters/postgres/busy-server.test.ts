@@ -1,6 +1,8 @@
 /** BUSY-1: an inspection waits for a server that works. A suspended backend stands for one that gets no CPU time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import type { MemberInspection } from "../../../../src/core/model/inspection.ts";
+import { unloggedKey } from "../../../../src/core/model/member-diagnostic.ts";
 import { installations, Lab } from "../../../adapters/postgres/lab.ts";
 import { eventually } from "../../../contract/database.ts";
 
@@ -31,6 +33,13 @@ test("a primary that uses its CPU is reported as busy and keeps its session, and
   try {
     const { state, isBusy, waitsFor } = await database.inspect(250);
     assert.deepEqual([state, isBusy, waitsFor], ["primary", true, null]);
+    assert.equal((await database.inspect(250)).hasResponded, undefined);
+    const lastResponse = `select state_change::text from pg_stat_activity where pid = ${watcher} and state = 'idle'`;
+    const [before] = (await admin.query(lastResponse)).rows;
+    process.kill(watcher, "SIGCONT");
+    while (((await admin.query(lastResponse)).rows[0] ?? before).state_change === before.state_change);
+    process.kill(watcher, "SIGSTOP");
+    assert.equal((await database.inspect(250)).hasResponded, true);
     const late = database.inspect(250);
     process.kill(watcher, "SIGCONT");
     assert.notEqual((await late).waitsFor, null);
@@ -50,5 +59,20 @@ test("a primary is not hung while a locked catalog blocks its inspection", { tim
   const { database, admin } = await primaryIn(lab);
   await admin.query("begin; lock pg_database");
   for (let round = 0; round < 2; round++) assert.equal((await database.inspect(250)).state, "primary");
+  await admin.query("rollback");
+});
+
+test("a primary that cannot be queried still reports the writes that bypass its standbys", {
+  timeout: 60_000,
+}, async () => {
+  await using lab = await Lab.make(binDir, ["pg-a"]);
+  const { database, admin } = await primaryIn(lab);
+  await admin.query("create role hasty login; alter role hasty set synchronous_commit = off");
+  await admin.query("create unlogged table cache as select 1");
+  const hasUnlogged = (seen: MemberInspection) => seen.remarks?.some(({ key }) => key === unloggedKey);
+  const { early } = await eventually(database, (seen) => Boolean(seen.early && hasUnlogged(seen)), 40_000);
+  await admin.query("begin; lock pg_database");
+  const seen = await database.inspect(250);
+  assert.deepEqual([seen.waitsFor, seen.early, hasUnlogged(seen)], [null, early, true]);
   await admin.query("rollback");
 });
