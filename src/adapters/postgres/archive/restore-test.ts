@@ -7,7 +7,6 @@ import { rm, stat } from "node:fs/promises";
 import { dirname } from "node:path";
 import { bytesToRestore } from "../../../core/archive/incremental.ts";
 import type { BackupDamage } from "../../../core/model/database/backup.ts";
-import type { HoldfastError } from "../../../core/model/error-code.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { DataStore } from "../../../core/model/topology.ts";
 import type { ClockReadings } from "../../../ports/clock.ts";
@@ -18,7 +17,7 @@ import { findOsUser } from "../server/os-user.ts";
 import { makePrivateDirectory } from "../server/storage/durable-file.ts";
 import { recordDamage } from "./damage-records.ts";
 import { planRestore, type RestorePlan } from "./plan-restore.ts";
-import { neededBytes, restoreFromArchive } from "./restore.ts";
+import { neededBytes, restoreFromArchive, UnrecoverableData } from "./restore.ts";
 import { withReservedSpace } from "./space-guard.ts";
 import { routineSample, verifyArchive } from "./verify.ts";
 
@@ -84,8 +83,8 @@ async function restoreAndCheck(
   const { server, copyMs, recoveryMs, walBytes } = await restoreFromArchive(
     { ...request, plan, onProgress: () => undefined, onFallback },
     signal,
-  ).catch(async (error: HoldfastError) => {
-    if (error.code === "HOLDFAST_RESTORE_FAILED") await condemn(error.message);
+  ).catch(async (error: unknown) => {
+    if (error instanceof UnrecoverableData) await condemn(error.message);
     throw error;
   });
   await using restored = server;

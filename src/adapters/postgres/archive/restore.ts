@@ -158,11 +158,12 @@ async function restorePlanned(request: RestoreRequest, signal: AbortSignal): Pro
     .finally(() => feeding.abort());
   await fed;
   if (because !== "") {
+    const isOfData = server.hasRefusedData();
     await server[Symbol.asyncDispose]();
     // The primary's setting was raised after the base backup. The control file has the new value now.
     const needed = readPrimaryLimits(dataDir)?.max_prepared_transactions ?? 0;
     if (failure === null && server.preparedTransactionsMax < needed) return restorePlanned(request, signal);
-    throw failure instanceof HoldfastError ? failure : refusal(because, binaries);
+    throw failure instanceof HoldfastError ? failure : refusal(because, binaries, isOfData);
   }
   await rm(feed.folder, { recursive: true, force: true });
   // It names the member that the backup was taken from, and no other could begin with it.
@@ -207,8 +208,11 @@ async function requireOwn(folder: string): Promise<void> {
   );
 }
 
-function refusal(because: string, { version }: Binaries): HoldfastError {
-  return new HoldfastError(
+/** The recovery failed because of the backup or its WAL, and would fail on any host. */
+export class UnrecoverableData extends HoldfastError {}
+
+function refusal(because: string, { version }: Binaries, isOfData: boolean): HoldfastError {
+  return new (isOfData ? UnrecoverableData : HoldfastError)(
     "HOLDFAST_RESTORE_FAILED",
     `PostgreSQL ${version} did not recover the data: ${because}`,
   );

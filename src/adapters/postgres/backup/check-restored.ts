@@ -1,7 +1,7 @@
 /** Verifies a restored server, whether it came from a backup directory or from an archive. */
+import { DatabaseError } from "pg";
 import type { BackupDamage } from "../../../core/model/database/backup.ts";
 import { quoteIdentifier } from "../server/quote.ts";
-import { QueryTimeout } from "../server/session.ts";
 import { checkPages } from "./page-checksum.ts";
 import { createReader, readerRole } from "./reader.ts";
 import type { ScratchServer } from "./scratch-server.ts";
@@ -31,7 +31,7 @@ interface Read {
 /** Reads every row of all user tables in all databases. */
 async function readTables(server: ScratchServer, signal: AbortSignal): Promise<Read> {
   const damages: BackupDamage[] = [];
-  /** Returns no rows if the query fails, and records that as a damage. */
+  /** Returns no rows if the query fails, and records that as a damage. Only a query of the reader runs users' code. */
   const ask = async <Column extends string>(
     what: string,
     database: string,
@@ -42,7 +42,8 @@ async function readTables(server: ScratchServer, signal: AbortSignal): Promise<R
       return await server.ask<Column>(database, text, statementTimeoutMs, signal, user);
     } catch (error) {
       requireVerdict(error, signal);
-      damages.push({ file: "", because: `${what} cannot be read: ${(error as Error).message}` });
+      if (user === undefined || isCorruption(error))
+        damages.push({ file: "", because: `${what} cannot be read: ${(error as Error).message}` });
       return [];
     }
   };
@@ -81,12 +82,22 @@ const tablesQuery = `select n.nspname as schema, c.relname as name
   where c.relkind in ('r', 'm') and c.relispopulated and c.relpersistence = 'p' and n.nspname !~ '^pg_' and n.nspname <> 'information_schema'
   order by 1, 2`;
 
-/** Rethrows an error that says nothing about the data: a timeout, which has no SQLSTATE, or a lack of memory or space (class 53). */
-function requireVerdict(error: unknown, signal: AbortSignal): void {
+/**
+ * Rethrows an error that says nothing about the data: a timeout or a lost connection, a lack of memory or space (class 53), a process that
+ * was ended (57), or a library that this host cannot load (PostgreSQL's `dfmgr.c`).
+ */
+function requireVerdict(error: unknown, signal: AbortSignal): asserts error is DatabaseError {
   signal.throwIfAborted();
-  if (error instanceof QueryTimeout || String((error as { code?: unknown }).code).startsWith("53"))
+  if (!(error instanceof DatabaseError) || /^5[37]/.test(error.code ?? "") || error.file === "dfmgr.c")
     throw error;
 }
+
+/**
+ * PostgreSQL reports corrupt data as an internal error (class XX), and a missing file as an I/O error (58). Other errors come from an
+ * index's expression or key that this session cannot compute: a SQL function may call another one that is only on the application's search
+ * path. The structure of the table and of the index is checked without it.
+ */
+const isCorruption = ({ code = "" }: DatabaseError) => /^(XX|58)/.test(code);
 
 /**
  * amcheck's functions. `bt_index_check` switches to the table's owner itself. The extension may be installed in a schema that a user
@@ -103,13 +114,14 @@ const createChecks = `set session_replication_role = replica;
  * One statement for each table and index, which returns a row or fails if that is damaged.
  *
  * `heapallindexed` looks up every row of the table in the index, and so finds deleted rows that have come back. It is off for an index that
- * calls a user's function: one that depends on a setting, such as the time zone, would compute other keys in the copy.
+ * calls a user's function or casts through text: either may depend on a setting, such as the time zone or `bytea_output`, and would then
+ * compute other keys in the copy.
  */
 const checksQuery = `select format('select %s::regclass::text || '': '' || msg as problem
     from holdfast_check_table(%1$s, true, true, ''none'', null, null) limit 1', c.oid) as statement
   from pg_class c join pg_am a on a.oid = relam where amname = 'heap' and relkind in ('r', 'm') and relpersistence = 'p'
   union all
-  select format('select null as problem where holdfast_check_index(%s, %L) is null', c.oid, not exists (
+  select format('select null as problem where holdfast_check_index(%s, %L) is null', c.oid, concat(indexprs, indpred) !~ 'COERCEVIAIO' and not exists (
     select from pg_depend where classid = 'pg_class'::regclass and objid = c.oid
       and refclassid in ('pg_proc'::regclass, 'pg_operator'::regclass)))
   from pg_index i join pg_class c on c.oid = indexrelid join pg_am a on a.oid = relam
@@ -126,9 +138,9 @@ async function checkRelations(server: ScratchServer, signal: AbortSignal): Promi
     await ask(database, createChecks);
     using session = server.connect(database, signal);
     for (const { statement } of await ask<"statement">(database, checksQuery)) {
-      const rows = await session.ask<"problem">(statement, statementTimeoutMs).catch((error: Error) => {
+      const rows = await session.ask<"problem">(statement, statementTimeoutMs).catch((error: unknown) => {
         requireVerdict(error, signal);
-        return [{ problem: error.message }];
+        return isCorruption(error) ? [{ problem: error.message }] : [];
       });
       for (const { problem } of rows) found.push({ file: "", because: `${database}: ${problem}` });
     }

@@ -15,7 +15,7 @@ import { readPrimaryLimits } from "../server/hot-standby-limits.ts";
 import type { OsUser } from "../server/os-user.ts";
 import { statusOf } from "../server/process/activity.ts";
 import type { Binaries } from "../server/process/binaries.ts";
-import { findPostmaster, launch, readLogTail, treePathsOf } from "../server/process/postmaster.ts";
+import { findPostmaster, launch, readLog, readLogTail, treePathsOf } from "../server/process/postmaster.ts";
 import { isAlive, killTree } from "../server/process/process-tree.ts";
 import { dropSharedMemory } from "../server/process/shared-memory.ts";
 import { Session } from "../server/session.ts";
@@ -88,6 +88,8 @@ export class ScratchServer implements AsyncDisposable {
       unix_socket_directories: socketDir,
       unix_socket_permissions: "0700",
       max_prepared_transactions: String(prepared),
+      // For `hasRefusedData`.
+      log_line_prefix: "%m [%p] %b %e ",
       // SCRATCH-3
       max_worker_processes: "0",
       max_logical_replication_workers: "0",
@@ -139,6 +141,15 @@ export class ScratchServer implements AsyncDisposable {
       20,
       signal,
     );
+  }
+
+  /**
+   * Whether the recovery itself ended on corrupt data or a missing file. A process that was killed, a lack of memory or space, a missing
+   * library and a `restore_command` that gave up are the host's failures.
+   */
+  hasRefusedData(): boolean {
+    const log = readLog(this.#logFile, (size) => Math.max(0, size - 65_536));
+    return /\] startup (XX...|58P01) (FATAL|PANIC): +(?! |could not restore file)/.test(log);
   }
 
   /** Runs a query in its own session. A query on a user's table needs `readerRole`. */
