@@ -4,17 +4,23 @@
  */
 import { createHash } from "node:crypto";
 import { setTimeout as pause } from "node:timers/promises";
-import { damageId, damageName, describeDamage, walDamage } from "../../../core/archive/damage.ts";
+import {
+  damageId,
+  damageName,
+  describeDamage,
+  type Finding,
+  walDamage,
+} from "../../../core/archive/damage.ts";
 import { baseOf, type History, retainingBranchOf } from "../../../core/archive/history.ts";
 import { historyFileName, recordName, timelineOf } from "../../../core/archive/layout.ts";
-import { abandonedSince, isExpiredOrphan } from "../../../core/archive/retention.ts";
+import { abandonedSince, isExpiredOrphan, retentionOf } from "../../../core/archive/retention.ts";
 import type { Damage } from "../../../core/model/archive.ts";
 import type { BackupDamage } from "../../../core/model/database/backup.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 import type { ObjectInfo, Objects } from "../../../ports/objects.ts";
 import { type ArchiveEnd, findLostEnd, type Recorded, readEnd, type Tail } from "./archive-end.ts";
 import { findUnrecorded, readHistory, readRecord } from "./catalogue.ts";
-import { recordDamage } from "./damage-records.ts";
+import { isRetained, recordDamage } from "./damage-records.ts";
 import { listPieces } from "./fetch-base.ts";
 import { blame } from "./integrity/damage-error.ts";
 import { Findings } from "./integrity/findings.ts";
@@ -163,7 +169,8 @@ export async function verifyArchive(
   );
   const end = tail && !sample ? await readEnd(place, tail, recorded, signal) : null;
   const keyless = findings.settleKeyless();
-  const whyUnrecorded = await recordDamage(place, findings.toRecord, served, signal);
+  const needed = withoutExpired(history, monthly, findings.toRecord, keptSince);
+  const whyUnrecorded = await recordDamage(place, needed, served, signal);
   if (!sample && since === 0 && keyless.length === 0) await forgetRepaired(place, history, findings, signal);
   return {
     backups: backups.length,
@@ -174,6 +181,19 @@ export async function verifyArchive(
     end,
     ...(whyUnrecorded && { whyUnrecorded }),
   };
+}
+
+/** A lifecycle rule deletes the objects of an expired backup one by one, which must not page. Damage may keep an older one from expiring. */
+function withoutExpired(
+  history: History,
+  monthly: ReadonlySet<string>,
+  found: readonly Finding[],
+  keptSince: WallMs,
+): readonly Finding[] {
+  const damages = [...history.damages, ...found.map(({ damage }) => damage)];
+  const kept = retentionOf({ ...history, damages }, monthly, keptSince, keptSince, keptSince).backups;
+  const backups = history.backups.filter((one) => kept.includes(one) || monthly.has(one.name));
+  return found.filter(({ damage }) => isRetained({ ...history, backups }, monthly, damage));
 }
 
 /** Reading the objects cannot disprove a failed trial restore, so that record stays, and is reported. */
