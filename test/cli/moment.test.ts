@@ -61,3 +61,18 @@ test("a time that a change of the clocks repeats or skips is refused with both r
       },
     );
 });
+
+test("a local time is refused if TZ is no name of a zone, instead of being read as UTC", (t) => {
+  const { TZ } = process.env;
+  t.after(() => (TZ === undefined ? delete process.env.TZ : Object.assign(process.env, { TZ })));
+  const expected = Date.UTC(2026, 6, 1, 14, 3);
+  for (const zone of ["JST-9", "CET-1CEST,M3.5.0,M10.5.0/3", "/usr/share/zoneinfo/Europe/Berlin"]) {
+    process.env.TZ = zone;
+    assert.throws(() => parseMoment("2026-07-01 14:03"), /TZ=.*offset/, zone);
+    assert.equal(parseMoment("2026-07-01 16:03+02"), expected);
+  }
+  for (const zone of ["", ":UTC", "Etc/UTC"]) {
+    process.env.TZ = zone;
+    assert.equal(parseMoment("2026-07-01 14:03"), expected, zone);
+  }
+});

@@ -25,8 +25,8 @@ export function parseMoment(text: string, now: WallMs = Date.now()): WallMs | "l
 /** The two differ in the hour that a change of the clocks repeats or skips. */
 function readingsOf(text: string, now: WallMs): readonly [Temporal.ZonedDateTime, Temporal.ZonedDateTime] {
   const [, date, hour = "", rest = "", utc, offsetHours, offsetMinutes = "00"] = pattern.exec(text) ?? [];
+  const zone = utc || rest === "" ? "UTC" : offsetHours ? `${offsetHours}:${offsetMinutes}` : localZone();
   try {
-    const zone = utc ? "UTC" : offsetHours ? `${offsetHours}:${offsetMinutes}` : Temporal.Now.timeZoneId();
     const time = Temporal.PlainTime.from(hour.padStart(2, "0") + rest);
     const on = (day: Temporal.PlainDate) => {
       const read = (disambiguation: "earlier" | "later") =>
@@ -40,6 +40,18 @@ function readingsOf(text: string, now: WallMs): readonly [Temporal.ZonedDateTime
   } catch {
     throw new InvalidArgumentError(
       "must be a time, such as 14:03, 2026-12-23 14:03:20, 2026-12-23 14:03:20+01, 10m ago or latest",
+    );
+  }
+}
+
+/** Temporal reports UTC if TZ is a POSIX rule such as JST-9, or a path, and the restore would be hours off. An empty TZ means UTC. */
+function localZone(): string {
+  const { TZ = Temporal.Now.timeZoneId() } = process.env;
+  try {
+    return new Temporal.ZonedDateTime(0n, TZ.replace(/^:/, "") || "UTC").timeZoneId;
+  } catch {
+    throw new InvalidArgumentError(
+      `TZ=${TZ} is not the name of a time zone, such as Europe/Berlin: add the offset, as in 14:03+01 or "14:03 UTC"`,
     );
   }
 }
