@@ -174,7 +174,9 @@ function writeFirstKit(topology: Topology, configDir: string): void {
     ({ archive }) => archive?.keyFile && existsSync(archive.keyFile),
   );
   if (!isKeyHere || existsSync(kitNoteFile(secretsDir))) return;
-  const file = join(configDir, `${topology.name}.kit`);
+  const usual = join(configDir, `${topology.name}.kit`);
+  // The kit of an earlier installation may have the only key of its archive.
+  const file = existsSync(usual) ? join(configDir, `${topology.name}-${Date.now()}.kit`) : usual;
   const sources = { secretsDir, commandsFile: join(configDir, "commands.yaml"), requirements: {} };
   writeKit(file, makeKit(topology, readTextFile(topologyFile), sources), topology, secretsDir);
   printStep("written", `${file}: the recovery kit, with the key of the archive`);

@@ -6,6 +6,7 @@
  */
 import { existsSync, lstatSync, readdirSync, realpathSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { kitNoteFile } from "../../agent/process/host-checks/kit-note.ts";
 import { hasManagedEtcd } from "../../agent/process/local-etcd-member.ts";
 import { membersIn, walCopiesIn } from "../../agent/units.ts";
 import { volumesFile } from "../../agent/volumes.ts";
@@ -107,6 +108,9 @@ export function installedFilesOf(
     ...backups.map((path) => ({ path, what: "backups" })),
     ...places.flatMap(({ to }) => (to.kind === "folder" ? [{ path: to.path, what: "an archive" }] : [])),
     ...keys.map((path) => ({ path, what: "the key that is needed to restore from the archive" })),
+    ...listed(configDir)
+      .filter((path) => path.endsWith(".kit"))
+      .map((path) => ({ path, what: "a recovery kit, with secrets and the key of the archive" })),
     ...copies.map(({ walCopy }) => ({ path: walCopy.folder, what: "the newest WAL" })),
   ].filter(({ path }) => existsSync(path));
   const ours = (directory: string, kind: keyof typeof names) =>
@@ -124,6 +128,7 @@ export function installedFilesOf(
     ...policyFilesIn(configDir).flatMap((file) => [file, inactivePathOf(file)]),
     files.network,
     volumesFile(configDir),
+    kitNoteFile(files.secrets),
     join(configDir, "joining"),
     // The certificates of an external etcd belong to the operator.
     ...ours(files.secrets, "secrets").filter(

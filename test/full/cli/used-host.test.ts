@@ -96,6 +96,35 @@ test("init refuses to run next to the database of an earlier installation", asyn
   assert.ok(!existsSync(config));
 });
 
+test("an installation after a purge gets its own first kit, and the earlier kit stays", async () => {
+  const config = join(home, "again", "etc");
+  const folders = ["--config-dir", config, "--state-dir", join(home, "again", "state")];
+  const regions = ["--region=west=127.0.23.1", "--region=east=127.0.23.2", "--witness=north=127.0.23.3"];
+  const kits = () => readdirSync(config).filter((name) => name.endsWith(".kit"));
+  const init = async () => {
+    const options = [
+      "--name=shop",
+      ...regions,
+      "--here=west",
+      "--archive",
+      join(home, "archive"),
+      "--no-start",
+    ];
+    const { code, stderr } = await runHere(["init", ...options, ...folders]);
+    assert.equal(code, exit.ok, stderr);
+  };
+  await init();
+  await init();
+  assert.deepEqual(kits(), ["shop.kit"]);
+  const earlier = readFileSync(join(config, "shop.kit"), "utf8");
+  const purged = await holdfast(["server", "uninstall", "--purge", ...folders], { env: { HOME: home } });
+  assert.equal(purged.code, exit.ok, purged.stderr);
+  await init();
+  assert.equal(kits().length, 2, purged.stdout);
+  assert.equal(readFileSync(join(config, "shop.kit"), "utf8"), earlier);
+  assert.doesNotMatch(purged.stdout, /not made by Holdfast/);
+});
+
 test("a cluster created by its package counts as unused until an object is created in it", async () => {
   const account = { name: "", uid: -1, gid: -1, switches: false };
   const { found } = await discover({ account });
