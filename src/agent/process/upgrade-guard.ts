@@ -31,7 +31,7 @@ export async function refuseSkippedRelease(
   host: UpgradedHost,
   openStore: (timeoutMs: number) => Promise<Store>,
 ): Promise<void> {
-  const marker = join(host.stateDir, "version");
+  const marker = join(host.stateDir, "holdfast.version");
   if (textIn(marker) === version) return;
   const hasRunBefore = existsSync(join(host.stateDir, "journal.jsonl"));
   const live = hasRunBefore ? await liveOldAgents(host, openStore).catch(() => []) : [];

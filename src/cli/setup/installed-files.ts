@@ -38,7 +38,7 @@ export interface InstalledFiles {
  * the topology can name any.
  */
 const names = {
-  host: /^(audit|etcd|history|invitations|installation|restore-pending|compile-cache|edge\.d|\.cache|plans|singletons|journal\.jsonl.*|(people|names|topology|fencers|runs|delays|elapsed-time|recovery|store-snapshot|freshness-.*)\.json|(audit|people\.json)\.before-.*|etcd\.paused|recovery\.lock|fencer-.*\.(json|sock)|rollback\.allow|run\.(pid|lock)|holdfast\.log)$/,
+  host: /^(audit|etcd|history|invitations|installation|restore-pending|compile-cache|edge\.d|\.cache|plans|singletons|journal\.jsonl.*|(people|names|topology|fencers|runs|delays|elapsed-time|recovery|store-snapshot|freshness-.*)\.json|(audit|people\.json)\.before-.*|etcd\.paused|recovery\.lock|fencer-.*\.(json|sock)|rollback\.allow|run\.(pid|lock)|holdfast\.(log|version))$/,
   edge: /^(tables|evacuate|(names|trust|certificate|(relayed-)?instances)\.json|(own|acme-(https|sql))\.pem)$/,
   router: /^(router\.lock|haproxy\.(cfg|sock)|holdfast\.map|servers\.state)$/,
   secrets:
