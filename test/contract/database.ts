@@ -289,6 +289,7 @@ async function tell(t: TestContext, place: DatabasePlace): Promise<void> {
     async () => {
       ok(await pgA.rejoin({ upstream: place.upstream(c, 8), onProgress: () => undefined }, within(60_000)));
       ok(await pgC.setQuorum({ epoch: 8, acknowledgements: 0, standbys: [] }, within(5000)));
+      await settled(pgC, pgA);
       // c continues without its standbys. It is asynchronous, so that the extra writes are acknowledged.
       const sealedA = ok(await pgA.seal({ basis: 30 }, within(5000)));
       ok(await pgB.seal({ basis: 30 }, within(5000)));

@@ -20,6 +20,7 @@ import { writeSecretsBundle } from "../../../src/agent/process/secrets-bundle.ts
 import { callInviter, pinIn } from "../../../src/cli/setup/inviter.ts";
 import { makeSecret, readToken, type Token, writeToken } from "../../../src/cli/setup/token.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
+import { version } from "../../../src/core/model/version.ts";
 import { until } from "../../edge/parts/edges.ts";
 import { timedRuntime } from "../../runtime/runtimes.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
@@ -110,9 +111,9 @@ test("an invitation is valid for one host, which may retry, and only until it ex
 
 test("a host below the feature level is refused, and may use its invitation after an upgrade", async () => {
   const token = invite();
-  for (const version of [undefined, "0.4.0"])
+  for (const older of [undefined, "0.4.0"])
     assert.equal(
-      (await callInviter(token, { guest: "an-older-host", step: "take", version })).kind,
+      (await callInviter(token, { guest: "an-older-host", step: "take", version: older })).kind,
       "refused",
     );
   assert.equal((await callInviter(token, { guest, step: "take" })).kind, "welcome");
@@ -154,7 +155,7 @@ test("an eavesdropper can read nothing, and an impostor at the address learns no
 
 test("a host that disconnects during link measurement does not crash the inviting agent", async () => {
   const { secret } = invite();
-  const body = JSON.stringify({ secret, guest, step: "load", version: "0.5.0" });
+  const body = JSON.stringify({ secret, guest, step: "load", version });
   const headers = { "content-type": "application/json", "content-length": body.length };
   const sent = request({ ...address, method: "POST", headers, rejectUnauthorized: false });
   // It stops reading first, so that the other side blocks.
