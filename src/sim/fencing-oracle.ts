@@ -84,10 +84,10 @@ export class FencingOracle {
         this.#violate(`${claimed} is still open`);
       else if (now < fencedAt(gate.state)) this.#violate(`${claimed} keeps its TCP routes`);
     }
-    this.#checkLocks();
+    this.checkLocks();
   }
 
-  #checkLocks(): void {
+  checkLocks(): void {
     const { siteList, options, kernel } = this.#world;
     if (options.ablation.gate) return;
     const primaries = siteList.filter(({ postgres, gate }) => postgres?.isPrimary && gate?.process.running);
@@ -107,7 +107,7 @@ export class FencingOracle {
   onTransition(agent: Agent, state: AgentState): void {
     const current = state.dataStores[this.#world.storeName];
     if (!current?.holderState) return;
-    this.#checkLocks();
+    this.checkLocks();
     const { epoch } = current.holderState;
     const [old] = this.#survivors(epoch);
     const site = old && this.#world.siteList.find(({ region }) => region === agent.region);

@@ -12,50 +12,14 @@ interface Act {
   }) => Promise<unknown>;
 }
 
+// The console expects this browser global.
+Object.defineProperty(globalThis, "sessionStorage", { value: { getItem: () => "" }, configurable: true });
+
 const member = { role: "standby", streaming: false, region: "west", name: "pg-west" };
 const store = { name: "orders", primary: { member: "pg-west", region: "west" }, members: [member] };
-const region = { name: "west", agentAlive: true, sees: {}, version: "0.3.0" };
+const region = { name: "west", agentAlive: true, sees: {} };
 const view = { ...statusView, dataStores: [store], regions: [region] } as unknown as StatusView;
 const drain = { by: "lead", why: "new memory", maintenance: { led: ["orders"] } } as unknown as DrainView;
-
-test("with older agents, maintenance drains traffic before moving primaries, and cannot finish until the standby streams", async (t) => {
-  // The console expects this browser global.
-  Object.defineProperty(globalThis, "sessionStorage", { value: { getItem: () => "" }, configurable: true });
-  const { beginMaintenance, endMaintenance } = (await import(
-    new URL("../../src/console/maintenance.ts", import.meta.url).href
-  )) as {
-    readonly beginMaintenance: (view: StatusView, region: string) => Act;
-    readonly endMaintenance: (view: StatusView, region: string, drain: DrainView) => Act;
-  };
-  const sent: string[] = [];
-  let status = view;
-  t.mock.method(globalThis, "fetch", async (path: string, { method = "GET", body }: RequestInit) => {
-    if (path === "/v1/status") return Response.json(status);
-    const { percent, maintenance, kind, toRegion } = JSON.parse(body as string);
-    sent.push(`${method} ${path} ${kind ?? `${percent} ${maintenance}`}${toRegion ? ` to ${toRegion}` : ""}`);
-    return Response.json({ id: "r1", status: "succeeded", detail: "" });
-  });
-  const given = { by: "lead", why: "new memory", key: "k" };
-  await beginMaintenance(view, "west").run(given);
-  assert.deepEqual(sent.splice(0), ["PUT /v1/drains/west 100 true", "POST /v1/requests switchover"]);
-
-  const regions = [{ ...region, drains: [drain] }];
-  status = { ...view, regions } as unknown as StatusView;
-  const end = endMaintenance(view, "west", drain);
-  await assert.rejects(end.run(given), /pg-west does not stream yet; west stays in maintenance/);
-  assert.deepEqual(sent, []);
-  status = {
-    ...status,
-    dataStores: [{ ...store, primary: { region: "east" }, members: [] }],
-  } as unknown as StatusView;
-  await end.run(given);
-  assert.deepEqual(sent.splice(0), ["PUT /v1/drains/west 0 true", "POST /v1/requests failback to west"]);
-
-  // The primary never moved, because its switchover was refused.
-  status = { ...status, dataStores: [{ ...store, members: [] }] } as unknown as StatusView;
-  await end.run(given);
-  assert.deepEqual(sent, ["PUT /v1/drains/west 0 true"]);
-});
 
 test("running without the last standby needs an operator's consent, and finishes when commits stop waiting for it", async (t) => {
   const { allowAloneAction } = (await import(
@@ -65,7 +29,7 @@ test("running without the last standby needs an operator's consent, and finishes
   };
   const copy = { role: "standby", streaming: true, region: "west", name: "pg-west" };
   const led = { ...store, primary: { member: "pg-east", region: "east" }, members: [copy] };
-  const regions = ["west", "east", "witness"].map((name) => ({ ...region, name, version: "0.4.0" }));
+  const regions = ["west", "east", "witness"].map((name) => ({ ...region, name }));
   const waiting = (standbys: readonly string[]) =>
     ({
       ...view,

@@ -46,12 +46,12 @@ export interface Disaster {
 
 const pollEvery = seconds(2);
 
-/** The oracle's other checks of each transition continue. */
-function pauseSingletonCheck(): Disposable {
+/** Two primaries have two singletons, and two holders of a lock. The oracle's other checks continue. */
+function pauseSingleHolderChecks(): Disposable {
   const { prototype } = FencingOracle;
-  const { onTransition } = prototype;
-  prototype.onTransition = () => undefined;
-  return { [Symbol.dispose]: () => void Object.assign(prototype, { onTransition }) };
+  const { onTransition, checkLocks } = prototype;
+  Object.assign(prototype, { onTransition: () => undefined, checkLocks: () => undefined });
+  return { [Symbol.dispose]: () => void Object.assign(prototype, { onTransition, checkLocks }) };
 }
 
 /** Kills the command at its step number `killAt`, or never for 0, and runs it again. Returns the number of steps. */
@@ -270,8 +270,8 @@ export async function recoveryRun(
     network.changed();
   };
   if (returns) {
-    // A mutant would start a second singleton first, and so never reach the check of its writes.
-    using _paused = mutant && pauseSingletonCheck();
+    // A mutant would start a second singleton or grant a lock first, and so never reach the check of its writes.
+    using _paused = mutant && pauseSingleHolderChecks();
     for (const step of returns.order) {
       const site = lost[Number(step.at(-1))] as Site;
       if (step.startsWith("host")) boot(site);
@@ -286,7 +286,7 @@ export async function recoveryRun(
   lost.forEach(boot);
   if (kind === "partitioned") {
     // Both stores have a primary, and so a singleton, until the old side has stopped (etcd-recovery.md).
-    using _paused = pauseSingletonCheck();
+    using _paused = pauseSingleHolderChecks();
     until("the old majority must be able to serve", () => isWriting(lost[0] as Site));
     links("mend");
     oldStopsBy = kernel.now + pollEvery + restartAfter + millis(200);
