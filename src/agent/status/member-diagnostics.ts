@@ -1,6 +1,7 @@
 /** Derives diagnostics for operators from the agents' reports on each member. */
 
 import type { Lsn } from "../../core/model/database/lsn.ts";
+import { saturatedKey } from "../../core/model/database/saturation.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { MemberName } from "../../core/model/id.ts";
 import { diagnosticsFrom, type MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
@@ -52,8 +53,10 @@ export function diagnoseMember(facts: MemberFacts): readonly MemberDiagnostic[] 
       "replay-held": report?.replay?.isPausedByUser ? "replay-paused" : undefined,
     },
   );
-  // The problems of a silent host probably persist, but its report that a singleton runs proves nothing.
-  const reported = (report?.remarks ?? []).filter(({ code }) => !(facts.isSilent && code === "healthy"));
+  // The problems of a silent host probably persist, but its report that a singleton runs, or that it has much load, proves nothing.
+  const reported = (report?.remarks ?? []).filter(
+    ({ key, code }) => !(facts.isSilent && (code === "healthy" || key === saturatedKey)),
+  );
   return [...own, ...reported];
 }
 
