@@ -10,6 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { checkOut } from "../../../bench/upgrade/checkout.ts";
+import { lastRelease } from "../../../scripts/release/stages.ts";
 import { runInNamespaces } from "../isolation.ts";
 import { root } from "./cluster.ts";
 
@@ -30,12 +31,12 @@ test("the image builds from the Debian package and a base image of the operator'
   await buildImage(root, context, "1", "--no-download");
 });
 
-test("a Helm release of 0.4.0 is upgraded, survives a failed upgrade, applies changes to mounted files, and recovers from a total loss", {
+test("a Helm release of the last version is upgraded, survives a failed upgrade, applies changes to mounted files, and recovers from a total loss", {
   skip,
 }, async () => {
   const released = join(directory, "released");
   if (!existsSync(join(released, "usr"))) {
-    using checkout = checkOut("1e052eff");
+    using checkout = checkOut(lastRelease);
     await buildImage(checkout.folder, released, "released");
     execFileSync("sh", ["-c", "dpkg-deb --extract holdfast_*.deb ."], { cwd: released });
   }
