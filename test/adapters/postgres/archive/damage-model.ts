@@ -3,7 +3,7 @@
  * shipper, backup task, status, verification and restore planner. Only the database is a fake.
  */
 import assert from "node:assert/strict";
-import { generateIdentity } from "age-encryption";
+import { generateX25519Identity } from "age-encryption";
 import { parseKeyFile } from "../../../../src/adapters/objects/age.ts";
 import { PackedObjects } from "../../../../src/adapters/objects/packed.ts";
 import { withFallback } from "../../../../src/adapters/postgres/archive/fall-back.ts";
@@ -169,7 +169,7 @@ export class DamageModel {
       case "forced-failover":
         return this.#promote(true);
       case "add-key":
-        return this.#setKeys([await generateIdentity(), ...this.#identities]);
+        return this.#setKeys([await generateX25519Identity(), ...this.#identities]);
       case "drop-key":
         return this.#setKeys(this.#identities.slice(0, Math.max(1, this.#identities.length - 1)));
       case "damage": {
