@@ -2,23 +2,26 @@
  * `npm run bench -- footprint`: the memory and CPU use of an idle region, compared with Patroni's leader.
  *
  * Our programs are bundled first, as users install them (`--program src/cli/cli.ts`: the sources, about 10 MB more per process).
- * `--beside FILE` measures the compiled command line of another version too.
+ * `--beside FILE` measures the compiled command line of another version too. Afterwards it measures the CPU time of `holdfast status`,
+ * with the agent's share, and how long the loss of the region leaves a data store without a primary.
  *
  * Memory is the proportional set size (pages that processes share are divided among them); CPU use is a share of one core, PostgreSQL
  * and etcd not counted, and a multiple of what a bare Node needs to send itself ten datagrams a second. It measures the primary's region with the embedded store and the default profile with its shortest leases,
  * which cost most: agents begin after an hour without delays (`--profile balanced`: as on a new host). Patroni needs root and its
  * packages (`scripts/install-test-parts.sh --peers`).
  */
-import { spawn } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { programFile } from "../../src/host/program-file.ts";
 import { patroni } from "../peers/patroni.ts";
+import { startBareNode } from "../shared/bare-node.ts";
 import { benchFlags, numberFlag } from "../shared/flags.ts";
-import { startIdleSystem } from "../shared/idle-system.ts";
-import { eventLoopMs, processorSeconds } from "../shared/processor.ts";
+import { type IdleSystem, startIdleSystem } from "../shared/idle-system.ts";
+import { median } from "../shared/median.ts";
+import { childrenSeconds, eventLoopMs, memoryMb, processorSeconds } from "../shared/processor.ts";
 import { writeResults } from "../shared/results.ts";
 
 const values = benchFlags(import.meta.url, {
@@ -49,15 +52,12 @@ interface Row {
   readonly "times a bare Node": number;
   /** A stall of the machine lengthens fitted leases or moves primaries, and both lower the cost. */
   readonly leases?: string;
+  readonly "status ms"?: number;
+  readonly "failover s"?: number;
 }
 
-/** Waking up is most of an idle process's cost, and differs a lot between machines. */
-const bareNode = `const socket = require("node:dgram").createSocket("udp4").on("message", (bytes) => JSON.parse(bytes));
-  const send = () => socket.send(JSON.stringify({ at: Date.now() }), socket.address().port, "127.0.0.1");
-  socket.bind(0, "127.0.0.1", () => setInterval(send, 100));`;
-
 async function measure(system: string, processes: Readonly<Record<string, number>>): Promise<Row[]> {
-  using bare = spawn(process.execPath, ["-e", bareNode], { stdio: "ignore" });
+  using bare = startBareNode();
   await sleep(settle * 1000);
   const before = new Map(Object.entries(processes).map(([name, pid]) => [name, processorSeconds(pid)]));
   const bareBeforeMs = eventLoopMs(Number(bare.pid));
@@ -79,8 +79,14 @@ async function measure(system: string, processes: Readonly<Record<string, number
   }));
 }
 
-function memoryMb(pid: number): number {
-  return Number(/^Pss:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8"))?.[1]) / 1024;
+function measureStatus(file: string, { clientOptions, processes }: IdleSystem): number {
+  const usedMs = () => 1000 * childrenSeconds(process.pid) + eventLoopMs(processes.agent);
+  const samples = [1, 2, 3].map(() => {
+    const before = usedMs();
+    spawnSync(process.execPath, [file, "status", ...clientOptions], { stdio: "ignore" });
+    return usedMs() - before;
+  });
+  return Math.round(median(samples));
 }
 
 const rows: Row[] = [];
@@ -100,7 +106,11 @@ for (const stores of values.stores.split(",").map((text) => numberFlag("stores",
         const measured = await measure(name, system.processes);
         const leases = await system.leases();
         console.error(`${name}: ${measured.at(-1)?.["core %"]} % of a core, leases: ${leases}`);
-        rows.push(...measured.map((row) => ({ ...row, leases })));
+        const statusMs = measureStatus(file, system);
+        const failoverS = Number(((await system.loseRegion()) / 1000).toFixed(1));
+        rows.push(
+          ...measured.map((row) => ({ ...row, leases, "status ms": statusMs, "failover s": failoverS })),
+        );
       } finally {
         await system.close();
       }

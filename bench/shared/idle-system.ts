@@ -11,6 +11,7 @@ import { findFreePorts } from "../../src/adapters/system/free-port.ts";
 import { writeDelays } from "../../src/agent/history/stored-delays.ts";
 import type { StatusView } from "../../src/core/model/status.ts";
 import { packageDirectory } from "../../src/host/program-file.ts";
+import { eventually } from "../../test/eventually.ts";
 
 /** Each has a member of every data store. Further regions have an agent and an edge. */
 const databaseRegions = ["west", "central", "north"];
@@ -27,6 +28,8 @@ export interface IdleSystem {
   get(path: string): Promise<Response>;
   /** How many leases that region holds now, and their length if it is fitted. */
   leases(): Promise<string>;
+  /** Kills every process of that region. Resolves with the time until each data store has a primary elsewhere, in ms. */
+  loseRegion(): Promise<number>;
   close(): Promise<void>;
 }
 
@@ -90,8 +93,7 @@ export async function startIdleSystem(folder: string, options: IdleOptions): Pro
   const close = async () => {
     for (const child of children.values()) await kill(child);
     for (const origin of origins) origin.close();
-    for (const dataDir of dataDirs)
-      await killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
+    for (const dataDir of dataDirs) await killPostgres(dataDir);
     process.off("SIGINT", onSignal).off("SIGTERM", onSignal);
   };
   try {
@@ -111,18 +113,33 @@ export async function startIdleSystem(folder: string, options: IdleOptions): Pro
         if (role !== "fencer" || databaseRegions.includes(region)) start(region, role);
     const token = readFileSync(join(folder, "secrets", "token"), "utf8").trim();
     const headers = { authorization: `Bearer ${token}` };
-    const get = (path: string) => fetch(`http://127.0.0.1:${agents.west}${path}`, { headers });
-    const status = () =>
-      get("/v1/status")
+    const get = (path: string, region = "west") =>
+      fetch(`http://127.0.0.1:${agents[region]}${path}`, { headers });
+    const status = (region?: string) =>
+      get("/v1/status", region)
         .then((response) => response.json() as Promise<StatusView>)
         .catch(() => null);
-    await untilWhole(status);
+    const isWhole = async () =>
+      (await status())?.dataStores?.every(
+        ({ members }) => members.filter((one) => one.streaming).length === 2,
+      ) === true;
+    await eventually("every standby streams", wholeWithinMs, isWhole, 500);
     const leases = async () => {
       const held = (await status())?.dataStores.filter(({ primary }) => primary?.region === "west") ?? [];
       return held[0]?.fitted ? `${held.length} of ${held[0].fitted.leaseMs} ms` : String(held.length);
     };
+    const loseRegion = async () => {
+      const lostAt = performance.now();
+      await Promise.all(roles.map((role) => kill(children.get(`${role} west`))));
+      await Promise.all(dataDirs.filter((path) => path.endsWith("-west")).map(killPostgres));
+      const hasMoved = async () =>
+        (await status("central"))?.dataStores.every(({ primary }) => primary && primary.region !== "west") ===
+        true;
+      await eventually("every primary has left the lost region", wholeWithinMs, hasMoved, 250);
+      return performance.now() - lostAt;
+    };
     const clientOptions = ["--topology", topology, "--token-file", join(folder, "secrets", "token")];
-    return { processes, topologyFile: topology, clientOptions, get, leases, close };
+    return { processes, topologyFile: topology, clientOptions, get, leases, loseRegion, close };
   } catch (error) {
     await close();
     throw error;
@@ -144,14 +161,8 @@ async function kill(child: ChildProcess | undefined): Promise<void> {
   await once(child, "exit");
 }
 
-async function untilWhole(status: () => Promise<StatusView | null>): Promise<void> {
-  const until = performance.now() + wholeWithinMs;
-  for (;;) {
-    const view = await status();
-    if (view?.dataStores?.every(({ members }) => members.filter((one) => one.streaming).length === 2)) return;
-    if (until < performance.now()) throw new Error("not every standby streams in time");
-    await sleep(500);
-  }
+function killPostgres(dataDir: string): Promise<unknown> {
+  return killTree({ dataDir, pidFile: join(dataDir, "postmaster.pid") }, AbortSignal.timeout(10_000));
 }
 
 function describe(

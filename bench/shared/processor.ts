@@ -1,4 +1,4 @@
-/** The CPU time that processes have used so far, from proc(5). Unlike elapsed time, it depends little on the machine's other work. */
+/** The CPU time and memory that processes use, from proc(5). Unlike elapsed time, CPU time depends little on the machine's other work. */
 import { readFileSync } from "node:fs";
 
 /** User and system time, at a resolution of 10 ms. */
@@ -10,6 +10,11 @@ export const childrenSeconds = (pid: number) => secondsIn(pid, 13);
 /** The time of the thread that runs the event loop, at a resolution of a scheduler tick or better. */
 export function eventLoopMs(pid: number): number {
   return Number.parseInt(readFileSync(`/proc/${pid}/task/${pid}/schedstat`, "utf8"), 10) / 1e6;
+}
+
+/** The proportional set size, which divides shared pages among their processes. */
+export function memoryMb(pid: number): number {
+  return Number(/^Pss:\s+(\d+) kB/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, "utf8"))?.[1]) / 1024;
 }
 
 function secondsIn(pid: number, userField: number): number {

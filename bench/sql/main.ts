@@ -9,8 +9,9 @@
  *
  * Exits 1 if a statement of 100 MB (`--only large-statement`) delays another session of the edge by 100 ms.
  *
- * More `--routes`: two-processes, other-edge (the gate is in another edge, over plain TCP), node (a relay that parses
- * nothing), and before (the edge of the checkout at `--before`).
+ * More `--routes`: two-edges (the gate is in another region's edge, behind mutual TLS), two-haproxies (the same with HAProxy),
+ * two-processes, node (a relay that parses nothing), and before and two-edges-before (the edge of the checkout at `--before`).
+ * `--reference two-haproxies` compares the rates with that route's.
  */
 
 import { writeFileSync } from "node:fs";
@@ -43,13 +44,15 @@ const values = benchFlags(import.meta.url, {
   seconds: { type: "string", default: "1" },
   only: { type: "string", default: workloadNames.join() },
   routes: { type: "string", default: "direct,haproxy,pgbouncer,edge,continuity" },
+  reference: { type: "string", default: "pgbouncer" },
   before: { type: "string" },
   durable: { type: "boolean", default: false },
   json: { type: "string" },
 });
 const turns = { rounds: numberFlag("rounds", values.rounds), seconds: numberFlag("seconds", values.seconds) };
 const [chosen, names] = [choose("only", workloadNames), choose("routes", routeNames)];
-if (names.includes("before") && !values.before) refuse('the route "before" needs --before DIRECTORY');
+if (names.some((name) => name.endsWith("before")) && !values.before)
+  refuse('the routes "before" and "two-edges-before" need --before DIRECTORY');
 
 const idleSessions = 1000;
 const copiedRows = 500_000;
@@ -78,14 +81,16 @@ const workloads = {
   idle: besideIdleSessions,
 };
 
-console.log("proxyUs: microseconds of the proxy's CPU time per transaction. ratio: to PgBouncer's rate.");
+console.log(
+  `proxyUs: microseconds of the proxies' CPU time per transaction. ratio: to the rate of ${values.reference}.`,
+);
 const figures: Record<string, object> = {};
 for (const name of chosen) {
   if (name === "large-statement") {
     figures[name] = await besideLargeStatement();
     continue;
   }
-  figures[name] = summarize(await workloads[name](), "pgbouncer");
+  figures[name] = summarize(await workloads[name](), values.reference);
   console.log(name.startsWith("copy") ? `${name}, in thousands of rows` : name);
   console.table(figures[name]);
 }

@@ -6,13 +6,19 @@ import { createHash, createHmac, pbkdf2Sync } from "node:crypto";
 import { chmodSync, chownSync, writeFileSync } from "node:fs";
 import { getPriority, setPriority } from "node:os";
 import { join } from "node:path";
+import { AdminClient } from "../../src/adapters/edge/admin-client.ts";
 import { findOsUser } from "../../src/adapters/postgres/server/os-user.ts";
+import { createCa, issueLeaf } from "../../src/adapters/system/certificate-authority.ts";
 import { freePort } from "../../src/adapters/system/free-port.ts";
 import type { Address } from "../../src/core/model/topology.ts";
+import { connectorTo } from "../../src/host/trust/connector.ts";
+import { Credentials } from "../../src/host/trust/credentials.ts";
+import { agentOf, type Identity } from "../../src/host/trust/identity.ts";
+import { LiveTrust } from "../../src/host/trust/live-trust.ts";
 import { makeCertificate } from "../../test/edge/parts/certificates.ts";
 import { edgeConfig, folder, startProcess } from "../../test/edge/parts/edges.ts";
 import { clientOf, password, startPostgres } from "../../test/edge/parts/postgres.ts";
-import { service, signed, table, target } from "../../test/edge/parts/tables.ts";
+import { adminToken, service, signed, table, target } from "../../test/edge/parts/tables.ts";
 import { end, untilListens } from "../shared/server.ts";
 import { type Route, run } from "./load.ts";
 
@@ -24,8 +30,10 @@ export const routeNames = [
   "edge",
   "continuity",
   "two-processes",
-  "other-edge",
+  "two-haproxies",
+  "two-edges",
   "before",
+  "two-edges-before",
 ] as const;
 type RouteName = (typeof routeNames)[number];
 
@@ -34,7 +42,7 @@ interface EdgeOptions {
   readonly processes?: number;
   /** The gate of another edge; absent: it has its own. */
   readonly gate?: Address;
-  readonly program?: string;
+  readonly program?: string | undefined;
 }
 
 const host = "127.0.0.1";
@@ -82,18 +90,33 @@ export async function startRoutes(
     return { port, pids: [child.pid as number] };
   }
 
+  const authority = await createCa("t");
+  async function credentialsOf(identity: Identity) {
+    const { certificate, key } = await issueLeaf(authority, { identity, hosts: [] });
+    return { leaf: key + certificate, authorities: authority.certificate, revoked: "" };
+  }
+  const agent = new LiveTrust(new Credentials(await credentialsOf(agentOf("t", "west"))));
+
+  /** As in an installation, an edge has a certificate, and connects to the gate of another region with TLS. */
   async function edge({ hasContinuity = false, processes = 1, gate, program }: EdgeOptions = {}) {
+    const region = gate ? "central" : "west";
+    const stateDir = stack.use(folder()).path;
+    const credentials = await credentialsOf({ topology: "t", region, role: "edge", name: `edge-${region}` });
+    writeFileSync(join(stateDir, "certificate.json"), JSON.stringify({ ...credentials, isRequired: true }));
     const own = {
       member: "pg",
       dataStore: "orders-db",
       listen: anyPort,
       target: { host, port: postgres.port },
     };
-    const config = edgeConfig(stack.use(folder()).path, {
+    const config = edgeConfig(stateDir, {
+      name: `edge-${region}`,
+      region,
       processes,
       connectionsMax: 100,
       tcp: { "orders-db": anyPort },
       gates: gate ? [] : [own],
+      processTls: { topology: "t", agents: ["west"] },
       tcpTls: {
         certificates: [{ certFile, keyFile }],
         minVersion: "TLSv1.2",
@@ -102,6 +125,22 @@ export async function startRoutes(
       },
     });
     const started = stack.use(await startProcess(config, "inherit", {}, program));
+    const client = new AdminClient({
+      admin: { host, port: Number(new URL(started.admin).port) },
+      token: adminToken,
+      connector: connectorTo(agent, 5000, () => ({ topology: "t", roles: ["edge"] })),
+    });
+    stack.defer(() => client.close());
+    const call = async (path: string, request?: unknown) => {
+      const { status, body } = await client.call(
+        request ? "POST" : "GET",
+        path,
+        request,
+        AbortSignal.timeout(10_000),
+      );
+      assert.equal(status, 200, JSON.stringify(body));
+      return body;
+    };
     const writer = { member: "pg", region: "west", gate: gate ?? started.gates.pg ?? anyPort };
     const route = {
       epoch: 1,
@@ -110,32 +149,44 @@ export async function startRoutes(
       ...(hasContinuity && { history: { intactSince: 0 } }),
     };
     const services = { orders: service([target("west", 1)]) };
-    const applied = await started.apply(
-      signed(table(1, { epoch: 1, services, stores: { "orders-db": route } })),
-    );
-    assert.equal(applied.kind, "applied");
-    const roles = {
-      dataStore: "orders-db",
-      storedKeys: { test: storedKey },
-      isSynchronous: true,
-    };
-    assert.equal((await started.post("/v1/roles", roles)).status, 200);
-    if (!gate)
-      await started.post("/v1/gate", { member: "pg", epoch: 1, mode: "open", holdAt: null, cutAt: null });
-    const pids = new Set([started.child.pid as number, ...((await started.state()).processes as number[])]);
+    await call("/v1/table", signed(table(1, { epoch: 1, services, stores: { "orders-db": route } })));
+    await call("/v1/roles", { dataStore: "orders-db", storedKeys: { test: storedKey }, isSynchronous: true });
+    if (!gate) await call("/v1/gate", { member: "pg", epoch: 1, mode: "open", holdAt: null, cutAt: null });
+    const state = (await call("/v1/state")) as { processes: number[] };
+    const pids = new Set([started.child.pid as number, ...state.processes]);
     return { port: started.tcp["orders-db"]?.port ?? 0, pids: [...pids], gate: writer.gate };
+  }
+
+  async function twoEdges(program?: string) {
+    const far = await edge({ program });
+    const { port, pids } = await edge({ gate: far.gate, program });
+    return { port, pids: [...pids, ...far.pids] };
+  }
+
+  const haproxy = (bindOptions: string, server: string) =>
+    peer("haproxy", ["-db", "-f"], (port) => [
+      ...["global", "nbthread 1", `maxconn ${sessionsMax}`],
+      ...["defaults", "mode tcp", "timeout client 10m", "timeout server 10m", "timeout connect 5s"],
+      ...["listen sql", `bind ${host}:${port} ${bindOptions}`, `server pg ${server}`],
+    ]);
+
+  /** Each side verifies the other's certificate, as edges do. */
+  async function twoHaproxies() {
+    const { leaf, authorities } = await credentialsOf(agentOf("t", "west"));
+    const [leafFile, caFile] = [join(directory, "leaf.pem"), join(directory, "ca.pem")];
+    writeFileSync(leafFile, leaf);
+    writeFileSync(caFile, authorities);
+    const tls = `ssl crt ${leafFile} ca-file ${caFile} verify required`;
+    const far = await haproxy(tls, `${host}:${postgres.port}`);
+    const { port, pids } = await haproxy("", `${host}:${far.port} ${tls}`);
+    return { port, pids: [...pids, ...far.pids] };
   }
 
   const users = join(directory, "users.txt");
   writeFileSync(users, `"test" "${verifier}"\n`);
   const starts: Readonly<Record<RouteName, () => Promise<Pick<Route, "port" | "pids">>>> = {
     direct: async () => ({ port: postgres.port, pids: [] }),
-    haproxy: () =>
-      peer("haproxy", ["-db", "-f"], (port) => [
-        ...["global", "nbthread 1", `maxconn ${sessionsMax}`],
-        ...["defaults", "mode tcp", "timeout client 10m", "timeout server 10m", "timeout connect 5s"],
-        ...["listen sql", `bind ${host}:${port}`, `server pg ${host}:${postgres.port}`],
-      ]),
+    haproxy: () => haproxy("", `${host}:${postgres.port}`),
     pgbouncer: () =>
       peer("pgbouncer", [], (port) => [
         ...["[databases]", `* = host=${host} port=${postgres.port}`],
@@ -153,12 +204,10 @@ export async function startRoutes(
     edge: () => edge(),
     continuity: () => edge({ hasContinuity: true }),
     "two-processes": () => edge({ processes: 2 }),
-    "other-edge": async () => {
-      const beside = await edge();
-      const { port, pids } = await edge({ gate: beside.gate });
-      return { port, pids: [...pids, ...beside.pids] };
-    },
+    "two-haproxies": twoHaproxies,
+    "two-edges": () => twoEdges(),
     before: () => edge({ program: join(before, "src/edge/main.ts") }),
+    "two-edges-before": () => twoEdges(join(before, "src/edge/main.ts")),
   };
   await run("pgbench", { database: "postgres", port: postgres.port }, ["-i", "-s", "10", "-I", "dtGvp"]);
   await admin.query("create unlogged table copied (id int, filler text)");
