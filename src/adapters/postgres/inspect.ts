@@ -324,7 +324,9 @@ export class Inspector {
       await this.#connections.refresh(timeoutMs);
       await this.settings.refresh(row.standby ? "standby" : "primary", row.loaded, timeoutMs);
       const passwords = await this.#checkPasswords(timeoutMs);
-      return { ...this.#running(row, activity), ...(replay && { replay }), ...passwords };
+      // PostgreSQL has no function for the timeline of a standby; the files in its data directory show it.
+      const timeline = row.timeline ?? (await this.#timeline.at(parseLsn(row.position))).timeline;
+      return { ...this.#running(row, timeline, activity), ...(replay && { replay }), ...passwords };
     } catch (error) {
       if (isRefusedLogin(error)) return this.#refused(error, timeoutMs, activity);
       if (isDataDirectoryDenied(error)) return this.#accessDenied();
@@ -338,7 +340,7 @@ export class Inspector {
     }
   }
 
-  #running(row: Row, activity: string): MemberInspection {
+  #running(row: Row, timeline: number, activity: string): MemberInspection {
     const { state } = this.#file;
     this.#unarchivedWal.refresh();
     const walDir = join(this.#server.dataDir, "pg_wal");
@@ -346,8 +348,7 @@ export class Inspector {
     if (row.standby) this.#ends.reset();
     else this.#ends.add(inserted);
     this.#lastPosition = row.standby ? parseLsn(row.position) : this.#ends.upTo(parseLsn(row.position));
-    // PostgreSQL has no function for the timeline of a standby; the files in its data directory show it.
-    this.#lastTimeline = row.timeline ?? this.#timeline.at(this.#lastPosition);
+    this.#lastTimeline = timeline;
     const isFrozen = !row.standby && row.names === blockAllCommitsNames;
     const replicas = onePerMember((row.replicas ?? []).flatMap((each) => this.#replica(each)));
     const following = `${state.incarnation} ${state.epoch} ${state.sealedBasis}`;

@@ -161,7 +161,7 @@ async function restorePlanned(request: RestoreRequest, signal: AbortSignal): Pro
     const isOfData = server.hasRefusedData();
     await server[Symbol.asyncDispose]();
     // The primary's setting was raised after the base backup. The control file has the new value now.
-    const needed = readPrimaryLimits(dataDir)?.max_prepared_transactions ?? 0;
+    const needed = (await readPrimaryLimits(dataDir))?.max_prepared_transactions ?? 0;
     if (failure === null && server.preparedTransactionsMax < needed) return restorePlanned(request, signal);
     throw failure instanceof HoldfastError ? failure : refusal(because, binaries, isOfData);
   }

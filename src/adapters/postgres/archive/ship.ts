@@ -15,7 +15,6 @@
  * SHIP-5. WAL is added to a branch only if that branch starts as the member's own timeline does (HISTORY-1).
  */
 
-import { join } from "node:path";
 import { quietMs } from "../../../core/archive/history.ts";
 import { historyFileName, recordName, timelineId, timelineOf } from "../../../core/archive/layout.ts";
 import type {
@@ -30,9 +29,7 @@ import type { WallMs } from "../../../core/model/time.ts";
 import type { ShipRequest } from "../../../ports/member-wal.ts";
 import type { Objects } from "../../../ports/objects.ts";
 import { readOrDeriveHistory } from "../changes/history-files.ts";
-import { readLocalHistory, type TimelineRange } from "../replication/local-timeline.ts";
-import { segmentSize } from "../replication/wal-files.ts";
-import { readControlFile } from "../server/hot-standby-limits.ts";
+import { LocalTimeline, type TimelineRange } from "../replication/local-timeline.ts";
 import type { Server } from "../server/server.ts";
 import { isSameStart, readBranchStart } from "./branch-start.ts";
 import { readRecord, readTimelines } from "./catalogue.ts";
@@ -77,11 +74,8 @@ export class WalShipper {
   }
 
   async #ship(request: ShipRequest, signal: AbortSignal): Promise<WalShipResult> {
-    const { dataDir } = this.#server;
     const { place, end, timeline } = request;
-    const segmentBytes = segmentSize(join(dataDir, "pg_wal"));
-    const systemId = readControlFile(dataDir)?.systemId;
-    const history = readLocalHistory(dataDir, end);
+    const { segmentBytes, systemId, history } = await new LocalTimeline(this.#server.dataDir).at(end);
     const last = history.at(-1);
     if (systemId === undefined || last?.timeline !== timeline)
       throw new Error(`${this.#server.context.conf.member.name} is switching to timeline ${timeline}`);

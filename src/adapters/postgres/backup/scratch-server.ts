@@ -80,7 +80,7 @@ export class ScratchServer implements AsyncDisposable {
     await makePrivateDirectory(socketDir, account);
     if (!place.isOwnData) await confine(dataDir);
     // Recovery needs a slot for each prepared transaction.
-    const prepared = readPrimaryLimits(dataDir)?.max_prepared_transactions ?? 0;
+    const prepared = (await readPrimaryLimits(dataDir))?.max_prepared_transactions ?? 0;
     const settings = {
       ...(place.store && extensionSettings(place.store, place.binaries)),
       listen_addresses: "",

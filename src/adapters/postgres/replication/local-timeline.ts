@@ -1,11 +1,12 @@
 /** Reads a member's own timeline history and WAL from its files, and finds where the histories of two members diverge. */
 import { existsSync, readdirSync, readFileSync, statSync } from "node:fs";
+import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { historyFileName, segmentName } from "../../../core/archive/layout.ts";
 import { formatLsn, type Lsn, parseLsn } from "../../../core/model/database/lsn.ts";
 import type { TimelineFork } from "../../../core/model/record.ts";
 import { textNoFollow } from "../../../host/files/no-follow.ts";
-import { readControlFile } from "../server/hot-standby-limits.ts";
+import { type ControlFile, loadControlFile, readControlFile } from "../server/hot-standby-limits.ts";
 import { readSegment, segmentSize } from "./wal-files.ts";
 import type { WalSource } from "./wal-reader.ts";
 
@@ -36,6 +37,7 @@ interface WalDirectory {
   /** Newest first, as in the history files. The last one is that of the control file's timeline, if it has no file. */
   readonly histories: readonly LazyHistory[];
   readonly segmentBytes: number;
+  readonly systemId: string | undefined;
 }
 
 /** Every promotion leaves a file with all earlier ones in it, and usually only the newest is needed. */
@@ -51,16 +53,20 @@ function lazyHistory(timeline: number, readText: () => string): LazyHistory {
 
 function readWalDirectory(dataDir: string): WalDirectory {
   const walDir = join(dataDir, "pg_wal");
-  const files = new Set(readdirSync(walDir));
-  const fromFiles = [...files]
+  return describeWalDirectory(walDir, readdirSync(walDir), readControlFile(dataDir));
+}
+
+function describeWalDirectory(walDir: string, names: readonly string[], control: ControlFile | null): WalDirectory {
+  const files = new Set(names);
+  const fromFiles = names
     .filter((name) => /^[0-9A-F]{8}\.history$/.test(name))
     .map((name) => Number.parseInt(name, 16))
     .toSorted((a, b) => b - a)
     .map((timeline) => lazyHistory(timeline, () => readHistoryFile(walDir, timeline)));
   // Timeline 1 has no file, and a later one may have lost its file.
-  const { timeline } = readControlFile(dataDir) ?? { timeline: 1 };
+  const timeline = control?.timeline ?? 1;
   const first = files.has(historyFileName(timeline)) ? [] : [lazyHistory(timeline, () => "")];
-  return { files, histories: [...fromFiles, ...first], segmentBytes: segmentSize(walDir) };
+  return { files, histories: [...fromFiles, ...first], segmentBytes: segmentSize(walDir, names), systemId: control?.systemId };
 }
 
 function newestHistoryWithWal(
@@ -108,7 +114,10 @@ function readHistoryFile(walDir: string, timeline: number): string {
   return readFileSync(join(walDir, historyFileName(timeline)), textNoFollow);
 }
 
-/** Caches a member's timeline, which is read ten times a second. Rescans pg_wal when a file is added or removed. */
+/**
+ * The history of a running member, which is read ten times a second. It lists pg_wal again only after a file was added or removed,
+ * and not on the event loop: a listing waits while PostgreSQL renames a segment, which takes seconds on a slow volume.
+ */
 export class LocalTimeline {
   readonly #dataDir: string;
   #changedAt = -1n;
@@ -119,12 +128,17 @@ export class LocalTimeline {
   }
 
   /** `end`: the end of the member's WAL. */
-  at(end: Lsn): number {
-    const { mtimeNs } = statSync(join(this.#dataDir, "pg_wal"), { bigint: true });
-    if (this.#directory === null || mtimeNs !== this.#changedAt)
-      this.#directory = readWalDirectory(this.#dataDir);
-    this.#changedAt = mtimeNs;
-    return newestHistoryWithWal(this.#directory, end).at(-1)?.timeline ?? 1;
+  async at(end: Lsn) {
+    const walDir = join(this.#dataDir, "pg_wal");
+    // The kernel has this in memory.
+    const { mtimeNs } = statSync(walDir, { bigint: true });
+    if (this.#directory === null || mtimeNs !== this.#changedAt) {
+      const [names, control] = await Promise.all([readdir(walDir), loadControlFile(this.#dataDir)]);
+      [this.#directory, this.#changedAt] = [describeWalDirectory(walDir, names, control), mtimeNs];
+    }
+    const { segmentBytes, systemId } = this.#directory;
+    const history = newestHistoryWithWal(this.#directory, end);
+    return { timeline: history.at(-1)?.timeline ?? 1, history, segmentBytes, systemId };
   }
 }
 

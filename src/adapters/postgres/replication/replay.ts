@@ -76,7 +76,7 @@ async function findReplayBlocker(server: Server, timeoutMs: number): Promise<Rep
   const [row] = await server.monitoringQuery<BlockerRow>(replayBlockersQuery, timeoutMs);
   if (!row?.standby) return { heldBy: "" };
   if (!isPaused(row)) return { heldBy: describeBlocker(row) };
-  const low = findLowSettings(row.coupled, readPrimaryLimits(server.dataDir));
+  const low = findLowSettings(row.coupled, await readPrimaryLimits(server.dataDir));
   if (low.length > 0)
     return {
       heldBy: `settings that are lower than its primary's: ${low.map(({ name, current, needed }) => `${name} = ${current}, ${needed} there`).join("; ")}`,
@@ -177,7 +177,7 @@ export async function pauseState(server: Server): Promise<string> {
 export async function isPausedForLowSettings(server: Server, state: string): Promise<boolean> {
   if (state !== "paused") return false;
   const [row] = await server.query<BlockerRow>(replayBlockersQuery);
-  return row !== undefined && findLowSettings(row.coupled, readPrimaryLimits(server.dataDir)).length > 0;
+  return row !== undefined && findLowSettings(row.coupled, await readPrimaryLimits(server.dataDir)).length > 0;
 }
 
 /** Restarts a standby with its configured settings, or higher ones where its primary's are higher. */
@@ -198,7 +198,7 @@ export async function settingsToRaise(server: Server, timeoutMs: number): Promis
   if (!row?.standby) return "";
   const low = [
     ...findLowSettings(row.coupled, configuredLimitsOf(server.context)),
-    ...findLowSettings(row.coupled, readPrimaryLimits(server.dataDir)),
+    ...findLowSettings(row.coupled, await readPrimaryLimits(server.dataDir)),
   ];
   const highest = new Map(low.sort((a, b) => a.needed - b.needed).map((one) => [one.name, one]));
   return [...highest.values()]

@@ -6,8 +6,8 @@ import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { noFollow } from "../../../host/files/no-follow.ts";
 
 /** The size of the segments in a directory; 16 MiB, PostgreSQL's default, if there are none. */
-export function segmentSize(walDir: string): number {
-  for (const name of readdirSync(walDir)) {
+export function segmentSize(walDir: string, names: readonly string[] = readdirSync(walDir)): number {
+  for (const name of names) {
     // A checkpoint may have removed it since.
     const found = /^[0-9A-F]{24}$/.test(name) && statSync(join(walDir, name), { throwIfNoEntry: false });
     if (found) return found.size;

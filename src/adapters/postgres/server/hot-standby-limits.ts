@@ -1,5 +1,6 @@
 /** Compares limits such as `max_connections`, which must be at least as high on a hot standby as on its primary, and reads pg_control. */
 import { readFileSync } from "node:fs";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { hotStandbySettingNames } from "../../../core/model/database/postgres.ts";
@@ -20,13 +21,8 @@ const defaultsOf = (major: number): HotStandbyLimits => ({
  * In `pg_control` of PostgreSQL 13 to 19 the five values stand in this order, before the constant that identifies the
  * floating-point format. Version 19 has moved them all by 8 bytes.
  */
-export function readPrimaryLimits(dataDir: string): HotStandbyLimits | null {
-  let bytes: Buffer;
-  try {
-    bytes = readFileSync(join(dataDir, "global", "pg_control"));
-  } catch {
-    return null;
-  }
+export async function readPrimaryLimits(dataDir: string): Promise<HotStandbyLimits | null> {
+  const bytes = await controlBytes(dataDir);
   const shift = [0, 8].find((by) => 216 + by <= bytes.length && bytes.readDoubleLE(208 + by) === 1_234_567);
   if (shift === undefined) return null;
   const at = (offset: number) => bytes.readInt32LE(offset + shift);
@@ -97,12 +93,22 @@ export interface ControlFile {
 
 /** Returns null if the file is missing or truncated. */
 export function readControlFile(dataDir: string): ControlFile | null {
-  let bytes: Buffer;
   try {
-    bytes = readFileSync(join(dataDir, "global", "pg_control"));
+    return parseControlFile(readFileSync(controlPath(dataDir)));
   } catch {
     return null;
   }
+}
+
+/** Like `readControlFile`, for work that repeats while a member runs: a slow volume must not block the agent. */
+export async function loadControlFile(dataDir: string): Promise<ControlFile | null> {
+  return parseControlFile(await controlBytes(dataDir));
+}
+
+const controlPath = (dataDir: string) => join(dataDir, "global", "pg_control");
+const controlBytes = (dataDir: string) => readFile(controlPath(dataDir)).catch(() => Buffer.alloc(0));
+
+function parseControlFile(bytes: Buffer): ControlFile | null {
   // x86-64 and arm64 write little endian: system_identifier 0, pg_control_version 8, state 16, checkPoint 32,
   // checkPointCopy 40 (redo, then ThisTimeLineID at 48).
   if (bytes.length < 296) return null;

@@ -228,7 +228,7 @@ export class Server {
       if (!isStartFailure || this.hasProcesses()) throw error;
       // A host that is too small for the settings that other members require still runs its standby, with lower values. The
       // primary must not exceed them (COUPLED-2).
-      if (this.files.roleOnDisk() === "standby" && startsWithRaisedSettings(context)) {
+      if (this.files.roleOnDisk() === "standby" && (await startsWithRaisedSettings(context))) {
         const text = `${member.name} cannot start with the limits that other members require, and starts with lower ones: ${error.message}`;
         await this.files.fallBack({ minimumLimits: undefined }, text);
         return this.start(signal, mode);

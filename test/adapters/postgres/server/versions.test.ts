@@ -18,14 +18,14 @@ for (const [major, first] of [
   [18, 180],
   [19, 188],
 ] as const)
-  test(`the settings that a hot standby must match are read from pg_control of PostgreSQL ${major}`, () => {
+  test(`the settings that a hot standby must match are read from pg_control of PostgreSQL ${major}`, async () => {
     const control = Buffer.alloc(8192);
     for (const [index, value] of [100, 8, 16, 5, 128].entries())
       control.writeInt32LE(value, first + 4 * index);
     control.writeDoubleLE(1_234_567, first + 28);
     mkdirSync(join(root, "global"), { recursive: true });
     writeFileSync(join(root, "global", "pg_control"), control);
-    assert.deepEqual(Object.values(readPrimaryLimits(root) ?? {}), [100, 8, 16, 5, 128]);
+    assert.deepEqual(Object.values((await readPrimaryLimits(root)) ?? {}), [100, 8, 16, 5, 128]);
   });
 
 test("PostgreSQL 19 has twice the default for max_locks_per_transaction", () => {

@@ -45,7 +45,7 @@ export async function readEffectiveSettings(
   const rows = await server.monitoringQuery<Row>(pendingQuery, timeoutMs);
   const pending = rows.filter((row) => row.pending).map(({ name, is, will }) => ({ name, is, will }));
   return {
-    pending: [...(await withoutEdits(server, pending)), ...loweredByRestart(server, role, rows)],
+    pending: [...(await withoutEdits(server, pending)), ...(await loweredByRestart(server, role, rows))],
     hotStandbyLimits: limitsReportOf(server, rows),
   };
 }
@@ -84,13 +84,13 @@ function limitsReportOf(server: Server, rows: readonly Row[]): HotStandbySetting
  * Hot standby limits that a restart would lower. This server has raised them only for its primary, and its file keeps the raised
  * number until the next start.
  */
-function loweredByRestart(
+async function loweredByRestart(
   server: Server,
   role: "standby" | "primary",
   rows: readonly Row[],
-): readonly PendingSetting[] {
+): Promise<readonly PendingSetting[]> {
   const configured = configuredLimitsOf(server.context);
-  const needed = role === "primary" ? configured : readPrimaryLimits(server.dataDir);
+  const needed = role === "primary" ? configured : await readPrimaryLimits(server.dataDir);
   return hotStandbySettingNames.flatMap((name) => {
     const row = rows.find((setting) => setting.name === name && !setting.pending);
     const afterRestart = Math.max(configured[name], needed?.[name] ?? Number.POSITIVE_INFINITY);

@@ -43,9 +43,9 @@ interface ConfigurationContext {
 }
 
 /** Whether a standby starts with higher limits than its configuration and its data require (COUPLED-1). */
-export function startsWithRaisedSettings(context: ConfigurationContext): boolean {
+export async function startsWithRaisedSettings(context: ConfigurationContext): Promise<boolean> {
   const { conf, minimumLimits } = context;
-  const required = maxLimits(readPrimaryLimits(conf.member.dataDir), configuredLimitsOf(context));
+  const required = maxLimits(await readPrimaryLimits(conf.member.dataDir), configuredLimitsOf(context));
   return 0 < findLowSettings(required, maxLimits(null, minimumLimits)).length;
 }
 
@@ -55,7 +55,7 @@ export async function configurationFor(
 ): Promise<Files> {
   const { conf, log } = context;
   const needed =
-    role === "standby" ? maxLimits(readPrimaryLimits(conf.member.dataDir), context.minimumLimits) : null;
+    role === "standby" ? maxLimits(await readPrimaryLimits(conf.member.dataDir), context.minimumLimits) : null;
   const low = findLowSettings(configuredLimitsOf(context), needed);
   for (const { name, current, needed: value } of low)
     log?.(
