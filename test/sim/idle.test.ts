@@ -1,16 +1,22 @@
 /** Idle agents pause their heartbeats, and handle faults as quickly as without pauses. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { silentSince } from "../../src/core/machine/idle/heartbeat-pause.ts";
+import type { ObservedAgent } from "../../src/core/machine/state.ts";
 import { type LeaseRecord, recordKeys } from "../../src/core/model/record.ts";
 import { nothingAblated } from "../../src/sim/ablation.ts";
 import { type FaultKind, fault } from "../../src/sim/fault.ts";
 import { FaultInjector } from "../../src/sim/fault-injector.ts";
+import { firstHostSeed } from "../../src/sim/host-plans.ts";
 import { millis, seconds } from "../../src/sim/kernel.ts";
+import { noTimingGuarantees } from "../../src/sim/plan.ts";
+import { run } from "../../src/sim/run.ts";
 import { plainShape, storeName } from "../../src/sim/shapes.ts";
+import { planFor } from "../../src/sim/swarm.ts";
 import { World, type WorldOptions } from "../../src/sim/world.ts";
+import { isThorough } from "../thorough.ts";
 
 const idleAt = seconds(25);
-/** Agents do not pause beside one that would take them for late. */
 
 function idleWorld(more: Partial<WorldOptions> = {}): World {
   const world = new World({
@@ -45,13 +51,38 @@ test("IDLE-1, IDLE-2: an agent writes every 2 s when idle, and every 0.7 s while
   assert.ok(Math.abs(heartbeatsPerSecond({ clients: 2 }) - 1.4) <= 0.11);
 });
 
-test("SURVIVE-4: agents do not pause with an RPO", () => {
-  assert.ok(
-    3 <
-      heartbeatsPerSecond({
-        shape: { ...plainShape, profile: "fitted", replication: "asynchronous", rpoMs: 5000 },
-      }),
+test("IDLE-1: with an RPO, agents pause once every edge has reported this version", () => {
+  const shape = { ...plainShape, profile: "fitted", replication: "asynchronous", rpoMs: 5000 } as const;
+  assert.ok(3 < heartbeatsPerSecond({ shape }));
+  assert.equal(heartbeatsPerSecond({ shape: { ...shape, hasShortDeadline: true } }), 0.5);
+});
+
+test("IDLE-4: faults among several hosts per region break no invariant after the agents have paused", () => {
+  const delay = seconds(16);
+  for (let seed = firstHostSeed; seed < firstHostSeed + (isThorough ? 500 : 2); seed++) {
+    const { world, faults, healAt } = planFor(seed);
+    const plan = {
+      ...noTimingGuarantees,
+      world: {
+        ...world,
+        shape: { ...world.shape, profile: "fitted", hasShortDeadline: true },
+        clients: 1,
+        thinkMs: seed % 2 ? 200 : 3000,
+      },
+      faults: faults.map((one) => ({ ...one, at: one.at + delay })),
+      healAt: healAt + delay,
+    } as const;
+    assert.equal(run(plan).violation, null, `seed ${seed}`);
+  }
+});
+
+test("IDLE-4: the silence of a pausing agent counts from the last renewal, or from the end of its pause", () => {
+  const agent = (pauseMs?: number) => ({ seenAt: 10_000, record: { pauseMs } }) as ObservedAgent;
+  assert.deepEqual(
+    [9000, 11_400, 15_000].map((renewedAt) => silentSince(agent(2000), renewedAt)),
+    [10_000, 11_400, 12_000],
   );
+  assert.equal(silentSince(agent(), 11_400), 10_000);
 });
 
 function failoverMs(kind: FaultKind, offsetMs: number): number {

@@ -5,7 +5,7 @@ import { successorToPrepare } from "../../core/machine/preparation/successor.ts"
 import type { MemberName } from "../../core/model/id.ts";
 import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import { inspectEveryMs } from "../../core/model/profile.ts";
-import type { Topology } from "../../core/model/topology.ts";
+import { membersAndWalCopy, type Topology } from "../../core/model/topology.ts";
 import { publishedRoundTrips } from "../../core/traffic/distance/round-trips.ts";
 import { startPositionReads } from "../checks/positions.ts";
 import { startProbing } from "../checks/probing.ts";
@@ -124,6 +124,6 @@ function withRemarks(event: AgentEventBody, more: readonly MemberDiagnostic[]): 
 
 /** Whether the member's data is synchronous. Asynchronous members are always inspected at the full rate, since the age of positions counts. */
 function isSynchronous(topology: Topology, member: MemberName): boolean {
-  const store = topology.dataStores.find(({ members }) => members.some(({ name }) => name === member));
+  const store = topology.dataStores.find((one) => membersAndWalCopy(one).some(({ name }) => name === member));
   return store?.replication === "synchronous";
 }

@@ -39,6 +39,7 @@ import {
 import { disarm } from "./fencing.ts";
 import { killIfHung } from "./follow-primary.ts";
 import { caughtUpBytes } from "./followers.ts";
+import { silentSince } from "./idle/heartbeat-pause.ts";
 import { writeLease } from "./lease-write.ts";
 import { isReplayStalled, isReplayUnmeasured } from "./progress/progress.ts";
 import { localReport, rankingFacts, reportsOf } from "./reports.ts";
@@ -389,8 +390,11 @@ function overdueHosts(
   const lastHeartbeatAt = agents[self]?.seenAt ?? Number.NEGATIVE_INFINITY;
   // After an etcd leader election, this agent's heartbeat may be the first to get through.
   const othersDueAt = (heartbeat.unknownOutcomeAt ?? state.startedAt) + 2 * state.timing.heartbeatMs;
-  const isOverdue = (host: HostName) =>
-    Math.max((agents[host]?.seenAt ?? state.startedAt) + leaseMs, othersDueAt) < lastHeartbeatAt;
+  const isOverdue = (host: HostName) => {
+    const agent = agents[host];
+    const since = agent ? silentSince(agent, draft.lastRenewalSeenAt) : state.startedAt;
+    return Math.max(since + leaseMs, othersDueAt) < lastHeartbeatAt;
+  };
   const { dataStore, reachability } = draft;
   const home = regionOf(dataStore, record.primary?.member ?? "");
   const gates = reachability?.epoch === record.primary?.epoch ? reachability?.gate : undefined;

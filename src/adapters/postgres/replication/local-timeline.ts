@@ -56,7 +56,11 @@ function readWalDirectory(dataDir: string): WalDirectory {
   return describeWalDirectory(walDir, readdirSync(walDir), readControlFile(dataDir));
 }
 
-function describeWalDirectory(walDir: string, names: readonly string[], control: ControlFile | null): WalDirectory {
+function describeWalDirectory(
+  walDir: string,
+  names: readonly string[],
+  control: ControlFile | null,
+): WalDirectory {
   const files = new Set(names);
   const fromFiles = names
     .filter((name) => /^[0-9A-F]{8}\.history$/.test(name))
@@ -66,7 +70,12 @@ function describeWalDirectory(walDir: string, names: readonly string[], control:
   // Timeline 1 has no file, and a later one may have lost its file.
   const timeline = control?.timeline ?? 1;
   const first = files.has(historyFileName(timeline)) ? [] : [lazyHistory(timeline, () => "")];
-  return { files, histories: [...fromFiles, ...first], segmentBytes: segmentSize(walDir, names), systemId: control?.systemId };
+  return {
+    files,
+    histories: [...fromFiles, ...first],
+    segmentBytes: segmentSize(walDir, names),
+    systemId: control?.systemId,
+  };
 }
 
 function newestHistoryWithWal(

@@ -177,7 +177,9 @@ export async function pauseState(server: Server): Promise<string> {
 export async function isPausedForLowSettings(server: Server, state: string): Promise<boolean> {
   if (state !== "paused") return false;
   const [row] = await server.query<BlockerRow>(replayBlockersQuery);
-  return row !== undefined && findLowSettings(row.coupled, await readPrimaryLimits(server.dataDir)).length > 0;
+  return (
+    row !== undefined && findLowSettings(row.coupled, await readPrimaryLimits(server.dataDir)).length > 0
+  );
 }
 
 /** Restarts a standby with its configured settings, or higher ones where its primary's are higher. */

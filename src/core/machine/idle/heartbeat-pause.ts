@@ -6,15 +6,19 @@
  * IDLE-2. A pause ends at the next heartbeat interval when any agent reports a change, and at once when a renewal is late. So
  *   every fault is handled at the full rate. While only WAL positions change, heartbeats keep the interval of the longest lease.
  * IDLE-3. After a pause, the lack of writes shows that the store is down only once a heartbeat has had time to complete.
+ * IDLE-4. A pause is no evidence for a failover that loses writes (SURVIVE-4). With a lease of 1.5 s, an agent that paused at 10.0 s
+ *   and a primary that last renewed at 11.4 s are both overdue at 12.9 s. Counted from its heartbeat, that agent would be overdue at
+ *   11.5 s, before it could know that the renewal is late.
  */
 import { effectiveProfile } from "../../lease/lease.ts";
+import { clusterRuns } from "../../model/formats.ts";
 import type { AgentRecord, MemberReport } from "../../model/record.ts";
 import type { InstantMs, SpanMs } from "../../model/time.ts";
 import type { DataStore } from "../../model/topology.ts";
 import { isSameJson } from "../../traffic/canonical.ts";
 import { readLagMaxMs } from "../../traffic/standby-lag.ts";
 import type { TransitionContext } from "../context.ts";
-import type { AgentState } from "../state.ts";
+import type { AgentState, ObservedAgent } from "../state.ts";
 
 /** Less than half of the shortest time after which an agent counts as lost, which is 5 s. */
 const idlePauseMs: SpanMs = 2000;
@@ -37,7 +41,7 @@ export function allowedPauseMs({ at, state }: TransitionContext): SpanMs {
   const { changeSeenAt = startedAt, walSeenAt = startedAt } = heartbeat;
   if (at < changeSeenAt + alertForMs || renewalsDueAt(state) <= at || topology.profile.name === "fast")
     return 0;
-  if (!topology.dataStores.every(needsNoReports)) return 0;
+  if (!topology.dataStores.every((dataStore) => toleratesPause(state, dataStore))) return 0;
   const pauseMs = at < walSeenAt + idlePauseMs ? topology.profile.renewMs : idlePauseMs;
   return timing.heartbeatMs < pauseMs ? pauseMs : 0;
 }
@@ -51,6 +55,11 @@ export function pausedUntil(context: TransitionContext, record: AgentRecord): In
   const dueAt = (heartbeat.sentAt ?? Number.NEGATIVE_INFINITY) + pauseMs;
   if (dueAt <= context.at || !isRoutine(last, record)) return null;
   return Math.min(dueAt, context.at + timing.heartbeatMs, renewalsDueAt(context.state));
+}
+
+/** IDLE-4. From when an agent's silence counts, once the renewals have stopped. */
+export function silentSince({ seenAt, record }: ObservedAgent, lastRenewalSeenAt: InstantMs): InstantMs {
+  return Math.max(seenAt, Math.min(seenAt + (record.pauseMs ?? 0), lastRenewalSeenAt));
 }
 
 /** Whether the store has neither accepted nor reported a write for so long that it must be down (IDLE-3). */
@@ -70,9 +79,11 @@ function renewalsDueAt({ dataStores, topology }: AgentState): InstantMs {
   return dueAts.length === 0 ? Number.NEGATIVE_INFINITY : Math.min(...dueAts);
 }
 
-/** A failover within an RPO (SURVIVE-4), and a tight bound on a standby's lag (COPYLAG-2), depend on the age of reports. */
-function needsNoReports({ replication, survive, readLagMaxMs: lagMaxMs = readLagMaxMs }: DataStore): boolean {
-  return replication === "synchronous" && !survive && 5 * idlePauseMs <= lagMaxMs;
+/** A tight bound on a standby's lag needs frequent reports (COPYLAG-2). With an RPO, 0.9.0 would take a pause for a lost host (IDLE-4). */
+function toleratesPause(state: AgentState, dataStore: DataStore): boolean {
+  const { replication, survive, readLagMaxMs: lagMaxMs = readLagMaxMs } = dataStore;
+  const hasRpo = replication !== "synchronous" || survive !== undefined;
+  return 5 * idlePauseMs <= lagMaxMs && (!hasRpo || clusterRuns(state, "0.10.0"));
 }
 
 function hasMoved(before: AgentRecord, now: AgentRecord): boolean {
@@ -94,5 +105,5 @@ function withoutMeasurements(record: AgentRecord): object {
     storage: { ...storage, syncMs: 0 },
   });
   const members = Object.entries(record.members).map(([name, report]) => [name, ofMember(report)]);
-  return { ...record, beat: 0, wall: 0, pauseMs: 0, storeMs: 0, fit: "", members };
+  return { ...record, beat: 0, wall: 0, pauseMs: 0, storeMs: 0, roundTripMs: 0, fit: "", members };
 }

@@ -55,7 +55,9 @@ export async function configurationFor(
 ): Promise<Files> {
   const { conf, log } = context;
   const needed =
-    role === "standby" ? maxLimits(await readPrimaryLimits(conf.member.dataDir), context.minimumLimits) : null;
+    role === "standby"
+      ? maxLimits(await readPrimaryLimits(conf.member.dataDir), context.minimumLimits)
+      : null;
   const low = findLowSettings(configuredLimitsOf(context), needed);
   for (const { name, current, needed: value } of low)
     log?.(
