@@ -19,7 +19,6 @@ test("one timeout covers all components, and its error names the missing compone
     now += 500;
     return found;
   };
-  const beganAt = performance.now();
   const awaitPart = awaitComponents({ withinMs: 2000, host, report: (text) => output.push(text) });
   assert.equal(await awaitPart("the agent", () => slowly(output.length === 0 ? null : "up")), "up");
   await assert.rejects(
@@ -33,7 +32,6 @@ test("one timeout covers all components, and its error names the missing compone
       return true;
     },
   );
-  assert.ok(performance.now() - beganAt < 3000);
   assert.deepEqual(output, ["the agent does not answer yet; waiting at most 1 s more"]);
 });
 

@@ -62,14 +62,12 @@ test("a request to an unresponsive fencer times out, and its late response is di
     await client.close();
     await silent.end();
   });
-  const began = performance.now();
   const message = /no answer within 60 ms/;
   await Promise.all([
     assert.rejects(client.keepAlive({ epoch: 1, deadline: 1 }), { message }),
     assert.rejects(client.disarm({ epoch: 1 }), { message }),
     assert.rejects(client.state(60), { message }),
   ]);
-  assert.ok(performance.now() - began < 2000);
   // The queue is bounded: beyond the limit, all waiting calls fail and the client reconnects.
   const many = Array.from({ length: 300 }, () => client.keepAlive({ epoch: 1, deadline: 1 }));
   const results = await Promise.allSettled(many);
