@@ -24,6 +24,7 @@ import { connectWithSharedBuffer, type OnBytes } from "../clients/shared-read-bu
 import type { Path, Paths } from "../links/paths.ts";
 import { logEvent } from "../telemetry/process-log.ts";
 import { LocalSocket } from "./local-socket.ts";
+import { shareReadBuffer } from "./protocol/tls-reads.ts";
 import { overTunnel } from "./tunnel-socket.ts";
 
 /** GATETLS-4. How long connections of a retired CA stay open. Thousands of sessions need this long to move. */
@@ -169,6 +170,6 @@ export class GateDialer {
       logEvent({ event: "gate-refused", gate: authority, because: error.message });
       socket.destroy(error);
     });
-    return socket.on("data", onBytes);
+    return shareReadBuffer(socket).on("data", onBytes);
   }
 }

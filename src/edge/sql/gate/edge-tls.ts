@@ -6,6 +6,7 @@ import type { LiveTrust } from "../../../host/trust/live-trust.ts";
 import { identityMismatch, peerOf } from "../../../host/trust/peer.ts";
 import { reset } from "../../clients/reset.ts";
 import { handshakeIn, retiredCaGraceMs } from "../gate-dialer.ts";
+import { shareReadBuffer } from "../protocol/tls-reads.ts";
 import { closeGracefully, fatal } from "../session-end.ts";
 
 /** Limit on concurrent handshakes, each of up to 10 s. Further connections are reset and retried, so a lower limit slows down bursts. */
@@ -89,7 +90,7 @@ export class EdgeTls {
     const topology = this.#trust.credentials?.identity.topology ?? "";
     const refusal =
       peer.kind === "refused" ? peer.because : identityMismatch(peer.identity, { topology, roles: ["edge"] });
-    if (refusal === "") return this.#onEdge(client, tcpSocket);
+    if (refusal === "") return this.#onEdge(shareReadBuffer(client), tcpSocket);
     client.on("error", () => undefined);
     client.write(
       fatal(`this gate refuses the connecting process: ${refusal}`, "See: holdfast security tls.", "28000"),

@@ -9,6 +9,7 @@ import type { Socket } from "node:net";
 import { createSecureContext, TLSSocket } from "node:tls";
 import { type CertificateOptions, Certificates } from "../../clients/certificates.ts";
 import type { Metrics } from "../../telemetry/metrics.ts";
+import { shareReadBuffer } from "./tls-reads.ts";
 
 const protocol = "postgresql";
 /**
@@ -57,7 +58,7 @@ export class SqlTls {
       .on("close", () => {
         if (!isSecure) this.#metrics.count("holdfast_edge_sql_tls_failed_total");
       });
-    return secure;
+    return shareReadBuffer(secure);
   }
 
   get state(): readonly unknown[] {
