@@ -9,7 +9,7 @@ import { type ApiError, apiGet } from "./api-client.ts";
 import { Command, inputHandler, pause, StatusIcon } from "./components.ts";
 import { useFeed } from "./feed.ts";
 import { type Content, html } from "./html.ts";
-import { useMe } from "./login.ts";
+import { useAccountName } from "./login.ts";
 
 export interface Action {
   /** "Switch orders over to eu-central" */
@@ -103,12 +103,12 @@ interface Outcome {
 export function ActionDialog(): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
   const [shown, show] = useState<{ readonly act: Action; readonly id: string } | null>(null);
-  const me = useMe();
+  const name = useAccountName() ?? undefined;
   open = (act) => show({ act, id: crypto.getRandomValues(new Uint32Array(4)).join("-") });
   // Once its form is there, which gets the focus.
   useLayoutEffect(() => void (shown && dialog.current?.showModal()), [shown]);
   // Each action gets a new form, so that it does not show the previous action's outcome.
-  return html`<dialog ref=${dialog} aria-labelledby="act-title">${shown && html`<${Form} key=${shown.id} ...${shown} name=${me?.name} />`}</dialog>`;
+  return html`<dialog ref=${dialog} aria-labelledby="act-title">${shown && html`<${Form} key=${shown.id} ...${shown} name=${name} />`}</dialog>`;
 }
 
 /** `id` is the action's idempotency key. `name` is the user's account name, if there is one. */

@@ -2,16 +2,19 @@
  * What the agent streams while the page is open: its status as it changes, and what it has seen in the last
  * hour.
  */
+import type { CurrentUser } from "../core/model/access/users.ts";
 import { liveRegions } from "../core/model/liveness.ts";
 import type { OutlookView, RecentView } from "../core/model/review/recent.ts";
 import type { StatusView } from "../core/model/status.ts";
-import { ApiError, cachedGet, call } from "./api-client.ts";
+import { ApiError, cachedGet, call, fetchUser, storeToken, token } from "./api-client.ts";
 import { createRedrawGroup, pause, setAgentClock } from "./components.ts";
 import { reuseUnchanged } from "./memo.ts";
 import { storeConsoles } from "./other-consoles.ts";
 
 export interface Feed {
   readonly view: StatusView | null;
+  /** The user as whom actions run. Null until the agent has said so. */
+  readonly me: CurrentUser | null;
   /** When the agent sent `view`, by `performance.now()`. */
   readonly at: number;
   /** `view` was old when it arrived. */
@@ -20,7 +23,7 @@ export interface Feed {
   readonly outlook: OutlookView | null;
   /** Why no updates arrive, or an empty string if they do. */
   readonly problem: string;
-  /** The token is missing or wrong. */
+  /** There is no valid login. `problem` then says why, unless the user has not tried one. */
   readonly isRefused: boolean;
 }
 
@@ -31,8 +34,9 @@ export function isLate({ at }: Feed): boolean {
   return performance.now() - at > lateMs;
 }
 
-let feed: Feed = {
+const nothing: Feed = {
   view: null,
+  me: null,
   at: 0,
   isSlow: false,
   recent: null,
@@ -40,6 +44,7 @@ let feed: Feed = {
   problem: "",
   isRefused: false,
 };
+let feed = nothing;
 const [redraw, useChanges] = createRedrawGroup();
 
 function change(part: Partial<Feed>): void {
@@ -65,7 +70,17 @@ export function connect(): void {
   connection?.abort();
   const mine = new AbortController();
   connection = mine;
+  // Nothing that was shown to the previous user stays.
+  change(nothing);
+  detailsRequestedAt = Number.NEGATIVE_INFINITY;
   void keepListening(mine.signal);
+}
+
+/** Forgets the token and all data, and shows the login form with `problem`. */
+export function disconnect(problem: string): void {
+  connection?.abort();
+  storeToken("");
+  change({ ...nothing, isRefused: true, problem });
 }
 
 async function keepListening(signal: AbortSignal): Promise<void> {
@@ -75,8 +90,8 @@ async function keepListening(signal: AbortSignal): Promise<void> {
     } catch (error) {
       if (signal.aborted) return;
       const isRefused = error instanceof ApiError && (error.status === 401 || error.status === 403);
-      change({ problem: (error as Error).message, isRefused });
-      if (isRefused) return connection?.abort();
+      if (isRefused) return disconnect(token() === "" && feed.me === null ? "" : error.message);
+      change({ problem: error instanceof ApiError ? error.message : "the connection to the agent was lost" });
     }
     await pause(againMs);
   }
@@ -99,11 +114,18 @@ function estimateSentAt({ saidAt }: StatusView, requestedAt: number): number {
 
 /** Returns when the stream has fallen behind, because a new connection skips the backlog. */
 async function listen(signal: AbortSignal): Promise<void> {
-  const requestedAt = performance.now();
   const silence = new AbortController();
-  const giveUp = () => silence.abort(new Error(`no data received for ${silentMs / 1_000} s`));
-  let timer = setTimeout(giveUp, silentMs);
-  const response = await call("/v1/events", { signal: AbortSignal.any([signal, silence.signal]) });
+  const restart = (running?: ReturnType<typeof setTimeout>) => {
+    clearTimeout(running);
+    return setTimeout(() => silence.abort(), silentMs);
+  };
+  let timer = restart();
+  const untilSilent = AbortSignal.any([signal, silence.signal]);
+  // The user is read for each connection, because a login in another tab replaces the session's cookie.
+  const me = await fetchUser(untilSilent);
+  timer = restart(timer);
+  const requestedAt = performance.now();
+  const response = await call("/v1/events", { signal: untilSilent });
   const reader = (response.body as ReadableStream<Uint8Array>)
     .pipeThrough(new TextDecoderStream() as ReadableWritablePair<string, Uint8Array>)
     .getReader();
@@ -111,9 +133,8 @@ async function listen(signal: AbortSignal): Promise<void> {
   try {
     for (;;) {
       const { done, value } = await reader.read();
-      if (done) throw new Error("the agent has closed the connection");
-      clearTimeout(timer);
-      timer = setTimeout(giveUp, silentMs);
+      if (done) throw new ApiError(0, "the agent has closed the connection");
+      timer = restart(timer);
       const events = (rest + value).split("\n\n");
       rest = events.pop() ?? "";
       const last = events.findLast((event) => /^event: status$/m.test(event));
@@ -126,7 +147,7 @@ async function listen(signal: AbortSignal): Promise<void> {
       const view = reuseUnchanged(before, JSON.parse(text) as StatusView);
       const at = estimateSentAt(view, requestedAt);
       const isSlow = lateMs < performance.now() - at;
-      change({ view, at, isSlow, problem: "", isRefused: false });
+      change({ view, me, at, isSlow, problem: "", isRefused: false });
       const hasMoved = before !== null && rolesOf(before) !== rolesOf(view);
       // Fetch the rest only after the status, which it would otherwise delay.
       if (hasMoved || detailsRequestedAt + restEveryMs <= performance.now()) void fetchDetails();

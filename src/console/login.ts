@@ -1,9 +1,9 @@
 /** Authenticates the user through the identity provider, or by a token. */
 import type { VNode } from "preact";
-import { useEffect, useState } from "preact/hooks";
+import { useState } from "preact/hooks";
 import type { CurrentUser, IdentityProvider } from "../core/model/access/users.ts";
-import { apiGet, call, send, storeToken, token } from "./api-client.ts";
-import { connect } from "./feed.ts";
+import { type ApiError, call, send, storeToken, token } from "./api-client.ts";
+import { connect, disconnect, useFeed } from "./feed.ts";
 import { html } from "./html.ts";
 import { useQuery } from "./use-query.ts";
 
@@ -63,7 +63,7 @@ export function LoginPage({ refusal }: { readonly refusal: string }): VNode {
     }
   };
   return html`<section class="card entry">
-    <h1>${refusal ? "The agent refused your login" : "Log in to see this installation"}</h1>
+    <h1>Log in to see this installation</h1>
     ${refusal && html`<p class="bad" role="alert">${refusal}</p>`}
     ${
       provider &&
@@ -79,28 +79,26 @@ export function LoginPage({ refusal }: { readonly refusal: string }): VNode {
   </section>`;
 }
 
-/** Caches the user of the last token. An empty token stands for a login session. */
-let known: { readonly token: string; readonly me: Promise<CurrentUser | null> } | null = null;
-
-/** Returns null for the processes' shared token, or if the agent has no users. */
-export function useMe(): CurrentUser | null {
-  const [me, setMe] = useState<CurrentUser | null>(null);
-  useEffect(() => {
-    if (known?.token !== token())
-      known = { token: token(), me: apiGet<CurrentUser>("/v1/me").catch(() => null) };
-    void known.me.then((found) => setMe(found?.how === "shared-token" ? null : found));
-  }, []);
-  return me;
+/** Returns null for the processes' shared token, which names no user. */
+export function useAccountName(): string | null {
+  const { me } = useFeed();
+  return me === null || me.how === "shared-token" ? null : me.name;
 }
 
-/** Shows the user's name, and a logout button for a login session. */
-export function UserMenu(): VNode | null {
-  const me = useMe();
-  if (me === null) return null;
+export function UserMenu({ me }: { readonly me: CurrentUser }): VNode {
+  const [problem, setProblem] = useState("");
   const leave = async () => {
-    await call("/v1/logout", { method: "POST" }).catch(() => undefined);
-    location.reload();
+    try {
+      await call("/v1/logout", { method: "POST" });
+      disconnect("");
+    } catch (error) {
+      const { status, message } = error as ApiError;
+      // Only the agent can delete the cookie of an SSO session.
+      if (status === 0 && token() === "") setProblem(`You are still logged in: ${message}`);
+      else disconnect(`This tab is logged out, but your other sessions may still be open: ${message}`);
+    }
   };
   return html`<span class="person" title=${me.role}>${me.name}
-    ${token() === "" && html`<button class="small" onClick=${leave}>Log out</button>`}</span>`;
+    <button class="small" onClick=${leave}>Log out</button>
+    ${problem && html`<span class="bad" role="alert">${problem}</span>`}</span>`;
 }

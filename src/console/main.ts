@@ -3,11 +3,11 @@ import { render, type VNode } from "preact";
 import { useEffect } from "preact/hooks";
 import { describeSpan } from "../core/model/primitives/describe.ts";
 import { ActionDialog } from "./action-dialog.ts";
-import { consumeUrlToken, token } from "./api-client.ts";
+import { consumeUrlToken, decoded } from "./api-client.ts";
 import { StatusIcon, tick, useSeconds } from "./components.ts";
 import { Data } from "./data.ts";
 import { Drills } from "./drills.ts";
-import { connect, type Feed, isLate, useFeed } from "./feed.ts";
+import { connect, disconnect, type Feed, isLate, useFeed } from "./feed.ts";
 import { html } from "./html.ts";
 import { Incidents } from "./incidents.ts";
 import { consumeLoginResponse, endLogin, LoginPage, UserMenu } from "./login.ts";
@@ -29,15 +29,6 @@ const pages = {
 } as const;
 const names = Object.keys(pages) as readonly (keyof typeof pages)[];
 
-/** An address that a user typed may have a lone %. */
-function decoded(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
-}
-
 function App(): VNode {
   const feed = useFeed();
   const { view } = feed;
@@ -57,20 +48,20 @@ function App(): VNode {
       )}</nav>
       <a href="../manual/">Manual</a>
       <${Freshness} feed=${feed} />
-      ${view && !feed.isRefused && html`<${UserMenu} />`}
+      ${feed.me && html`<${UserMenu} me=${feed.me} />`}
     </header>
     <main class=${feed.problem !== "" && isLate(feed) ? "silent" : null}>
       <${Isolation} feed=${feed} />
       ${
         feed.isRefused
-          ? html`<${LoginPage} refusal=${token() === "" ? loginProblem : feed.problem} />`
+          ? html`<${LoginPage} refusal=${feed.problem} />`
           : view === null
             ? html`<${Waiting} isLoggingIn=${isLoggingIn} problem=${feed.problem} />`
             : html`${page !== "now" && html`<h1 class="hidden">${title}</h1>`}
                 <${Page} view=${view} feed=${feed} focus=${decoded(focus)} />`
       }
     </main>
-    ${view && !feed.isRefused && html`<${ActionDialog} />`}`;
+    ${view && html`<${ActionDialog} />`}`;
 }
 
 function Freshness({ feed }: { readonly feed: Feed }): VNode | null {
@@ -126,11 +117,11 @@ setInterval(tick, 1_000);
 consumeUrlToken();
 const response = consumeLoginResponse();
 let isLoggingIn = response !== "";
-let loginProblem = "";
 if (!isLoggingIn) connect();
 draw();
 if (isLoggingIn) {
-  loginProblem = await endLogin(response);
+  const problem = await endLogin(response);
   isLoggingIn = false;
-  connect();
+  if (problem === "") connect();
+  else disconnect(problem);
 }

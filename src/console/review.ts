@@ -14,7 +14,7 @@ import { nameKey } from "./action-dialog.ts";
 import { send } from "./api-client.ts";
 import { Card, Command, StatusIcon, timeOf } from "./components.ts";
 import { html } from "./html.ts";
-import { useMe } from "./login.ts";
+import { useAccountName } from "./login.ts";
 
 /** `isBrief` omits the figures, which the page already shows. */
 export function Review(props: { readonly review: ReviewView; readonly isBrief: boolean }): VNode {
@@ -77,7 +77,7 @@ function textOf(given: FormData, name: string): string {
 
 function Roles({ review: { id, roles = [] } }: { readonly review: ReviewView }): VNode {
   const { submit, problem } = useForms(id);
-  const name = useMe()?.name ?? localStorage.getItem(nameKey) ?? "";
+  const name = useAccountName() ?? localStorage.getItem(nameKey) ?? "";
   return html`<h3>Roles</h3>
     ${problem}
     ${roles.length > 0 && html`<dl class="figures">${roles.map(({ role, person }) => html`<div key=${role}><dt>${role}</dt><dd>${person}</dd></div>`)}</dl>`}

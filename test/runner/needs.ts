@@ -15,6 +15,7 @@ const deployment = [
   "lab/failover.",
   "integration/cli/join.",
   "integration/console/console.",
+  "integration/console/operators.",
   "integration/lab/",
   "full/adapters/postgres/major-upgrade.",
   "full/cli/cloned-standby.",

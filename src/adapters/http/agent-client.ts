@@ -137,6 +137,9 @@ export class AgentClient {
   /** `body` has the provider's tokens, or its response to the browser. */
   readonly login = (body: object) => this.#call<OpenedSession>("POST", "/v1/login", body, {}, outsideMs);
 
+  /** Ends all SSO sessions of the token's user. Idempotent. */
+  readonly logout = () => this.#call<void>("POST", "/v1/logout", {});
+
   /** Performs the pending action, and returns its response. */
   readonly confirm = (id: string) =>
     this.#call<unknown>("POST", `/v1/proposals/${encodeURIComponent(id)}`, {});

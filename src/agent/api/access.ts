@@ -21,7 +21,13 @@ import {
   confirmersFor,
   rules,
 } from "../../core/auth/rules.ts";
-import { type Actor, noUsers, type Role, type UsersRecord } from "../../core/model/access/users.ts";
+import {
+  type Actor,
+  lastLogoutHeader,
+  noUsers,
+  type Role,
+  type UsersRecord,
+} from "../../core/model/access/users.ts";
 import { originHeader } from "../../core/model/operations/operation.ts";
 import type { Access } from "../../features/auth/handlers.ts";
 import type { Identified } from "../../features/auth/users.ts";
@@ -38,6 +44,7 @@ import { sessionOf } from "./session-cookie.ts";
 /** Only the regions' shared token is valid, and allows everything. */
 export const openAccess: Access = {
   identify: () => ({ kind: "unknown", because: "the bearer token does not match the agent's token" }),
+  lastLogoutAt: () => 0,
   people: noUsers,
   services: [],
   epochOf: () => 0,
@@ -89,7 +96,7 @@ export type ServeRoute = <N extends RouteName>(
 ) => void;
 
 export interface AccessMiddleware {
-  /** Whether the request's token is still valid. Streaming responses check this periodically. */
+  /** Whether the request's token is still valid. Streaming responses check this before each message. */
   isAuthenticated(c: Context): boolean;
   /** Runs `handler` if the sender is authorized. */
   pass<N extends RouteName>(
@@ -130,9 +137,12 @@ export function createAccessMiddleware(
       if (session !== undefined) return access.identify(session);
       return { kind: "unknown", because: "the request has no bearer token" };
     }
-    return isSharedToken(token)
-      ? { kind: "known", actor: sharedTokenActor, until: null }
-      : access.identify(token);
+    if (isSharedToken(token)) return { kind: "known", actor: sharedTokenActor, until: null };
+    const found = access.identify(token);
+    const knownLogoutAt = Number(c.req.header(lastLogoutHeader) ?? Number.POSITIVE_INFINITY);
+    return found.kind === "known" && knownLogoutAt < access.lastLogoutAt(found.actor.name)
+      ? { kind: "unknown", because: `${found.actor.name} has logged out` }
+      : found;
   };
 
   const authorize = (actor: Actor, { act, on }: Pick<RequestedAction, "act" | "on">): Authorization =>

@@ -36,7 +36,7 @@ import {
   ownerOfRequest,
   type ServeRoute,
 } from "./access.ts";
-import { serveAuthRoutes } from "./auth-handlers.ts";
+import { serveAuthRoutes, serveCurrentUser } from "./auth-handlers.ts";
 import type { ApiHandlers } from "./handlers.ts";
 import { callerOf, type HostKeys } from "./host-keys.ts";
 import { guardProcesses, type ProcessTrust } from "./process-guard.ts";
@@ -292,6 +292,7 @@ export function createApi(options: ApiOptions): Api {
     const piece = await handlers.wal(body, c.req.raw.signal);
     return found(c, "copy of the WAL", piece && { ...piece, bytes: piece.bytes.toString("base64") });
   });
+  serveCurrentUser(serve, access);
   if (options.access)
     serveAuthRoutes(serve, options.access, (request, confirmed) => app.fetch(request, { confirmed }));
   serve("events", (c) => {
@@ -314,7 +315,7 @@ export function createApi(options: ApiOptions): Api {
       try {
         await stream.write(": welcome\n\n");
         for await (const event of handlers.events(signal, c.req.header("last-event-id") ?? null)) {
-          if (signal.aborted) break;
+          if (signal.aborted || !middleware.isAuthenticated(c)) break;
           await stream.writeSSE({ id: event.id, event: event.kind, data: JSON.stringify(event.data) });
         }
       } finally {

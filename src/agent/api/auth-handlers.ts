@@ -17,12 +17,8 @@ import {
 
 const linesMax = 1000;
 
-/** `perform` dispatches an internal request on behalf of `actor`. */
-export function serveAuthRoutes(
-  serve: ServeRoute,
-  access: Access & AuthHandlers,
-  perform: (request: Request, actor: ConfirmedRequest["confirmed"]) => Response | Promise<Response>,
-): void {
+/** The console asks for its user before anything else, also where the shared token is the only one. */
+export function serveCurrentUser(serve: ServeRoute, access: Access): void {
   const permittedActions = (actor: Actor) =>
     (Object.keys(rules) as Action[]).filter((act) => {
       const { sharedToken } = access.people;
@@ -33,8 +29,18 @@ export function serveAuthRoutes(
   serve("me", (c, { actor }) => {
     const found = access.identify(bearerOf(c) ?? sessionOf(c) ?? "");
     const until = found.kind === "known" ? found.until : null;
-    return c.json({ name: actor.name, how: actor.how, ...actor.grant, until, may: permittedActions(actor) });
+    const { name, how, grant } = actor;
+    const lastLogoutAt = access.lastLogoutAt(name);
+    return c.json({ name, how, ...grant, until, lastLogoutAt, may: permittedActions(actor) });
   });
+}
+
+/** `perform` dispatches an internal request on behalf of `actor`. */
+export function serveAuthRoutes(
+  serve: ServeRoute,
+  access: Access & AuthHandlers,
+  perform: (request: Request, actor: ConfirmedRequest["confirmed"]) => Response | Promise<Response>,
+): void {
   serve("people", (c) => c.json(access.viewUsers()));
   serve("changePeople", async (c, { body: { by, ...change } }) => {
     const outcome = await access.changeUsers(change, by);
@@ -94,9 +100,13 @@ export function serveAuthRoutes(
       return refusal("HOLDFAST_REQUEST_UNAUTHENTICATED", (error as Error).message);
     }
   });
-  serve("logout", (c) => {
+  serve("logout", async (c) => {
+    const found = access.identify(bearerOf(c) ?? sessionOf(c) ?? "");
+    const problem = found.kind === "known" ? await access.logout(found.actor, found.sessionAt ?? 0) : null;
     clearSessionCookie(c);
-    return c.body(null, 204);
+    if (problem === null) return c.body(null, 204);
+    const response = problemResponse(problem);
+    return c.newResponse(response.body, response);
   });
   serve("confirm", async (c, { actor: confirmer }) => {
     const id = c.req.param("id") ?? "";

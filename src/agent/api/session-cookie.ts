@@ -7,8 +7,8 @@
  */
 import type { Context } from "hono";
 import { deleteCookie, getCookie, setCookie } from "hono/cookie";
+import { sessionPrefix } from "../../core/model/access/users.ts";
 import type { LoginSecrets } from "../../features/auth/browser-login.ts";
-import { sessionPrefix } from "../../features/auth/sessions.ts";
 
 /** Leaves time to enter a password and a second factor. */
 const loginTimeoutSeconds = 600;

@@ -8,6 +8,7 @@
 import type {
   Account,
   AccountToken,
+  Logout,
   Proposal,
   UsersChange,
   UsersRecord,
@@ -19,6 +20,8 @@ import type { WallMs } from "../model/time.ts";
 const accountsMax = 1000;
 const tokensMax = 10;
 const proposalsMax = 20;
+/** One per user. A logout is forgotten only after this many other users have logged out. */
+const logoutsMax = 1000;
 
 /** DIRECTORY-1 */
 export const tokenForMaxMs = 366 * 86_400_000;
@@ -138,8 +141,24 @@ export function withoutProposal(record: UsersRecord, id: string, at: WallMs): Us
   return { ...record, number: record.number + 1, proposals };
 }
 
+export function withLogout(record: UsersRecord, logout: Logout): UsersRecord {
+  const others = (record.logouts ?? []).filter(({ name }) => name !== logout.name);
+  const at = Math.max(logout.at, lastLogoutOf(record, logout.name));
+  return { ...record, number: record.number + 1, logouts: [...others, { ...logout, at }].slice(-logoutsMax) };
+}
+
+/** Returns 0 if the user has never logged out. */
+export function lastLogoutOf({ logouts = [] }: UsersRecord, name: string): WallMs {
+  return logouts.find((logout) => logout.name === name)?.at ?? 0;
+}
+
 export function viewUsers(record: UsersRecord, at: WallMs): UsersView {
-  const { schema: _, adminSignature: _signature, ...rest } = withoutExpiredProposals(record, at);
+  const {
+    schema: _,
+    adminSignature: _signature,
+    logouts: _logouts,
+    ...rest
+  } = withoutExpiredProposals(record, at);
   return {
     ...rest,
     accounts: rest.accounts.map((account) => ({

@@ -38,6 +38,7 @@ export function createAccess(parts: AccessParts): Access & AuthHandlers {
   const { region, topology, people: users, audit, clock, state } = parts;
   return {
     identify: (token) => users.identify(token),
+    lastLogoutAt: (name) => users.lastLogoutAt(name),
     get people() {
       return users.record;
     },
@@ -61,6 +62,13 @@ export function createAccess(parts: AccessParts): Access & AuthHandlers {
       const rest = { on: "", outcome: "done", why: "", epoch: 0 } as const;
       await audit.note({ who: name, how: "session", act: "log in", evidence, ...rest });
       return opened;
+    },
+    async logout({ name, how }, sessionAt) {
+      const because = await users.logout(name, sessionAt, clock.timeout(writeTimeoutMs));
+      const outcome = because === "" ? "done" : "unknown";
+      await audit.note({ who: name, how, act: "log out", on: "", outcome, why: "", epoch: 0, evidence: {} });
+      if (because === "") return null;
+      return problem("HOLDFAST_REQUEST_UNAVAILABLE", `${name} is logged out only at ${region}: ${because}`);
     },
     async breakGlass(by, why, forMs) {
       const note = { who: by, how: "shared-token", on: region, outcome: "done", why, epoch: 0 } as const;

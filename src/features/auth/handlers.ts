@@ -1,5 +1,6 @@
 /** The authentication interfaces that the API's middleware and handlers use. */
 import type {
+  Actor,
   BreakGlassAccess,
   Proposal,
   ProposalView,
@@ -16,6 +17,8 @@ import type { Identified, LoggedIn } from "./users.ts";
 export interface Access {
   /** Authenticates any token other than the shared token. */
   identify(token: string): Identified;
+  /** Returns 0 if the user has never logged out. */
+  lastLogoutAt(name: string): number;
   readonly people: UsersRecord;
   readonly services: Topology["services"];
   /** Returns the data store's current epoch, or 0 if unknown. */
@@ -48,6 +51,8 @@ export interface AuthHandlers {
   readonly clientSecret: string | null;
   /** Rejects with a user-facing message. */
   login(tokens: IdentityTokens): Promise<LoggedIn>;
+  /** Resolves with a problem if only this agent has ended the user's sessions so far. */
+  logout(actor: Actor, sessionAt: number): Promise<Problem | null>;
   /** Opens a break-glass session. If `forMs` is 0, revokes all open ones instead and returns null. */
   breakGlass(by: string, why: string, forMs: number): Promise<LoggedIn | null>;
   /** Consumes a proposal. `checkProposal` returns a reason to refuse the confirmation, or "" to allow it. */

@@ -157,6 +157,7 @@ export const authRoutes = {
       how: text,
       ...grant,
       until: timestamp.nullable(),
+      lastLogoutAt: timestamp.optional().describe("when this user last logged out; 0: never"),
       may: z.array(text),
     }),
     answers: { 200: "the sender" },
@@ -263,11 +264,11 @@ export const authRoutes = {
   logout: {
     ...writeRoute,
     path: "/v1/logout",
-    summary: "Log a browser out",
+    summary: "End the sender's SSO sessions and console logins on every agent; tokens of accounts stay valid",
     needs: [],
     requestSchema: null,
     responseSchema: null,
-    answers: { 204: "forgotten" },
+    answers: { 204: "logged out, or not logged in", 503: "only this agent has ended the sessions so far" },
   },
   confirm: {
     ...writeRoute,

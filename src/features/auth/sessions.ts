@@ -4,7 +4,7 @@
  */
 
 import { z } from "zod";
-import { type Grant, roles } from "../../core/model/access/users.ts";
+import { type Grant, roles, sessionPrefix } from "../../core/model/access/users.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import type { RecordSigner } from "../../ports/secrets.ts";
 
@@ -20,8 +20,6 @@ export interface Session {
   readonly at: WallMs;
   readonly until: WallMs;
 }
-
-export const sessionPrefix = "hfs_";
 
 const sessionSchema = z.object({
   id: z.string(),

@@ -7,11 +7,19 @@
  * - In a restricted installation, a stored record is valid only with the admin key's signature.
  * - Each request is checked against the current record, so removing an account immediately invalidates its
  *   tokens and sessions.
+ * - A logout invalidates all SSO sessions of its user, because each agent's console has a session of its own.
  */
 
 import { randomBytes } from "node:crypto";
 import { z } from "zod";
-import { type ChangeResult, changeUsers, withoutProposal, withProposal } from "../../core/auth/directory.ts";
+import {
+  type ChangeResult,
+  changeUsers,
+  lastLogoutOf,
+  withLogout,
+  withoutProposal,
+  withProposal,
+} from "../../core/auth/directory.ts";
 import {
   type Actor,
   type Grant,
@@ -19,6 +27,7 @@ import {
   noUsers,
   type Proposal,
   roles,
+  sessionPrefix,
   type UsersChange,
   type UsersRecord,
 } from "../../core/model/access/users.ts";
@@ -29,9 +38,9 @@ import type { Clock } from "../../ports/clock.ts";
 import type { AdminSigner, RecordSigner } from "../../ports/secrets.ts";
 import type { Store, StoredRecord } from "../../ports/store.ts";
 import type { Log } from "../../runtime/log.ts";
-import { failureOf, updateRecord } from "../../runtime/writes.ts";
+import { failureOf, storeTimeoutMs, updateRecord } from "../../runtime/writes.ts";
 import type { IdentityTokens } from "./identity-provider.ts";
-import { createSessionToken, type Session, sessionPrefix, verifySessionToken } from "./sessions.ts";
+import { createSessionToken, type Session, verifySessionToken } from "./sessions.ts";
 
 /** A working day. */
 const sessionMs = 12 * 3_600_000;
@@ -41,7 +50,12 @@ const loginsMax = 8;
 export const proposalMs = 3_600_000;
 
 export type Identified =
-  | { readonly kind: "known"; readonly actor: Actor; readonly until: number | null }
+  | {
+      readonly kind: "known";
+      readonly actor: Actor;
+      readonly until: number | null;
+      readonly sessionAt?: number;
+    }
   | { readonly kind: "unknown"; readonly because: string };
 
 export type UsersOutcome =
@@ -87,6 +101,7 @@ const usersRecordSchema = z.looseObject({
   provider: z.looseObject({ issuer: z.string(), clientId: z.string(), claim: z.string() }).nullable(),
   sharedToken: z.enum(["admin", "processes"]),
   sessionsSince: z.number(),
+  logouts: z.array(z.looseObject({ name: z.string(), at: z.number() })).optional(),
   adminSignature: z.string().optional(),
   proposals: z.array(z.looseObject({ id: z.string(), until: z.number() })),
 });
@@ -98,6 +113,9 @@ export class Users {
   #record: UsersRecord;
   /** The record in the control store, which may lack a valid signature. */
   #stored: UsersRecord | null = null;
+
+  /** The logouts that the control store has not accepted yet, by user. This agent already enforces them. */
+  readonly #unsavedLogouts = new Map<string, number>();
 
   #logins = 0;
 
@@ -142,6 +160,8 @@ export class Users {
 
   /** ACCOUNT-1. Called periodically after the initial read of the store. */
   async reconcile(): Promise<void> {
+    for (const [name, at] of this.#unsavedLogouts)
+      await this.#saveLogout(name, at, this.#parts.clock.timeout(storeTimeoutMs));
     const { number, provider } = this.#record;
     // Preload the login modules, because an upgrade may replace the agent's files before the next login.
     if (provider !== null)
@@ -189,10 +209,38 @@ export class Users {
     if (until <= now) return unknown(`${what} expired at ${timeOf(until)}`);
     if (at < this.#record.sessionsSince || this.#parts.breakGlass.isRevoked(id))
       return unknown(`${what} was revoked`);
+    if (how === "session" && at < this.lastLogoutAt(name)) return unknown(`${name} has logged out`);
     if (how === "break-glass") this.#parts.breakGlass.onUsed(session);
     const account = how === "session" ? this.#accountByName(name) : undefined;
     if (ofAccount && !account) return unknown(`${name} has no account any more`);
-    return { kind: "known", actor: actorOf(name, how, account ?? session.grant), until };
+    return { kind: "known", actor: actorOf(name, how, account ?? session.grant), until, sessionAt: at };
+  }
+
+  /** Returns 0 if the user has never logged out. */
+  lastLogoutAt(name: string): number {
+    return Math.max(lastLogoutOf(this.#record, name), this.#unsavedLogouts.get(name) ?? 0);
+  }
+
+  /**
+   * Ends the user's sessions. `sessionAt` is the start of the one that asks, which an agent with a faster clock may have
+   * issued. Resolves with why other agents do not know of the logout yet, or with an empty string.
+   */
+  logout(name: string, sessionAt: number, signal: AbortSignal): Promise<string> {
+    const at = Math.max(this.#parts.clock.wall(), sessionAt + 1, this.lastLogoutAt(name) + 1);
+    this.#unsavedLogouts.set(name, at);
+    return this.#saveLogout(name, at, signal);
+  }
+
+  async #saveLogout(name: string, at: number, signal: AbortSignal): Promise<string> {
+    if (!this.#isAuthentic(this.#sign(this.#record)))
+      return "a witness cannot sign the logout: log out at the agent of a database host";
+    const outcome = await this.#updateRecord(
+      (record) => ({ kind: "changed", record: withLogout(record, { name, at }), madeToken: false }),
+      signal,
+    );
+    if (outcome.kind !== "changed") return `${outcome.because}. This agent keeps trying`;
+    if (this.#unsavedLogouts.get(name) === at) this.#unsavedLogouts.delete(name);
+    return "";
   }
 
   /**
@@ -268,8 +316,8 @@ export class Users {
     ...fields
   }: Omit<Session, "id" | "at" | "until"> & { readonly forMs: number }): LoggedIn {
     const now = this.#parts.clock.wall();
-    // A sign-out that is dated in the future must not revoke this session (WALL-4).
-    const at = Math.max(now, this.#record.sessionsSince);
+    // A sign-out or logout that is dated in the future must not revoke this session (WALL-4).
+    const at = Math.max(now, this.#record.sessionsSince, this.lastLogoutAt(fields.name));
     const session = { ...fields, id: randomBytes(4).toString("hex"), at, until: now + forMs };
     return { session, token: createSessionToken(session, this.#parts.signer) };
   }

@@ -80,7 +80,6 @@ test("a user without a token is asked for one, and a wrong token is refused", {
   await stranger.goto(new URL("/", page.url()).href);
   await stranger.getByLabel("Token").fill("wrong");
   await stranger.getByRole("button", { name: "Open" }).click();
-  await stranger.getByRole("heading", { name: "refused your login" }).waitFor();
   await stranger.getByText("the bearer token does not match the agent's token").waitFor();
   // The same tab, with only a new URL fragment.
   await stranger.goto(await addressAt("eu-west"));

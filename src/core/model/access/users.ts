@@ -82,8 +82,24 @@ export interface UsersRecord {
   readonly sharedToken: "admin" | "processes";
   /** Sessions created before this time are invalid. */
   readonly sessionsSince: WallMs;
+  /** The last logout of each user, oldest first. That user's sessions from before it are invalid. */
+  readonly logouts?: readonly Logout[];
   readonly proposals: readonly Proposal[];
 }
+
+/** Distinguishes a signed session from the token of an account. */
+export const sessionPrefix = "hfs_";
+
+export interface Logout {
+  readonly name: string;
+  readonly at: WallMs;
+}
+
+/**
+ * A console that uses a token sends in this header the `lastLogoutAt` that it got at its login. Agents refuse the request
+ * once they know a later logout, so every open console of that user logs out, while the token stays valid for scripts.
+ */
+export const lastLogoutHeader = "x-holdfast-last-logout";
 
 export const noUsers: UsersRecord = {
   schema: 1,
@@ -136,7 +152,8 @@ export type UsersChange =
   | { readonly act: "sign-out" };
 
 /** The record as the API returns it, without token hashes. */
-export interface UsersView extends Omit<UsersRecord, "accounts" | "proposals" | "schema" | "adminSignature"> {
+export interface UsersView
+  extends Omit<UsersRecord, "accounts" | "proposals" | "schema" | "adminSignature" | "logouts"> {
   readonly accounts: readonly (Omit<Account, "tokens"> & {
     readonly tokens: readonly Omit<AccountToken, "hash">[];
   })[];
@@ -159,6 +176,8 @@ export interface CurrentUser extends Grant {
   readonly how: Actor["how"];
   /** When this token or session expires, or null if it never does. */
   readonly until: WallMs | null;
+  /** When this user last logged out, or 0. */
+  readonly lastLogoutAt: WallMs;
   /** The permitted actions, including those that need a second user. */
   readonly may: readonly string[];
 }
