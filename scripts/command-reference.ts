@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { type Command, Command as EmptyCommand, Help, type Option } from "commander";
 import { agentCommand } from "../src/cli/connect.ts";
 import { exit } from "../src/cli/exit.ts";
-import { commandOf, nouns, spellingOf, tasks } from "../src/cli/help/nouns.ts";
+import { nouns, spellingOf, tasks } from "../src/cli/help/nouns.ts";
 import { helpAfter, isLeaf } from "./man-pages.ts";
 
 /** The meaning of each exit code, and what a script should do. */
@@ -53,15 +53,13 @@ ${Object.entries(tasks)
   .map(([task, names]) => `| ${task} | ${linksTo(names, commands)} |`)
   .join("\n")}
 
-The other commands are grouped under nouns, as in \`holdfast traffic drain\`. The spellings from before 0.4.0 still work: they have no noun (\`drain\`), and use \`incidents\`, \`people\`, \`trust\` and \`lost\` for \`incident list\`, \`auth users\`, \`security tls\` and \`conflicts\`.
+The other commands are grouped under nouns, as in \`holdfast traffic drain\`. The noun may be left out, except in \`incident list\`.
 
 | noun | commands |
 |---|---|
 ${Object.entries(nouns)
   .map(([noun, names]) => `| \`${noun}\` | ${linksTo(names, commands)} |`)
   .join("\n")}
-
-Commands that had \`--why\` in earlier releases still accept it as an alias of \`--reason\`.
 
 ## Exit codes
 
@@ -173,10 +171,10 @@ function linksTo(names: readonly string[], sections: readonly Section[]): string
   return names
     .flatMap((name) =>
       sections
-        .filter(({ path }) => path.split(" ")[0] === commandOf(name))
+        .filter(({ path }) => path.split(" ")[0] === name)
         .map(
           ({ path }) =>
-            `[${path.replace(commandOf(name), name)}](#holdfast-${spellingOf(path).replaceAll(" ", "-")})`,
+            `[${path}](#holdfast-${spellingOf(path).replaceAll(" ", "-")})`,
         ),
     )
     .join(", ");

@@ -4,7 +4,7 @@ import { version } from "../core/model/version.ts";
 import { currentBuild, isInstalled } from "../host/program-file.ts";
 import { exit, exitHelp, exitWith } from "./exit.ts";
 import { orReportError } from "./failure.ts";
-import { commandOf, overview, spellingOf, subcommandsOf, withoutNoun } from "./help/nouns.ts";
+import { overview, spellingOf, subcommandsOf, withoutNoun } from "./help/nouns.ts";
 import { suggestedCommand } from "./help/synonyms.ts";
 import { wrapProse } from "./help/wrap.ts";
 import { guardRepeatedOptions } from "./input/repeated-options.ts";
@@ -36,6 +36,9 @@ export async function runCommandLine(commands: Commands): Promise<void> {
     // Commands inherit this, so that a usage error exits with 2 instead of commander's 1.
     .exitOverride();
 
+  // Before the noun is removed, because "holdfast list" is another tool's status, and not "holdfast incident list".
+  const typed = process.argv[2] ?? "";
+  const suggestion = suggestedCommand(typed);
   // Modified in place, because the lab restarts this process with the same arguments.
   process.argv.splice(2, Number.POSITIVE_INFINITY, ...withoutNoun(process.argv.slice(2)));
   const [requested = "", next = ""] = process.argv.slice(2);
@@ -43,10 +46,9 @@ export async function runCommandLine(commands: Commands): Promise<void> {
   program.enablePositionalOptions(requested === "upgrade" && next === "postgres");
   const isServer = ["agent", "edge", "fencer", "run"].includes(requested);
   const isKnown = Object.hasOwn(commands, requested);
-  const suggestion = isKnown ? null : suggestedCommand(requested);
   if (suggestion !== null) {
     process.stderr.write(
-      `error: unknown command '${requested}'\n(Did you mean ${spellingOf(suggestion)}?)\n(add "--help" to see all commands)\n`,
+      `error: unknown command '${typed}'\n(Did you mean ${spellingOf(suggestion)}?)\n(add "--help" to see all commands)\n`,
     );
     process.exit(exit.usage);
   }
@@ -55,7 +57,7 @@ export async function runCommandLine(commands: Commands): Promise<void> {
   const needed =
     requested === "completion"
       ? Object.keys(commands)
-      : (subcommandsOf(subject)?.map(commandOf) ?? [subject]);
+      : (subcommandsOf(subject) ?? [subject]);
   for (const [name, load] of Object.entries(commands)) {
     if (needed.includes(name)) (await load()).register(program);
     // The name is enough to suggest it for a misspelt command.
@@ -99,7 +101,7 @@ function addNoun(program: Command, noun: string): void {
   for (const word of words)
     group
       .command(word)
-      .description(program.commands.find((one) => one.name() === commandOf(word))?.description() ?? "");
+      .description(program.commands.find((one) => one.name() === word)?.description() ?? "");
 }
 
 /** Adds `--version` to every command, so that `holdfast fencer --version` shows what a unit runs. */

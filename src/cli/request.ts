@@ -17,7 +17,6 @@ import { poll } from "../host/poll.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect, nullWhilePending } from "./connect.ts";
 import { exit, fail, reportError } from "./exit.ts";
 import { orReportError } from "./failure.ts";
-import { reasonOption } from "./input/reason.ts";
 import { continuationText, onInterrupt, withQueueOption } from "./operations.ts";
 import { progress } from "./output/print.ts";
 import {
@@ -135,7 +134,7 @@ export function confirmOffOption(): Option {
 export function withRequestOptions(command: Command, reason = "reason, recorded with the request"): Command {
   return command
     .option("--if-epoch <n>", 'refuse if the epoch is no longer n, the one in "holdfast status"', parseEpoch)
-    .addOption(reasonOption(reason))
+    .option("--reason <text>", reason)
     .option("--no-wait", "do not wait for the outcome")
     .option("--json", "print the request as JSON");
 }

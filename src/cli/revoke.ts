@@ -1,4 +1,4 @@
-/** `holdfast trust revoke`: finds the certificate, and waits until every region refuses it. */
+/** `holdfast security tls revoke`: finds the certificate, and waits until every region refuses it. */
 import { X509Certificate } from "node:crypto";
 import { checkCertificates, revokeLocally } from "../adapters/adapters.ts";
 import type { RevokedCertificate } from "../core/model/secrets.ts";

@@ -75,14 +75,14 @@ test("apply --take-back waits until agents run the earlier topology", () =>
 
 const accepted = { "POST /v1/secrets": [{ number: 0, because: "" }] };
 
-test("`trust retire` is refused without a rotation, and is idempotent after one", async () => {
-  await expectExit(exit.refused, "trust retire", { ...accepted, "GET /v1/secrets": [secretsView] });
+test("`tls retire` is refused without a rotation, and is idempotent after one", async () => {
+  await expectExit(exit.refused, "tls retire", { ...accepted, "GET /v1/secrets": [secretsView] });
   const retired = { ...secretsView, number: 3, last: { number: 3, did: "retire authority" } };
-  await expectExit(exit.ok, "trust retire", { ...accepted, "GET /v1/secrets": [retired] });
+  await expectExit(exit.ok, "tls retire", { ...accepted, "GET /v1/secrets": [retired] });
 });
 
 test("rotate is refused while the old secret of an earlier rotation is valid", () =>
-  expectExit(exit.refused, "trust rotate", {
+  expectExit(exit.refused, "tls rotate", {
     ...accepted,
     "GET /v1/secrets": [{ ...secretsView, alsoBefore: ["authority"] }],
   }));

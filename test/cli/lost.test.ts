@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
 import type { AgentClient } from "../../src/adapters/client.ts";
-import { decide } from "../../src/cli/commands/lost.ts";
+import { decide } from "../../src/cli/commands/conflicts.ts";
 import type { Connection } from "../../src/cli/connect.ts";
 import { exit } from "../../src/cli/exit.ts";
 

@@ -7,7 +7,7 @@ import { commandReference } from "../../scripts/command-reference.ts";
 import { isLeaf } from "../../scripts/man-pages.ts";
 import { registerIn } from "../../src/cli/command-groups.ts";
 import { exit } from "../../src/cli/exit.ts";
-import { commandOf, nouns, tasks, withoutNoun } from "../../src/cli/help/nouns.ts";
+import { nouns, tasks, withoutNoun } from "../../src/cli/help/nouns.ts";
 import { assertTranscript } from "../transcript.ts";
 import { holdfast } from "./run.ts";
 
@@ -100,7 +100,7 @@ test("every exit code has a row, and every row a code", () => {
 });
 
 test("the help has every command once, and fits a terminal of 80 by 24", async () => {
-  const listed = [...Object.values(tasks), ...Object.values(nouns)].flat().map(commandOf);
+  const listed = [...Object.values(tasks), ...Object.values(nouns)].flat();
   assert.deepEqual(listed.sort(), program.commands.map((one) => one.name()).sort());
   assert.deepEqual(
     Object.keys(nouns).filter((noun) => commands.has(noun)),
@@ -114,10 +114,10 @@ test("the help has every command once, and fits a terminal of 80 by 24", async (
 });
 
 test("a grouped command such as `config schema` runs like its ungrouped spelling, and a group name alone lists its commands", async () => {
-  assert.deepEqual(withoutNoun(["auth", "users", "add", "ana"]), ["people", "add", "ana"]);
-  assert.deepEqual(withoutNoun(["help", "conflicts"]), ["help", "lost"]);
-  assert.deepEqual(withoutNoun(["list"]), ["list"]);
-  assert.match((await holdfast(["people", "add", "--help"])).stdout, /^Usage: holdfast auth users add /);
+  assert.deepEqual(withoutNoun(["auth", "users", "add", "ana"]), ["users", "add", "ana"]);
+  assert.deepEqual(withoutNoun(["help", "security", "tls"]), ["help", "tls"]);
+  assert.match((await holdfast(["people", "list"])).stderr, /Did you mean auth users\?/);
+  assert.match((await holdfast(["users", "add", "--help"])).stdout, /^Usage: holdfast auth users add /);
   assert.deepEqual(await holdfast(["config", "schema"]), await holdfast(["schema"]));
   const { code, stderr } = await holdfast(["traffic"]);
   assert.equal(code, exit.usage);

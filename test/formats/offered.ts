@@ -2,9 +2,9 @@
  * The names that programs can rely on in a checkout: commands and flags, routes with their fields, fields and words of `holdfast.yaml`, the
  * SDK, metrics, error and exit codes.
  *
- * At a release, `node test/formats/offered.ts CHECKOUT` adds those of that checkout to `released.txt`.
+ * At a release, `node test/formats/offered.ts CHECKOUT` writes those that its manual shows to `released.txt`.
  */
-import { existsSync, globSync, readFileSync, writeFileSync } from "node:fs";
+import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { Command } from "commander";
 
@@ -16,7 +16,8 @@ type Json = any;
 
 const releasedFile = new URL("released.txt", import.meta.url);
 
-export async function offeredBy(root: string, offered: Offered = new Map()): Promise<Offered> {
+export async function offeredBy(root: string): Promise<Offered> {
+  const offered: Offered = new Map();
   const add: Add = (place, names) => {
     for (const name of names) offered.set(place, (offered.get(place) ?? new Set<string>()).add(name));
   };
@@ -29,9 +30,7 @@ export async function offeredBy(root: string, offered: Offered = new Map()): Pro
     (await load(file)).register?.(program);
   addCommand(add, "holdfast", program);
   addRoutes(add, await (await load("agent/api/routes.ts")).openApi());
-  // Releases before 0.5.0 have this module in `core/spec`.
-  const config = existsSync(join(root, "src/core/config")) ? "config" : "spec";
-  const { definitions } = (await load(`core/${config}/json-schema.ts`)).topologySchema();
+  const { definitions } = (await load("core/config/json-schema.ts")).topologySchema();
   for (const [kind, schema] of Object.entries(definitions)) addSchema(add, `kind ${kind}`, schema, {});
 
   const [sdk = ""] = textsOf("sdk/sdk.ts");
@@ -48,7 +47,7 @@ export async function offeredBy(root: string, offered: Offered = new Map()): Pro
 }
 
 export function released(): Offered {
-  const lines = existsSync(releasedFile) ? readFileSync(releasedFile, "utf8").trimEnd().split("\n") : [];
+  const lines = readFileSync(releasedFile, "utf8").trimEnd().split("\n");
   return new Map(
     lines.map((line) => {
       const [place = "", names = ""] = line.split("\t");
@@ -97,7 +96,16 @@ function addSchema(add: Add, place: string, schema: Json, document: Json, above:
 }
 
 if (import.meta.main) {
-  const all = await offeredBy(resolve(process.argv[2] ?? "."), released());
-  const lines = [...all].map(([place, names]) => `${place}\t${[...names].sort().join(" ")}\n`);
+  const root = resolve(process.argv[2] ?? ".");
+  const pages = globSync(["README.md", "docs/{guide,concepts,reference}/*.md"], { cwd: root });
+  const manual = pages.map((page) => readFileSync(join(root, page), "utf8")).join("\n");
+  const words = new Set(manual.match(/[\w-]+/g));
+  // An exit code is `NAME=NUMBER`, and the manual has only the number. A value is `=WORD`.
+  const isShown = (name: string) => (name.replace(/.*=/, "").match(/[\w-]+/g) ?? []).every((word) => words.has(word));
+  // For the API, the manual refers to /v1/openapi.json.
+  const isRoute = (place: string) => /^[A-Z]+ \//.test(place);
+  const lines = [...(await offeredBy(root))]
+    .map(([place, names]) => `${place}\t${[...names].filter((name) => isRoute(place) || isShown(name)).sort().join(" ")}\n`)
+    .filter((line) => !line.endsWith("\t\n"));
   writeFileSync(releasedFile, lines.sort().join(""));
 }

@@ -1,4 +1,4 @@
-/** A program that was written against a release keeps working: no name that it could rely on is taken away. */
+/** A program that follows the last release's manual keeps working: no name that the manual shows is taken away. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";

@@ -25,7 +25,6 @@ import {
 } from "../connect.ts";
 import { exit, fail, reportError } from "../exit.ts";
 import { promptUser } from "../input/prompt.ts";
-import { reasonOption } from "../input/reason.ts";
 import { parseSpan } from "../input/span.ts";
 import { onInterrupt, withQueueOption } from "../operations.ts";
 import { paintFor } from "../output/paint.ts";
@@ -92,7 +91,7 @@ export function register(program: Command): void {
       "with --confirm or --take-back: act on topology n, even if another user has applied it",
       parseEpoch,
     )
-    .addOption(reasonOption("reason, recorded with the topology"))
+    .option("--reason <text>", "reason, recorded with the topology")
     .option("--no-wait", "do not wait until all regions run the new topology")
     .option(
       "--json",

@@ -4,7 +4,6 @@ import { formatDuration } from "../../core/model/primitives/describe.ts";
 import { userName } from "../../host/accounts.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
-import { reasonOption } from "../input/reason.ts";
 import { parseSpanWithin } from "../input/span.ts";
 import { endEmergency, saveEmergency } from "../login/login-file.ts";
 
@@ -21,7 +20,7 @@ export function register(program: Command): void {
     .description(
       "in an emergency: act as an admin, without a second user and for a limited time; visible to all users",
     )
-    .addOption(reasonOption("reason, recorded in the audit and shown to all users"))
+    .option("--reason <text>", "reason, recorded in the audit and shown to all users")
     .addOption(
       new Option("--for <span>", "duration of the access, at most 4h")
         .argParser(parseSpanWithin(1000, 4 * hourMs))

@@ -2,7 +2,6 @@
 import type { Command } from "commander";
 import { agentCommand } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
-import { reasonOption } from "../input/reason.ts";
 import { confirmOffOption, parseEpoch, type RequestOptions, submitAndFollow } from "../request.ts";
 
 export function register(program: Command): void {
@@ -15,9 +14,7 @@ export function register(program: Command): void {
       parseEpoch,
     )
     .showHelpAfterError('(it needs --if-epoch with the epoch that "holdfast status" shows, and --reason)')
-    .addOption(
-      reasonOption('reason, shown by "holdfast incident review" of the incident').makeOptionMandatory(),
-    )
+    .requiredOption("--reason <text>", 'reason, shown by "holdfast incident review" of the incident')
     .option("--allow-data-loss", "confirm that acknowledged writes may be lost")
     .addOption(confirmOffOption())
     .option("--no-wait", "do not wait for the outcome")

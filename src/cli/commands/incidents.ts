@@ -1,4 +1,4 @@
-/** `holdfast incidents`: list failovers, switchovers and degradations, or show one in detail. */
+/** `holdfast incident list`: list failovers, switchovers and degradations, or show one in detail. */
 
 import type { Command } from "commander";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
@@ -20,7 +20,7 @@ interface Summary {
 }
 
 export function register(program: Command): void {
-  agentCommand(program, "incidents")
+  agentCommand(program, "list")
     .description(
       "list changes of primary and degradations, or show one with its cause and the time of each step",
     )

@@ -3,7 +3,6 @@
 import { Argument, type Command } from "commander";
 import { runResponses } from "../../core/model/run.ts";
 import { agentCommand } from "../connect.ts";
-import { reasonOption } from "../input/reason.ts";
 import { withQueueOption } from "../operations.ts";
 import { checkPlans } from "../plans/check.ts";
 import { answerRun, listRuns, type RunOptions, startPlan } from "../plans/run.ts";
@@ -31,7 +30,7 @@ export function register(program: Command): void {
     .description("run a plan; agents continue it if this command stops or a region fails")
     .argument("<name>", "name of a Plan, or leave or return")
     .argument("[region]", "region to run the plan for")
-    .addOption(reasonOption("reason, recorded with everything that is done"))
+    .option("--reason <text>", "reason, recorded with everything that is done")
     .option("--planned", "take the steps for a reachable region (default: by its current state)")
     .option("--unplanned", "take the steps for an unreachable region")
     .option("--no-wait", "do not wait until the plan has finished")
@@ -49,7 +48,7 @@ export function register(program: Command): void {
     .argument("<id>", 'id of the run, from "holdfast plan runs"')
     .addArgument(new Argument("<answer>", "your response").choices([...runResponses]))
     .option("--step <id>", "step that you respond to; may be omitted if only one is waiting")
-    .addOption(reasonOption("reason; needed to skip a step"))
+    .option("--reason <text>", "reason; needed to skip a step")
     .option("--json", "print the run as JSON")
     .action(answerRun);
 }

@@ -8,7 +8,6 @@ import { tokenFile } from "../connect.ts";
 import { exit, fail, reportError } from "../exit.ts";
 import { absolutePath, secretsDir } from "../host-options.ts";
 import { parseMoment } from "../input/moment.ts";
-import { reasonOption } from "../input/reason.ts";
 import { spanOption } from "../input/span.ts";
 import { withQueueOption } from "../operations.ts";
 import { parseEpoch } from "../request.ts";
@@ -85,7 +84,7 @@ export function register(program: Command): void {
       'with --in-place and --back: refuse if the epoch is no longer n, the one in "holdfast status"',
       parseEpoch,
     )
-    .addOption(reasonOption("needed with --in-place and --back: reason, recorded with the request"))
+    .option("--reason <text>", "needed with --in-place and --back: reason, recorded with the request")
     .addOption(
       new Option(
         "--accept <risk>",

@@ -2,13 +2,12 @@
 import type { Command } from "commander";
 import { userName } from "../../host/accounts.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
-import { reasonOption } from "../input/reason.ts";
 
 export function register(program: Command): void {
   agentCommand(program, "settle")
     .description("settle a loss of writes: status and notifications no longer report it, and its files stay")
     .argument("<loss>", 'id of the loss, as in "holdfast status"')
-    .addOption(reasonOption("how the lost writes were handled; stored with the loss").makeOptionMandatory())
+    .requiredOption("--reason <text>", "how the lost writes were handled; stored with the loss")
     .action(async (loss: string, options: ConnectOptions & { readonly reason: string }) => {
       const connection = connect(options);
       await connection.ask((client) => client.settle(loss, { by: userName(), why: options.reason }));

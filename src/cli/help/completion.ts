@@ -5,7 +5,7 @@
  * store names from the host's topology, assuming its usual formatting.
  */
 import type { Argument, Command, Option } from "commander";
-import { commandOf, nouns, tasks } from "./nouns.ts";
+import { nouns } from "./nouns.ts";
 
 export const shells = ["bash", "zsh", "fish"] as const;
 export type Shell = (typeof shells)[number];
@@ -51,20 +51,14 @@ function levelsWithNouns(program: Command): readonly Level[] {
   const spelled = (words: readonly string[]) =>
     words.flatMap((word) =>
       program.commands
-        .filter((one) => one.name() === commandOf(word))
+        .filter((one) => one.name() === word)
         .map((command) => ({ word, about: command.description(), command })),
     );
-  const renamed = spelled(
-    Object.values(tasks)
-      .flat()
-      .filter((word) => commandOf(word) !== word),
-  );
   const nounWords = Object.entries(nouns).map(([word, words]) => ({ word, about: words.join(", ") }));
   return [
     ...levelsOf(program, []).map((level) =>
-      level.path === "" ? { ...level, commands: [...level.commands, ...renamed, ...nounWords] } : level,
+      level.path === "" ? { ...level, commands: [...level.commands, ...nounWords] } : level,
     ),
-    ...renamed.flatMap(({ word, command }) => levelsOf(command, [word])),
     ...Object.entries(nouns).flatMap(([noun, words]) => [
       { path: noun, commands: spelled(words), options: [], values: [] },
       ...spelled(words).flatMap(({ word, command }) => levelsOf(command, [noun, word])),

@@ -27,24 +27,10 @@ export const nouns: Readonly<Record<string, readonly string[]>> = {
 /** Commands that no release tests against the real outside parts. The README lists all previews. */
 const previews = ["kubernetes"];
 
-const renamed: Readonly<Record<string, string>> = {
-  conflicts: "lost",
-  list: "incidents",
-  users: "people",
-  tls: "trust",
-};
-
-/** The command that a word of `tasks` or `nouns` runs. */
-export function commandOf(word: string): string {
-  return Object.hasOwn(renamed, word) ? (renamed[word] as string) : word;
-}
-
-/** How help, guides and messages spell a command: `people add` is `auth users add`. */
+/** How help, guides and messages spell a command: `users add` is `auth users add`. */
 export function spellingOf(path: string): string {
-  const [name = "", ...rest] = path.split(" ");
-  const word = Object.keys(renamed).find((each) => renamed[each] === name) ?? name;
-  const noun = Object.keys(nouns).filter((each) => nouns[each]?.includes(word));
-  return [...noun, word, ...rest].join(" ");
+  const [name = ""] = path.split(" ");
+  return [...Object.keys(nouns).filter((noun) => nouns[noun]?.includes(name)), path].join(" ");
 }
 
 export function subcommandsOf(word: string): readonly string[] | undefined {
@@ -53,10 +39,9 @@ export function subcommandsOf(word: string): readonly string[] | undefined {
 
 /** The arguments with the command under its own name. A noun without a known subcommand stays. */
 export function withoutNoun(args: readonly string[]): readonly string[] {
-  const [first = "", second = "", ...rest] = args;
+  const [first = "", second = ""] = args;
   if (first === "help") return [first, ...withoutNoun(args.slice(1))];
-  if (subcommandsOf(first)?.includes(second)) return [commandOf(second), ...rest];
-  return Object.values(tasks).flat().includes(first) ? [commandOf(first), ...args.slice(1)] : args;
+  return subcommandsOf(first)?.includes(second) ? args.slice(1) : args;
 }
 
 export function overview(description: string): string {

@@ -2,7 +2,7 @@
 
 const synonyms: Readonly<Record<string, readonly string[]>> = {
   status: ["state", "health", "list", "ls", "ps", "show", "info", "leader", "primary"],
-  incidents: ["log", "logs", "history", "events", "journal"],
+  list: ["incidents", "log", "logs", "history", "events", "journal"],
   "switchover, or failover if the primary is gone for good": ["promote", "takeover"],
   failback: ["rollback", "revert"],
   reseed: ["reinit", "rebuild", "resync", "clone"],
@@ -11,12 +11,13 @@ const synonyms: Readonly<Record<string, readonly string[]>> = {
   run: ["start", "up", "serve"],
   apply: ["reload", "deploy", "edit-config"],
   validate: ["lint"],
-  "backup list": ["backups", "restore", "snapshot"],
+  "backup list": ["backups", "snapshot"],
   sessions: ["clients", "connections"],
   secrets: ["password", "passwords", "rotate"],
-  trust: ["certs", "certificates", "tls"],
+  tls: ["certs", "certificates", "trust"],
   "--version": ["version"],
-  people: ["users", "user", "roles", "tokens", "token"],
+  users: ["people", "user", "roles", "tokens", "token"],
+  conflicts: ["lost"],
 };
 
 /** Returns null if the word is not a known synonym. */

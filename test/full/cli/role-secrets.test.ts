@@ -41,7 +41,7 @@ import { until } from "../../edge/parts/edges.ts";
 const skip = missingForNetworks().join("; ") || false;
 const keyFiles = ["trust/authority.key", "etcd-ca.key", "passwords.key"];
 const admin = { role: "admin", services: [], regions: [] } as const;
-const addUser = ["people", "add", "on-call", "--role", "viewer"];
+const addUser = ["users", "add", "on-call", "--role", "viewer"];
 
 const keysIn = (directory: string) => keyFiles.filter((name) => existsSync(join(directory, name)));
 const running = (site: Installation) => effectiveTopology(site.files("west").topology, site.stateDir("west"));
@@ -66,7 +66,7 @@ test("a witness's or an edge's secrets permit no administration, and certificate
   await site.untilHealthy("east");
   const [west, witness, edge] = [site.files("west"), site.files("north").secrets, join(site.home, "edge")];
   const packed = await holdfast([
-    "trust",
+    "tls",
     "edge",
     "edge-east",
     "--out",
@@ -102,7 +102,7 @@ test("a witness's or an edge's secrets permit no administration, and certificate
   const session = join(witness, "session");
   writeFileSync(session, token);
   const asAdmin = await holdfast([
-    "people",
+    "users",
     "remove",
     "on-call",
     "--topology",
@@ -161,7 +161,7 @@ test("secrets restrict removes the CA keys from the witness of a running older i
   await site.run("north", "secrets", "restrict");
   assert.deepEqual([keysIn(witness), keysIn(site.files("east").secrets)], [[], keyFiles]);
   await assertAdministrationRefused(site, accessTo(site, witness), "HOLDFAST_REQUEST_FORBIDDEN");
-  assert.match((await site.run("north", "people", "list")).stdout, /on-call/);
+  assert.match((await site.run("north", "users", "list")).stdout, /on-call/);
   for (const step of ["rotate authority", "retire authority", "rotate replicator"])
     await site.run("east", "secrets", ...step.split(" "));
   assert.deepEqual(keysIn(witness), []);

@@ -53,7 +53,7 @@ before(
       );
     await until(isReady, "the agent has read the control store", 60_000);
     const set = ["--issuer", provider.issuer, "--client-id", "holdfast", "--group", "sre=operator"];
-    const named = await runHere(["people", "provider", ...set, ...place]);
+    const named = await runHere(["users", "provider", ...set, ...place]);
     assert.equal(named.code, exit.ok, named.stderr);
     browser = await startBrowser();
   },

@@ -29,7 +29,7 @@ test("the demo merges the rows of two partitioned regions, and the cart works in
   await eventually("the west has all", 60_000, async () => (await cart(west, "show")) === "2 tea (a gift)\n");
   await assert.rejects(cart(west, "note", "tea"), /usage: /);
   assert.match(
-    await run("src/cli/cli.ts", "lost", "--state", demo.stateFile),
+    await run("src/cli/cli.ts", "conflicts", "--state", demo.stateFile),
     /lost +note = a gift +\(eu-west/,
   );
   await demo.end();

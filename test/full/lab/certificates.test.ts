@@ -77,7 +77,7 @@ test("processes switch to new certificates, and to a new CA", { timeout: 200_000
     return Object.keys(now).every((name) => name.startsWith("edge") || now[name] !== before[name]);
   });
   for (const act of ["rotate", "retire"]) {
-    const run = await holdfast(["trust", act, "--state", demo.stateFile], { timeoutMs: 60_000 });
+    const run = await holdfast(["tls", act, "--state", demo.stateFile], { timeoutMs: 60_000 });
     assert.equal(run.code, 0, run.stdout + run.stderr);
   }
   const now = await shown();
@@ -214,7 +214,7 @@ test("every port refuses a process without a valid certificate, and gives the re
     assert.equal(await ports[name as keyof typeof ports].ask(context), "answered", name);
     const file = join(folder, "stolen.pem");
     writeFileSync(file, leaf);
-    const run = await holdfast(["trust", "revoke", "--file", file, "--state", demo.stateFile], {
+    const run = await holdfast(["tls", "revoke", "--file", file, "--state", demo.stateFile], {
       timeoutMs: 60_000,
     });
     assert.match(run.stdout, /is refused everywhere/, run.stderr);
@@ -262,7 +262,7 @@ test("an edge with a revoked certificate presents a new one within seconds", {
 }, async () => {
   const before = await shown();
   const name = `edge edge-${first[0]?.[0]}`;
-  const run = await holdfast(["trust", "revoke", ...name.split(" "), "--state", demo.stateFile], {
+  const run = await holdfast(["tls", "revoke", ...name.split(" "), "--state", demo.stateFile], {
     timeoutMs: 60_000,
   });
   assert.match(run.stdout, /is refused everywhere/, run.stderr);

@@ -79,7 +79,7 @@ test("a month after the last change of primary, a scheduled drill switches over 
 test("the auditors' export is complete, and one changed byte is detected without an agent", async () => {
   await done("switchover", "orders-db", "--reason", "new disks");
   const [change] = (
-    JSON.parse(await done("incidents", "--json")) as readonly {
+    JSON.parse(await done("incident", "list", "--json")) as readonly {
       readonly id: string;
       readonly title: string;
     }[]

@@ -165,6 +165,6 @@ test("without a majority the offline plan gives the next step, and the plan then
   await eventually("customers are served", 60_000, async () => (await look())?.ended != null);
   assert.equal(last?.ended?.how, "done", JSON.stringify(last));
   assert.equal((await status())?.dataStores[0]?.primary?.region, "central");
-  assert.match(await done("incidents"), /plan lose-region west, begun by/);
+  assert.match(await done("incident", "list"), /plan lose-region west, begun by/);
   assert.match(await done("audit", "list"), /start the plan lose-region west/);
 });

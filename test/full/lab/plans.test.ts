@@ -200,7 +200,7 @@ test("a run continues without repeating a step although its agent is killed mid-
   assert.equal(new Set(keys.filter((key) => key.includes(run.id))).size, 1, "a repetition has the same key");
   const view = JSON.parse(await done("status", "--json"));
   assert.notEqual(view.dataStores[0].primary.region, "eu-west");
-  assert.match(await done("incidents"), /plan lose-region eu-west, begun by/);
+  assert.match(await done("incident", "list"), /plan lose-region eu-west, begun by/);
   assert.match(await done("audit", "list"), /start the plan lose-region eu-west/);
 });
 
@@ -216,7 +216,7 @@ test("the lose-region plan finishes once a majority returns, even if the region 
   const run = await carryOut(["lose-region", "eu-west"], [], ["tell"]);
   assert.deepEqual([run.now, run.ended?.how], ["unplanned", "done"], JSON.stringify(run.ended));
   assert.equal(new Set(keys.filter((key) => key.includes(run.id))).size, 1);
-  const all = JSON.parse(await done("incidents", "--json")) as readonly { id: string; beganAt: string }[];
+  const all = JSON.parse(await done("incident", "list", "--json")) as readonly { id: string; beganAt: string }[];
   // The last change of primary before the run finished is a failover that this test caused.
   const [failover] = all
     .filter(({ id, beganAt }) => id.startsWith("orders-db-") && Date.parse(beganAt) <= (run.ended?.at ?? 0))

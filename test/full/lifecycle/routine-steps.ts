@@ -144,12 +144,12 @@ export async function newHost(site: Site): Promise<void> {
 export async function rotations(site: Site): Promise<void> {
   for (const secret of ["app", "replicator", "holdfast", "token", "signing-key"])
     await site.any.run(`holdfast secrets rotate ${secret}`);
-  await site.any.run("holdfast trust rotate");
+  await site.any.run("holdfast security tls rotate");
   await site.logIn("app_b");
   await checkProtected(site);
   for (const secret of ["token", "signing-key", "app"])
     await site.any.run(`holdfast secrets retire ${secret}`);
-  await site.any.run("holdfast trust retire");
+  await site.any.run("holdfast security tls retire");
 }
 
 /** add-a-region.md: removes the host that `newHost` added. */

@@ -87,9 +87,9 @@ test("an ordered level reaches services, clients and the status, until it expire
     const off = await run("degrade", "orders", "--off");
     assert.match(off.stdout, /orders is at level 0: everything is on/);
 
-    const incidents = await run("incidents");
+    const incidents = await run("incident", "list");
     assert.match(incidents.stdout, /orders-level-1 +orders degraded to level 1 by \S+ \(over\)/);
-    const one = await run("incidents", "orders-level-2");
+    const one = await run("incident", "list", "orders-level-2");
     assert.match(one.stdout, /ordered .* by \S+, for 3 s\n.*none given\n.*the order expired/);
     const status = JSON.parse((await run("status", "--json")).stdout) as StatusView;
     assert.deepEqual([status.services[0]?.level, status.services[0]?.order], [0, null]);

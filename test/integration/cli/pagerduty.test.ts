@@ -96,7 +96,7 @@ spec:
   };
   assert.equal(alarm?.acknowledgedBy, "The engineer on call (on-call)");
   assert.ok(opened.payload.summary.includes(alarm.text), alarm.text);
-  const shown = await runHere(["incidents", alarm.id, ...asked], {});
+  const shown = await runHere(["incident", "list", alarm.id, ...asked], {});
   assert.match(shown.stdout, /The engineer on call \(on-call\) acknowledged the alert/, shown.stderr);
 
   // The reverse direction acknowledges the same alert, and so changes nothing.

@@ -39,7 +39,7 @@ function envOf(who: string | null) {
 }
 
 async function add(who: string, role: string): Promise<void> {
-  const added = await run(null, "people", "add", who, "--role", role);
+  const added = await run(null, "users", "add", who, "--role", role);
   assert.equal(added.code, exit.ok, added.stderr);
   mkdirSync(dirname(loginOf(who)), { recursive: true });
   writeFileSync(loginOf(who), added.stdout);
@@ -74,7 +74,7 @@ after(async () => {
 });
 
 test("a user with an account acts under their own name, within their role", async () => {
-  const added = await run(null, "people", "add", "on-call", "--role", "operator");
+  const added = await run(null, "users", "add", "on-call", "--role", "operator");
   const login = ["login", "--with-token", "--topology", "holdfast.yaml"];
   const saved = await holdfast(login, { cwd: home, env: envOf("on-call"), input: `Bearer ${added.stdout}` });
   assert.match(saved.stdout, /^on-call: operator, with a token until /, saved.stderr);
@@ -95,15 +95,15 @@ test("a user with an account acts under their own name, within their role", asyn
   );
   assert.equal(done.code, exit.ok, done.stderr);
   assert.equal((JSON.parse(done.stdout) as { order: { by: string } }).order.by, "on-call");
-  const slip = await run(null, "people", "add", "bo", "--role", "viewer", "--service", "ordrs");
+  const slip = await run(null, "users", "add", "bo", "--role", "viewer", "--service", "ordrs");
   assert.match(slip.stderr, /warning: there is no service ordrs yet; known: orders\n/);
   assert.doesNotMatch(slip.stderr, /earlier token/);
-  const again = await run(null, "people", "add", "bo", "--role", "viewer");
+  const again = await run(null, "users", "add", "bo", "--role", "viewer");
   assert.match(
     again.stderr,
     /an earlier token of bo stays valid; if it is lost: holdfast auth users revoke \w+\n$/,
   );
-  const refused = await run("on-call", "people", "add", "newcomer", "--role", "admin");
+  const refused = await run("on-call", "users", "add", "newcomer", "--role", "admin");
   assert.equal(refused.code, exit.refused);
   assert.match(refused.stderr, /rule "change-trust" .*needs admin, and on-call is operator/);
   const listed = await run("on-call", "audit", "list");
@@ -113,7 +113,7 @@ test("a user with an account acts under their own name, within their role", asyn
 
 test("an identity provider login grants the role of an account or group, or explains why it does not", async () => {
   const set = ["--issuer", provider.issuer, "--client-id", "holdfast", "--group", "sre=operator"];
-  const named = await run(null, "people", "provider", ...set);
+  const named = await run(null, "users", "provider", ...set);
   assert.equal(named.code, exit.ok, named.stderr);
   const logIn = async (who: string, way: "code" | "browser") => {
     let page = Promise.resolve("");
@@ -136,7 +136,7 @@ test("an identity provider login grants the role of an account or group, or expl
   const byBrowser = await logIn("sre@example.com", "browser");
   assert.equal(byBrowser.code, exit.ok, byBrowser.said);
   assert.match(byBrowser.page, /go back to the terminal/);
-  await run(null, "people", "add", "jane.doe@example.com", "--role", "viewer", "--no-token");
+  await run(null, "users", "add", "jane.doe@example.com", "--role", "viewer", "--no-token");
   const inCapitals = await logIn("Jane.Doe@Example.com", "browser");
   assert.match(inCapitals.said, /^jane.doe@example.com: viewer, /m);
   const nobody = await logIn("stranger@example.com", "browser");
@@ -193,7 +193,7 @@ const asking: Readonly<Record<string, readonly string[]>> = {
   "routers list": [],
   sessions: [],
   readiness: [],
-  incidents: [],
+  "incident list": [],
   review: ["orders-1"],
   "review --note": ["a test", "orders-1"],
   "drill inject": ["region-errors", "--region", "west", "--service", "orders", "--reason", "a test", "--yes"],
@@ -212,10 +212,10 @@ const asking: Readonly<Record<string, readonly string[]>> = {
   "secrets rotate": ["app"],
   "secrets retire": ["app"],
   "secrets restrict": [],
-  "trust upgrade": ["--no-wait"],
-  "trust rotate": ["--no-wait"],
-  "trust retire": ["--no-wait"],
-  "trust revoke": ["--no-wait", "--file", join(home, "stolen.pem")],
+  "tls upgrade": ["--no-wait"],
+  "tls rotate": ["--no-wait"],
+  "tls retire": ["--no-wait"],
+  "tls revoke": ["--no-wait", "--file", join(home, "stolen.pem")],
   switchover: ["db"],
   failback: ["db"],
   restart: ["db", "--rolling"],
@@ -239,17 +239,17 @@ const asking: Readonly<Record<string, readonly string[]>> = {
   "operations list": [],
   acknowledge: [],
   settle: ["7-1", "--reason", "a test"],
-  lost: [],
+  conflicts: [],
   notify: ["on-call"],
   confirm: ["abc"],
-  "people list": [],
-  "people add": ["newcomer", "--role", "viewer"],
-  "people remove": ["newcomer"],
-  "people token": ["newcomer"],
-  "people revoke": ["newcomer"],
-  "people provider": ["--none"],
-  "people shared-token": ["processes"],
-  "people sign-out": [],
+  "users list": [],
+  "users add": ["newcomer", "--role", "viewer"],
+  "users remove": ["newcomer"],
+  "users token": ["newcomer"],
+  "users revoke": ["newcomer"],
+  "users provider": ["--none"],
+  "users shared-token": ["processes"],
+  "users sign-out": [],
   "break-glass": ["--reason", "a test"],
 };
 
@@ -297,7 +297,7 @@ test("each command that calls agents is authorized by the rule that the guide na
   // Its request is sent only for an open operation. The table of routes covers it.
   const viaRoutes = ["operations cancel"];
   assert.deepEqual(
-    all.filter((name) => !(name in asking) && ![...open, ...viaRoutes].includes(name)),
+    all.filter((name) => !(name in asking || spellingOf(name) in asking) && ![...open, ...viaRoutes].includes(name)),
     [],
     "say above what else they need",
   );

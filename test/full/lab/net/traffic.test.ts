@@ -42,7 +42,7 @@ test("rows, tokens and passwords pass between regions in clear text before TLS, 
       ["plainly-written", tokenOf(lab)].map((secret) => plain.includes(secret)),
       [true, true],
     );
-    await run(lab, ["trust", "upgrade"]);
+    await run(lab, ["tls", "upgrade"]);
     const { secretsDir } = lab.world.layout;
     await eventually("every process speaks TLS", 60_000, () =>
       existsSync(join(secretsDir, "trust/required")),

@@ -1,4 +1,4 @@
-/** `holdfast lost`: versions of rows that lost against another region's, and what becomes of them. */
+/** `holdfast conflicts`: versions of rows that lost against another region's, and what becomes of them. */
 import type { Command } from "commander";
 import type { AgentClient } from "../../adapters/client.ts";
 import type { LostVersion } from "../../core/model/database/active-active.ts";
@@ -14,7 +14,7 @@ interface Options extends ConnectOptions {
 }
 
 export function register(program: Command): void {
-  agentCommand(program, "lost")
+  agentCommand(program, "conflicts")
     .description("show row versions that lost a conflict in active-active replication, and restore one")
     .option("--bring-back <id>", "restore this row version, overwriting the current row")
     .option(

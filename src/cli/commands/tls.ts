@@ -1,4 +1,4 @@
-/** `holdfast trust`: list and issue the certificates for TLS between processes. */
+/** `holdfast security tls`: list and issue the certificates for TLS between processes. */
 
 import { join } from "node:path";
 import type { Command } from "commander";
@@ -26,7 +26,7 @@ import { change } from "./secrets.ts";
 
 export function register(program: Command): void {
   const trust = program
-    .command("trust")
+    .command("tls")
     .description(
       "TLS between agents, edges, databases and this command line: show, introduce and renew certificates",
     );

@@ -1,4 +1,4 @@
-/** `holdfast people`: manage users and their permissions. */
+/** `holdfast auth users`: manage users and their permissions. */
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { tokenForMaxMs } from "../../core/auth/directory.ts";
 import {
@@ -23,7 +23,7 @@ const validFor = (text: string) =>
 const collect = (value: string, before: readonly string[] = []) => [...before, value];
 
 export function register(program: Command): void {
-  const users = program.command("people").description("manage users, service accounts, tokens");
+  const users = program.command("users").description("manage users, service accounts, tokens");
   const add = (name: string, description: string) =>
     agentCommand(users, name).description(description).option("--json", "print as JSON");
 
