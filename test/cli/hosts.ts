@@ -9,6 +9,8 @@ import { holdfast, type Run } from "./run.ts";
 export class Hosts<Host extends string> {
   readonly home = mkdtempSync(join(tmpdir(), "hosts-"));
   readonly #names: readonly Host[];
+  /** What the hosts run instead of this checkout's command. */
+  command: readonly string[] | undefined;
 
   /** Linux routes all of 127.0.0.0/8 to its loopback interface, so each address can be a host. */
   constructor(addresses: Readonly<Record<Host, string>>) {
@@ -23,7 +25,8 @@ export class Hosts<Host extends string> {
   on(host: Host, ...args: readonly string[]): Promise<Run> {
     const place = ["--config-dir", this.configDir(host), "--state-dir", this.stateDir(host)];
     const user = process.getuid?.() === 0 && /init|join/.test(args[0] ?? "") ? ["--user", "root"] : [];
-    return holdfast([...args, ...place, ...user], { cwd: this.home, timeoutMs: 240_000 });
+    const { home: cwd, command } = this;
+    return holdfast([...args, ...place, ...user], { cwd, command, timeoutMs: 240_000 });
   }
 
   /** Stops every process of the hosts. `members` are in the state directory of the first host, which wrote the topology. */

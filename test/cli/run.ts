@@ -21,7 +21,7 @@ export async function holdfast(
     readonly timeoutMs?: number;
     readonly interruptAt?: string;
     /** What to run instead of this checkout's command. */
-    readonly command?: readonly string[];
+    readonly command?: readonly string[] | undefined;
   } = {},
 ): Promise<Run> {
   const [program = "", ...first] = options.command ?? [process.execPath, cli];

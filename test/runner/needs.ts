@@ -28,6 +28,7 @@ const deployment = [
   "full/cli/live-drill.",
   "full/cli/major-upgrade.",
   "full/cli/nat.",
+  "full/cli/old-installation.",
   "full/cli/recovery-kit.",
   "full/cli/role-secrets.",
   "full/cli/store.",
@@ -46,6 +47,7 @@ const deployment = [
 const registry = [
   "full/sdk/package",
   "full/cli/debian-package.",
+  "full/cli/old-installation.",
   "full/kubernetes/kubelet.",
   "full/lifecycle/lifecycle.",
 ];

@@ -37,7 +37,7 @@ export interface Demand {
 export const countEveryMs: SpanMs = 10_000;
 
 const rates = z.record(z.string(), z.number());
-const demandRecord = z.looseObject({
+export const demandRecord = z.looseObject({
   schema: z.literal(1),
   runs: z.looseObject({ version: z.string(), topology: z.string(), since: z.number() }),
   holds: rates,

@@ -87,7 +87,7 @@ export interface UsersParts {
 
 const grant = { role: z.enum(roles), services: z.array(z.string()), regions: z.array(z.string()) };
 /** Fields written by later versions are preserved. */
-const usersRecordSchema = z.looseObject({
+export const usersRecordSchema = z.looseObject({
   schema: z.literal(1),
   number: z.int().min(0),
   accounts: z.array(

@@ -11,7 +11,7 @@ import type { Runtime } from "../../runtime/runtime.ts";
 
 const about = { service: z.string(), region: z.string() };
 
-const reportShape = z.object({
+export const reportShape = z.object({
   schema: z.literal(1),
   held: z.array(
     z.object({ ...about, cause: z.string(), brake: z.string(), evidence: z.string(), because: z.string() }),
