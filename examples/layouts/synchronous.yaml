@@ -10,8 +10,8 @@ spec:
   mode: approve
   # true: a host that shuts down cleanly first switches its primary over, without an approval.
   handOverAtShutdown: true
-  # Once a data store has an archive: a base backup each week, and sooner when there is much WAL to replay.
-  backupSchedule: adaptive
+  # An archive gets a base backup each day. For one each week, and sooner when there is much WAL to replay:
+  # backupSchedule: adaptive
   # The primary's lease lasts 1.9 to 5 s, depending on the delays that the agents measure. For a fixed duration:
   # leaseProfile: fast (1.5 s), balanced (5 s), cautious (15 s)
   store:

@@ -34,6 +34,7 @@ export interface Composition {
   /** The bandwidth limit for seeding standbys. Unlimited by default. */
   readonly seedMegabytesPerSecondMax?: number;
   readonly readLagMaxMs?: number;
+  /** On by default, so that the lab exercises it. */
   readonly sessionContinuity?: boolean;
   /** `maxAge` of read-only service while there is no primary, such as `1h`. */
   readonly readOnlyMaxAge?: string;
@@ -177,7 +178,7 @@ function dataStoreOf(composition: Composition): object {
     sovereignty: { jurisdictions: composition.jurisdictions },
     seeding: { megabytesPerSecondMax: composition.seedMegabytesPerSecondMax },
     readLagMax: span(composition.readLagMaxMs),
-    sessionContinuity: composition.sessionContinuity,
+    sessionContinuity: composition.sessionContinuity ?? true,
     readOnlyFallback: { maxAge: composition.readOnlyMaxAge },
     ...composition.databases,
     ...(composition.tables && { writes: "everywhere", tables: composition.tables }),

@@ -5,6 +5,7 @@
  * time. As long as the file is the same, the stored topology applies. A file that was changed since takes
  * precedence, for operators who prefer to manage files.
  */
+import { defaultsOf, type StoredDefaults, withStoredDefaults } from "../../core/config/stored/defaults.ts";
 import { once } from "node:events";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
@@ -17,7 +18,7 @@ import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { programFile } from "../../host/program-file.ts";
 
-interface KeptTopology {
+interface KeptTopology extends StoredDefaults {
   readonly schema: 1;
   /** The number of the rollout that delivered the topology, or 0 if it came from the file. */
   readonly number: number;
@@ -34,7 +35,7 @@ export const storedTopologyName = "topology.json";
 export function storeAppliedTopology(
   stateDir: string,
   file: string,
-  { text, number, overrides }: ActiveTopology,
+  { topology, text, number, overrides }: ActiveTopology,
 ): void {
   const before = readStoredTopology(stateDir);
   const now = digestOf(file);
@@ -43,7 +44,7 @@ export function storeAppliedTopology(
   if (isKept && before.file !== now && !isUsable(file)) return;
   const next: KeptTopology =
     before && overrides ? { ...before, changed: text } : { schema: 1, number, text, file: now };
-  const value = `${JSON.stringify(next)}\n`;
+  const value = `${JSON.stringify({ ...next, defaults: defaultsOf(topology).defaults })}\n`;
   const path = join(stateDir, storedTopologyName);
   if (existsSync(path) && readFileSync(path, "utf8") === value) return;
   // Use the same permissions as the host's file.
@@ -65,6 +66,12 @@ export function compileFor(file: string, text: string): Topology | string {
   if (compiled.kind === "valid") return compiled.topology;
   const [first] = compiled.problems;
   return first ? `line ${first.line}: ${first.message}` : "it is not valid";
+}
+
+/** Like `compileFor`, for the text that an agent runs. */
+export function compileRunning(file: string, running: StoredDefaults & { readonly text: string }): Topology | string {
+  const topology = compileFor(file, running.text);
+  return typeof topology === "string" ? topology : withStoredDefaults(topology, running);
 }
 
 /** Some 50 services, which take 0.1 s. A thread needs longer to start. */

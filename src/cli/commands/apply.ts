@@ -5,7 +5,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { type Command, Option } from "commander";
 import { membersOnlyIn } from "../../agent/process/local-etcd-member.ts";
-import { compileFor } from "../../agent/process/stored-topology.ts";
+import { compileFor, compileRunning } from "../../agent/process/stored-topology.ts";
 import type { HoldfastError } from "../../core/model/error-code.ts";
 import { describeOperation } from "../../core/model/operations/operation.ts";
 import { blockerOf, wholeInstallation } from "../../core/model/operations/overlaps.ts";
@@ -194,7 +194,7 @@ async function applyOnce(
   const views = responses.flatMap(({ answer }) => answer ?? []);
   const running = await connection.ask((client) => client.topology());
   const status = await connection.ask((client) => client.status());
-  const before = compileFor(file, running.text);
+  const before = compileRunning(file, running);
   if (typeof before === "string")
     return reportError(
       `the topology that ${running.region} runs cannot be read on this host: ${before}`,

@@ -1,6 +1,6 @@
 /** `holdfast diff`: show what a change to the topology does, with warnings about risky changes. */
 import type { Command } from "commander";
-import { compileFor } from "../../agent/process/stored-topology.ts";
+import { compileRunning } from "../../agent/process/stored-topology.ts";
 import { type Change, diffTopologies } from "../../core/config/diff.ts";
 import { agentCommand, type ConnectOptions, connectBy } from "../connect.ts";
 import { exit, exitWith, reportError } from "../exit.ts";
@@ -69,7 +69,7 @@ async function compareRunning(file: string, options: Options): Promise<void> {
   const responses = await connection.askEach((client) => client.topology());
   const drifts = responses.map(({ region, answer, because }): Drift => {
     if (answer === null) return { region, source: null, number: 0, because, changes: [] };
-    const running = compileFor(file, answer.text);
+    const running = compileRunning(file, answer);
     const { source, number } = answer;
     if (typeof running === "string") return { region, source, number, because: running, changes: [] };
     return { region, source, number, because: "", changes: diffTopologies(running, wanted.topology) };

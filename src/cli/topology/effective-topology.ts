@@ -2,6 +2,7 @@
  * Selects the topology that a process starts with: the host's file, or the last one from `holdfast apply`
  * (`stored-topology.ts`).
  */
+import { withStoredDefaults } from "../../core/config/stored/defaults.ts";
 import { basename, dirname, join, resolve } from "node:path";
 import {
   compileInPlace,
@@ -65,12 +66,22 @@ export function warnIfRunningDiffers(
 }
 
 /** The topology that a process of this host starts with. */
-export function effectiveTopology(
+export function effectiveTopology(file: string, stateDir: string, options: LoadOptions = {}): Effective {
+  const stored = readStoredTopology(stateDir);
+  const chosen = chooseTopology(file, stateDir, stored, options);
+  if (stored === null || ![stored.text, stored.changed].includes(chosen.text)) return chosen;
+  const topology = withStoredDefaults(chosen.topology, stored);
+  return { ...chosen, topology, loaded: { ...chosen.loaded, topology } };
+}
+
+type Effective = ActiveTopology & { readonly loaded: Extract<LoadedTopology, { kind: "valid" }> };
+
+function chooseTopology(
   file: string,
   stateDir: string,
-  options: LoadOptions = {},
-): ActiveTopology & { readonly loaded: Extract<LoadedTopology, { kind: "valid" }> } {
-  const stored = readStoredTopology(stateDir);
+  stored: ReturnType<typeof readStoredTopology>,
+  options: LoadOptions,
+): Effective {
   const local = stored && loadTopology(file);
   // Usually both texts are the same, and one compilation is enough.
   if (local?.kind === "valid" && local.text === stored?.text)

@@ -17,7 +17,9 @@ interface Running {
 }
 
 export function baseOf(topology: Topology): string {
-  return digest(JSON.stringify([topology.digest, fieldsOutsideDigest(topology)])).slice(0, 12);
+  // The base identifies a text, whichever release has stored it.
+  const { defaults: _defaults, ...fields } = fieldsOutsideDigest(topology);
+  return digest(JSON.stringify([topology.digest, fields])).slice(0, 12);
 }
 
 /** Without the comments that Holdfast has added. */

@@ -1,6 +1,6 @@
 /** The topology file of `holdfast install` on a host that runs: whether it has changed, and its rollout (INSTALL-5). */
 import { rmSync } from "node:fs";
-import { compileFor } from "../../agent/process/stored-topology.ts";
+import { compileRunning } from "../../agent/process/stored-topology.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { decideApply } from "../../features/installation/apply.ts";
 import { fieldsOutsideDigest, variantOf } from "../../features/rollout/decisions/outside-digest.ts";
@@ -68,7 +68,8 @@ export function rolloutOf(
   let replaced: Topology | null = null;
   return async (own) => {
     const connection = connectTo(input);
-    const { rollout: last, text, digest } = await connection.ask((client) => client.topology());
+    const view = await connection.ask((client) => client.topology());
+    const { rollout: last, digest } = view;
     const variant = variantOf(fieldsOutsideDigest(topology));
     const rollout = last && {
       ...last,
@@ -91,7 +92,7 @@ export function rolloutOf(
       recordFile(input);
       return null;
     }
-    const running = compileFor(filesIn(given.configDir).topology, text);
+    const running = compileRunning(filesIn(given.configDir).topology, view);
     if (typeof running === "string")
       refuse(`the running topology cannot be read: ${running}`, "topology-refused");
     const plan = await planFor(input, running, connection);

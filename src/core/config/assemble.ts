@@ -31,6 +31,7 @@ import { assembleTraffic } from "./fields/traffic.ts";
 import type { KindName, SpecOf } from "./language.ts";
 import { assembleGuardrail } from "./plans/guardrail-kind.ts";
 import { assemblePlan } from "./plans/kind.ts";
+import { digestInput } from "./stored/digest-input.ts";
 import { mayServe } from "./validation/may-serve.ts";
 import { walCopyName } from "./validation/wal-copy-rules.ts";
 
@@ -59,9 +60,12 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     assembleExternalStore(nameOf(draft), whole(draft)),
   );
   const isLed = (name: string) => [...dataStores, ...externalStores].some((store) => store.name === name);
+  const omitsContinuity = drafts.DataStore.filter((draft) => whole(draft).sessionContinuity === null)
+    .map(nameOf)
+    .filter((name) => dataStores.some((store) => store.name === name && store.replication === "synchronous"));
   return {
     name: nameOf(topology),
-    digest: digest(canonical(drafts)),
+    digest: digest(digestInput(drafts)),
     mode,
     ...(handOverAtShutdown !== null && { handOverAtShutdown }),
     profile: leaseProfiles[leaseProfile],
@@ -71,6 +75,7 @@ export function assemble(drafts: Drafts, baseDir: string, digest: (text: string)
     ...(rehearse && { rehearse: { hour: rehearse.hour, everyMs: rehearse.every } }),
     regions: drafts.Region.map(region),
     dataStores,
+    ...(omitsContinuity.length > 0 && { omitsContinuity }),
     ...(externalStores.length > 0 && { externalStores }),
     // Writes to an active-active data store may go to any region.
     services: drafts.Service.map((draft) => service(draft, drafts.Region, edges, isLed, baseDir)),
@@ -186,7 +191,7 @@ function dataStore(
     ...promise,
     jurisdictions: sovereignty.jurisdictions,
     ...(seeding.megabytesPerSecondMax > 0 && { seedMegabytesPerSecondMax: seeding.megabytesPerSecondMax }),
-    ...(sessionContinuity === false && { sessionContinuity }),
+    ...(sessionContinuity !== true && { sessionContinuity: false }),
     ...(replayAfterLocks === true && { replayAfterLocks }),
     ...(prewarm === false && { prewarm }),
     ...(restartAfterUpdate === false && { restartAfterUpdate }),
@@ -340,69 +345,4 @@ function whole<K extends KindName>(draft: Draft<K>): SpecOf<K> {
 
 function nameOf(draft: Draft<KindName>): string {
   return draft.name as string;
-}
-
-/**
- * Fields that the digest holds as null if a file lacks them, as agents before 0.3.0 compute it. Any other field that is absent changes no
- * digest, so a new one with a name from here needs another name.
- */
-const nullsOfOldDigests: ReadonlySet<string> = new Set(
-  (
-    "agent aliases also authorityFile body certificates dnssec email file header http latencyTarget mode name near page passwordFile path " +
-    "providers saves secondaries secretFile updates url user value webhookSecretFile zone"
-  ).split(" "),
-);
-
-/** Removes unused later fields, so that agents of two versions compute the same digest. */
-function withoutNewWords(spec: object): object {
-  const added = {
-    classes: [],
-    levels: { automatic: 0, flags: {}, page: null, steps: [] },
-    seeding: { megabytesPerSecondMax: 0 },
-  };
-  return Object.fromEntries(
-    Object.entries(spec).filter(
-      ([key, value]) =>
-        !Object.hasOwn(added, key) ||
-        JSON.stringify(value) !== JSON.stringify(added[key as keyof typeof added]),
-    ),
-  );
-}
-
-/**
- * Agents before 0.3.0 take a file without a lease profile for one with `balanced`. So a digest does not tell
- * the two apart; callers that need to must also compare the profile (`StoredTopology.profile`).
- */
-function withFormerDefault(spec: object): object {
-  return "leaseProfile" in spec && spec.leaseProfile === "fitted"
-    ? { ...spec, leaseProfile: "balanced" }
-    : spec;
-}
-
-/** Agents before 0.8.0 fill in the hold limits that a file lacks. */
-function withFormerHoldLimits(draft: Draft<"Service">): Draft<"Service"> {
-  const { rules } = draft.spec as SpecOf<"Service">;
-  const holdMax = rules.holdMax ?? holdDefaults.holdMax;
-  const holdMaxCount = rules.holdMaxCount ?? holdDefaults.holdMaxCount;
-  return { ...draft, spec: { ...draft.spec, rules: { ...rules, holdMax, holdMaxCount } } };
-}
-
-/**
- * The input of the digest: all values including defaults, without comments, layout and the order of keys.
- * Paths stay as written, so that agents on hosts with different directories have the same digest.
- */
-function canonical(drafts: Drafts): string {
-  const filled = { ...drafts, Service: drafts.Service.map(withFormerHoldLimits) };
-  const documents = (Object.values(filled) as readonly (readonly Draft<KindName>[])[])
-    .flat()
-    .map(({ kind, name, spec }) => ({ kind, name, spec: withFormerDefault(withoutNewWords(spec)) }));
-  return JSON.stringify(documents, (_key, value: unknown) =>
-    value !== null && typeof value === "object" && !Array.isArray(value)
-      ? Object.fromEntries(
-          Object.entries(value)
-            .filter(([key, below]) => below !== null || nullsOfOldDigests.has(key))
-            .sort(([a], [b]) => (a < b ? -1 : 1)),
-        )
-      : value,
-  );
 }

@@ -16,8 +16,8 @@ export interface Change {
 
 /** Returns all differences, or an empty list if both are equivalent. The digest is not compared. */
 export function diffTopologies(before: Topology, after: Topology): readonly Change[] {
-  const { digest: _before, ...one } = before;
-  const { digest: _after, ...other } = after;
+  const { digest: _before, omitsContinuity: _beforeOmits, ...one } = before;
+  const { digest: _after, omitsContinuity: _afterOmits, ...other } = after;
   const changes = differences(one, other, []).map((change) =>
     isTurned(change, before, after) ? { ...change, beware: keepsNoData } : change,
   );

@@ -56,7 +56,7 @@ const topology = object({
   ),
   backupSchedule: optional(
     choice("daily", "adaptive"),
-    "When archives without `backupEvery` take base backups. `adaptive`: weekly, and sooner when there is much WAL to replay; `holdfast init` writes it. Absent: `daily`.",
+    "When archives without `backupEvery` take base backups. `adaptive`: weekly, and sooner when there is much WAL to replay. Absent: `daily`.",
   ),
   leaseProfile: byDefault(
     choice("fitted", "fast", "balanced", "cautious"),
@@ -262,7 +262,7 @@ const dataStoreKind = object({
   ),
   sessionContinuity: optional(
     flag,
-    "Whether busy SQL sessions continue after a failover of synchronous data: edges resolve commits in flight and replay open transactions. An autocommit write from another host then takes one more round trip to the primary. `false`: only idle sessions continue. Absent: `true`.",
+    "Whether busy SQL sessions continue after a failover of synchronous data: edges resolve commits in flight and replay open transactions. An autocommit write from another host then takes one more round trip to the primary. `false`: only idle sessions continue. Absent: `false`.",
   ),
   replayAfterLocks: optional(
     flag,

@@ -15,6 +15,8 @@ export interface StoredTopology {
   readonly profile?: string | undefined;
   /** One digit per service for the hold limits that it omits: an explicit default has the same digest. Absent before 0.8.0. */
   readonly adaptiveHolds?: string | undefined;
+  /** See `config/stored/defaults.ts`. */
+  readonly defaults?: string | undefined;
   /** Text of the file, deflated, in base64. */
   readonly packed: string;
   /** The writing agent signs all these fields, so that write access to the control store is not enough to configure hosts. */
@@ -70,6 +72,8 @@ export interface TopologyView {
   /** The number of the `holdfast apply` that delivered it, or 0. */
   readonly number: number;
   readonly text: string;
+  /** See `config/stored/defaults.ts`. */
+  readonly defaults?: string | undefined;
   /** The last rollout, without its topology texts, or null. */
   readonly rollout: RolloutView | null;
   /** The result of the action `try`. */

@@ -32,6 +32,8 @@ export interface Topology {
   readonly name: string;
   /** The hexadecimal SHA-256 of the canonical text, which identifies the topology in data directories and records. */
   readonly digest: string;
+  /** The synchronous data stores whose `sessionContinuity` is off only by default: see `config/stored/defaults.ts`. */
+  readonly omitsContinuity?: readonly StoreName[];
   readonly mode: PolicyMode;
   /** The default is true in mode `auto`, and false otherwise. */
   readonly handOverAtShutdown?: boolean;
@@ -162,7 +164,7 @@ export interface DataStore extends PostgresConfig {
   readonly readLagMaxMs?: SpanMs;
   /** If set, members serve reads while there is no primary, until their data is this old. */
   readonly readOnlyFallback?: { readonly maxAgeMs: SpanMs };
-  /** If this field is absent, busy SQL sessions continue after a failover, if the data are synchronous (ADR 0055). */
+  /** Absent if the file turns it on: busy SQL sessions then continue after a failover, if the data are synchronous (ADR 0055). */
   readonly sessionContinuity?: false;
   /** If this field is absent, a transaction is not replayed once its client has seen it lock a table or an existing row. */
   readonly replayAfterLocks?: true;

@@ -3,6 +3,7 @@
  * `features/rollout/decisions/progress.ts`.
  */
 
+import { defaultsOf } from "../../core/config/stored/defaults.ts";
 import { automaticRequester } from "../../core/machine/failback.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ObservedRecord } from "../../core/model/decision.ts";
@@ -269,6 +270,7 @@ export function startRollout(runtime: Runtime, options: RolloutOptions): Rollout
       source: number > 0 ? "applied" : "file",
       number,
       text,
+      ...defaultsOf(topology),
       rollout: record ? viewRollout(record) : null,
     };
   };

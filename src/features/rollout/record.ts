@@ -1,5 +1,6 @@
 /** Encodes and decodes the control store's `topology` record and the topologies in it. */
 
+import { withStoredDefaults } from "../../core/config/stored/defaults.ts";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { z } from "zod";
 import type { RolloutRecord, StoredTopology } from "../../core/model/rollout.ts";
@@ -20,6 +21,7 @@ const stored = z.looseObject({
   digest: z.string(),
   profile: z.string().optional(),
   adaptiveHolds: z.string().optional(),
+  defaults: z.string().optional(),
   packed: z.string(),
   keyId: z.string(),
   signature: z.string(),
@@ -116,7 +118,7 @@ export function createTopologyReader(options: {
       if (typeof topology === "string") return `topology ${number} is not valid here: ${topology}`;
       if (topology.digest !== digest)
         return `this version of Holdfast interprets topology ${number} differently`;
-      return { topology, text, number, overrides: null };
+      return { topology: withStoredDefaults(topology, stored), text, number, overrides: null };
     } catch (error) {
       return `topology ${number} cannot be read: ${(error as Error).message}`;
     }

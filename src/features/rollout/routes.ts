@@ -48,6 +48,7 @@ const topologyResponse = z.looseObject({
   source: z.enum(["applied", "file"]),
   number: wholeNumber.describe("increases with each rollout; 0: the topology comes from this host's file"),
   text: text.describe("holdfast.yaml"),
+  defaults: text.optional().describe("the release whose defaults apply to omitted fields; absent: 0.9.0"),
   rollout: z
     .looseObject({
       number: wholeNumber,

@@ -102,7 +102,7 @@ function dataStore(store: DataStore): string {
     ...(store.seedMegabytesPerSecondMax !== undefined && {
       seeding: { megabytesPerSecondMax: store.seedMegabytesPerSecondMax },
     }),
-    ...(store.sessionContinuity === false && { sessionContinuity: false }),
+    sessionContinuity: store.sessionContinuity ?? true,
     ...(store.replayAfterLocks && { replayAfterLocks: true }),
     ...(store.readOnlyFallback && {
       readOnlyFallback: { maxAge: formatDuration(store.readOnlyFallback.maxAgeMs) },

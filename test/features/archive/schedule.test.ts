@@ -41,7 +41,7 @@ test("a failed restore test is retried with the same target, after growing pause
   assert.equal(next("", 3, 5), null);
 });
 
-test("a new installation backs up weekly unless replay takes long, and an existing one daily", () => {
+test("the adaptive schedule backs up weekly unless replay takes long, and the default one daily", () => {
   const dueAfter = (archive: ReturnType<typeof newArchivePolicy>, walBytes: number) => {
     const record = {
       upTo: { position: walBytes },

@@ -50,6 +50,7 @@ export interface RunningTopology {
   readonly digest: string;
   readonly profile: string;
   readonly adaptiveHolds?: string;
+  readonly defaults?: string | undefined;
   /**
    * Set if the host's file was edited by hand: the number of the last rollout, which the file overrides
    * (ROLLOUT-4).
@@ -70,8 +71,9 @@ export function targetTopologyFor(
     digest,
     profile = running.profile,
     adaptiveHolds = running.adaptiveHolds,
+    defaults,
   }: StoredTopology) =>
-    digest === running.digest && profile === running.profile && adaptiveHolds === running.adaptiveHolds;
+    digest === running.digest && profile === running.profile && adaptiveHolds === running.adaptiveHolds && defaults === running.defaults;
   if (runs(wanted)) return null;
   const runsNext = runs(next);
   if (running.overrides !== null && wanted.number <= running.overrides && !runsNext) return null;
