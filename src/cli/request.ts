@@ -285,9 +285,9 @@ export async function follow(connection: Connection, submitted: RequestRecord): 
 }
 
 /** Whether to print the request's progress. */
-function isShown({ kind, status, detail }: RequestRecord): boolean {
+function isShown({ kind, status, isWaiting }: RequestRecord): boolean {
   if (kind === "restart") return process.stderr.isTTY;
-  return kind === "restore" || status === "pending" || detail.startsWith("waits");
+  return kind === "restore" || status === "pending" || isWaiting === true;
 }
 
 function waitOf({ kind, status }: RequestRecord): number {

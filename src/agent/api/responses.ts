@@ -39,6 +39,7 @@ export const requestResponse = z.looseObject({
   sessions: z.looseObject({ waitMs: millis.optional(), keep: z.boolean().optional() }).optional(),
   confirmOff: text.optional().describe("the region whose external database an operator confirmed to be off"),
   interrupted: text.optional().describe("the SQL sessions that could not move in a switchover"),
+  isWaiting: z.literal(true).optional().describe("the request waits for the condition that `detail` names"),
   cancelledBy: text.optional().describe("the user who has cancelled the request"),
   ifEpoch: wholeNumber,
   by: text,

@@ -7,7 +7,7 @@ import { fullDrain } from "../../core/model/status.ts";
 import { type Refused, refuse } from "../../runtime/problem.ts";
 import { failureOf, type StorePorts, updateRecord } from "../../runtime/writes.ts";
 import { recordIn } from "../store/decode.ts";
-import { isAgentSilent } from "./descriptions.ts";
+import { describeRequest, isAgentSilent } from "./descriptions.ts";
 import { noRollout, noRuns, type OrderParts } from "./orders.ts";
 
 export type CancelOutcome = { readonly kind: "cancelled"; readonly operation: Operation } | Refused;
@@ -85,6 +85,7 @@ async function cancelRequest(parts: Parts, id: string, by: string, signal: Abort
       const request = recordIn<RequestRecord>(found);
       if (!request || !isOpenRequest(request)) return `the request has finished: ${request?.detail}`;
       const state = parts.records.state();
+      if (request.kind === "reseed" && !describeRequest(state, request).isCancellable) return "the reseed has begun";
       const { dataStore, lease } = state.dataStores[request.dataStore ?? ""] ?? {};
       const holder = dataStore?.members.find(({ name }) => name === lease?.record.holder);
       // Without a primary, a request that has not begun would stay open until the next one.

@@ -22,7 +22,9 @@ const unowned = { owner: "", dataStores: [], places: [], isCancellable: true } a
 export function describeRequest(state: AgentState, request: RequestRecord): Described {
   const { id, by, why, at, dataStore, toRegion, toMember, status, detail, cancelledBy } = request;
   const store = state.dataStores[dataStore ?? ""]?.dataStore;
-  const kind = kindOfRequest(request, store !== undefined);
+  const isManaged = store !== undefined;
+  const isMove = request.kind === "switchover" || request.kind === "failback";
+  const kind = kindOfRequest(request, isManaged);
   const targets = toRegion === null ? [] : (store?.members.filter((one) => isTargetOf(request, one)) ?? []);
   const target =
     toRegion === null ? "" : ` ${request.kind === "reseed" ? "in" : "to"} ${toMember ?? toRegion}`;
@@ -33,7 +35,8 @@ export function describeRequest(state: AgentState, request: RequestRecord): Desc
       : ` to ${time === null ? "the data that was set aside" : new Date(time).toISOString()}`;
   const name = { approve: "failover", "allow-data-loss": "forced failover" }[request.kind as string];
   // The first line of a running switchover repeats its requester and reason.
-  const progress = (detail.startsWith(`${request.kind} requested by `) ? "" : detail) || status;
+  const isFirstLine = isManaged && isMove && status === "running" && !request.isWaiting;
+  const progress = (isFirstLine ? "" : detail) || status;
   return {
     ...unowned,
     kind,
@@ -66,7 +69,7 @@ function isBeforePointOfNoReturn(state: AgentState, request: RequestRecord): boo
   if (request.kind === "reseed") {
     // A standby that has begun has deleted its data.
     const member = dataStore?.members.find((one) => isTargetOf(request, one));
-    return request.detail.startsWith("waits") || isAgentSilent(state, member);
+    return request.isWaiting || isAgentSilent(state, member);
   }
   if (handover?.request === request.id || restored?.request === request.id) return false;
   if (request.kind === "restore" || request.status === "pending") return true;

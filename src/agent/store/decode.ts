@@ -270,6 +270,7 @@ const requestRecord = z.looseObject({
   confirmOff: z.string().optional(),
   interrupted: z.string().optional(),
   cancelledBy: z.string().optional(),
+  isWaiting: z.literal(true).optional(),
   ifEpoch: whole,
   by: z.string(),
   why: z.string().default(""),

@@ -102,13 +102,13 @@ export function awaitReadiness(
   draft.waitReason = `the ${request.kind} waits: ${because}`;
   scheduleWakeUp(draft, until);
   const detail = `waits: ${because}`;
-  if (request.detail === detail) return true;
+  if (request.isWaiting && request.detail === detail) return true;
   if (context.at < waitReportedAt + reportEveryMs) {
     scheduleWakeUp(draft, waitReportedAt + reportEveryMs);
     return true;
   }
   patchHolderState(draft, { waitReportedAt: context.at });
   // Pin the request to this epoch: after another change of primary, operators no longer expect it to run.
-  writeRequest(context, { ...request, ifEpoch: epoch }, revision, "pending", detail);
+  writeRequest(context, { ...request, ifEpoch: epoch }, revision, "pending", detail, true);
   return true;
 }

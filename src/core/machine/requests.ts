@@ -20,9 +20,11 @@ export function writeRequest(
   revision: number,
   status: RequestRecord["status"],
   detail: string,
+  isWaiting = false,
 ): void {
+  const { isWaiting: _before, ...rest } = request;
   // Apply the update locally at once, so that the request runs only once. A later record from the store overrides it.
-  send(context, { record: { ...request, status, detail }, revision });
+  send(context, { record: { ...rest, status, detail, ...(isWaiting && { isWaiting }) }, revision });
 }
 
 /** Creates a request on the agent's own behalf, as a step of another request. */

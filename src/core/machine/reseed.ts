@@ -37,7 +37,13 @@ export function acceptReseed(
       reports: reportsOf(context, draft),
       excluded: regionsExcludedFromQuorum(context.state),
     });
-    if (decision.kind === "reseed") return request.id;
+    if (decision.kind === "reseed") {
+      if (cached.pendingUpdate) continue;
+      if (!request.isWaiting) return request.id;
+      // A request that waits can be cancelled, so the data stays until the store has accepted the end of the wait.
+      writeRequest(context, request, revision, "pending", "");
+      continue;
+    }
     if (decision.kind === "wait" && (decision.because === "" || cached.pendingUpdate)) continue;
     if (decision.kind === "wait" && awaitReadiness(context, draft, cached, lease, decision.because)) continue;
     writeRequest(context, request, revision, "refused", decision.because);

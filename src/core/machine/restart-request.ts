@@ -127,7 +127,7 @@ export function waitFor(
   const why = `waits: ${because}`;
   const detail = restart === null ? why : describeProgress(restart, why);
   if (context.at < since + reportAfterMs) scheduleWakeUp(draft, since + reportAfterMs);
-  else if (record.detail !== detail) writeRequest(context, record, revision, record.status, detail);
+  else if (record.detail !== detail) writeRequest(context, record, revision, record.status, detail, true);
   return true;
 }
 

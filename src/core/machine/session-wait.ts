@@ -57,7 +57,7 @@ export function awaitSessions(context: TransitionContext, draft: DataStoreDraft,
   if (record.sessions?.keep && !mayWait(context, draft, change)) {
     writeRequest(context, record, revision, "refused", wouldBreak(sessions));
     patchHolderState(draft, { change: null });
-  } else if (record.detail !== detail) writeRequest(context, record, revision, "running", detail);
+  } else if (record.detail !== detail) writeRequest(context, record, revision, "running", detail, true);
 }
 
 /** Returns true, and schedules a wake-up, while the next check is not due. */

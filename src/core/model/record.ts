@@ -448,6 +448,8 @@ export interface RequestRecord {
   readonly status: "pending" | "running" | "succeeded" | "refused" | "failed" | "unknown";
   /** The request's progress, its result, or the reason for its failure. */
   readonly detail: string;
+  /** Set while the request waits for the condition that `detail` names. A reseed that waits has not deleted any data. */
+  readonly isWaiting?: true | undefined;
   /** The progress of a `restart`, once it has begun. */
   readonly restart?: RestartProgress | undefined;
   /** `restore` only. */

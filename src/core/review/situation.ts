@@ -11,14 +11,13 @@ import { alertJson } from "../model/diagnostic-json.ts";
 import { hostOf } from "../model/hosts.ts";
 import type { Epoch, RegionName } from "../model/id.ts";
 import { livenessOf, liveRegions, reportingRegions } from "../model/liveness.ts";
-import { hasError, unresponsiveGateText } from "../model/member-diagnostic.ts";
+import { gateKey, hasError } from "../model/member-diagnostic.ts";
 import { coldStartAdvice, describeColdStart, forcedFailoverCommand } from "../model/pending-decision.ts";
 import { describeNames } from "../model/primitives/describe.ts";
 import type { OutlookView, RegionOutlook } from "../model/review/recent.ts";
 import type { SituationView, Todo } from "../model/situation.ts";
 import {
   type DataStoreView,
-  diskFullText,
   failbackWaitText,
   hostViews,
   lacksPrimary,
@@ -132,8 +131,10 @@ export function summarizeSituation(view: StatusView, outlook: () => OutlookView)
 /** Data stores whose primary gives its role away because its disk is full, or its gate gone (HOLDER-7). */
 function handingOver({ dataStores }: StatusView): readonly DataStoreView[] {
   return dataStores.filter(
-    ({ primary, takeover, durable, members, stalled }) =>
-      [diskFullText, unresponsiveGateText].some((text) => stalled === text(primary?.member ?? "")) &&
+    ({ primary, takeover, durable, members }) =>
+      members
+        .find(({ name }) => name === primary?.member)
+        ?.remarks?.some(({ key, code }) => key === gateKey || code === "disk-full") &&
       takeover?.needs === "nothing" &&
       durable.acknowledgements > 0 &&
       members

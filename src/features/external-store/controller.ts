@@ -93,7 +93,9 @@ function startStore(runtime: Runtime, options: Options, store: ExternalStore): (
         return { ...rest, write: { key, expect: records.seen.get(key)?.revision ?? 0, record: next } };
       const request = outcome && state().requests[outcome.id];
       if (!request) return rest;
-      const copy = { ...request.record, ...outcome };
+      // A running change has a detail only while a problem holds it up.
+      const isWaiting = (outcome.status === "running" && outcome.detail !== "") || undefined;
+      const copy = { ...request.record, ...outcome, isWaiting };
       return {
         ...rest,
         write: { key: recordKeys.request(outcome.id), expect: request.revision, record: copy },

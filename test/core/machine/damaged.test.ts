@@ -237,6 +237,14 @@ test("a reseed waits until the primary has unpublished the standby (PROOF-1)", (
   assert.ok(said.some((command) => command.kind === "member" && command.op.kind === "rejoin"));
 });
 
+test("a reseed that has waited can no longer be cancelled when it begins", () => {
+  const { said, inspect, answers } = asked({ damaged }, { isWaiting: true, detail: "waits: no stream" });
+  inspect();
+  assert.deepEqual(answers(), [wish]);
+  const written = said.findIndex((command) => command.kind === "write" && command.record === answers()[0]);
+  assert.ok(written < said.findIndex((command) => command.kind === "member" && command.op.kind === "rejoin"));
+});
+
 test("a failed reseed fails its request, and is not retried", () => {
   const { rejoins, answers, dispatch, inspect, said } = asked({ damaged });
   const [rejoin] = rejoins;
