@@ -287,7 +287,6 @@ function sqlOf(topology: Topology, edge: Edge): object {
       })),
   );
   const routes = tcpRoutesAt(topology, name);
-  // An older edge refuses a field that it does not know, and JSON leaves out what is undefined.
   return { tcp, tcpReads: readsOf(topology, edge), gates, tcpRoutes: routes.length > 0 ? routes : undefined };
 }
 
@@ -346,7 +345,6 @@ function dnsOf(topology: Topology, { name, region, dns }: Edge): object {
         return {
           ...zone,
           updates: writtenBy(updates),
-          // An older edge refuses a field that it does not know.
           ...(written.length > 0 && { providers: written }),
           names: servedNames(names, services),
         };

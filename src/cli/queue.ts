@@ -16,7 +16,7 @@ import { exit, fail } from "./exit.ts";
 type Ask = <T>(call: (client: AgentClient) => Promise<T>) => Promise<T>;
 
 export interface Ticket extends AsyncDisposable {
-  /** Takes or renews the place. Without a response, such as from an older agent, nothing seems to be in the way. */
+  /** Takes or renews the place. Without a response, nothing seems to be in the way. */
   place(scope: OperationScope): Promise<QueuePlace>;
   leave(): Promise<void>;
 }

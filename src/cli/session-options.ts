@@ -32,7 +32,6 @@ function parseWait(text: string): SpanMs {
   return Math.round(waitMs);
 }
 
-/** Older agents reject the field, so it is sent only if an option needs it. */
 export function sessionPolicyOf({
   sessionWait: waitMs,
   keepSessions: keep,

@@ -33,9 +33,9 @@ export interface Shape {
   readonly edges: number;
   /** Whether the last witness keeps the newest WAL. Defaults to false. */
   readonly hasWalCopy?: boolean;
-  /** If omitted, agents do not measure storage, like versions before 0.4.0. */
+  /** If omitted, agents do not measure storage. */
   readonly storage?: StoragePolicy;
-  /** Whether agents probe the ports of members, as from version 0.6.0. */
+  /** Whether agents probe the ports of members. */
   readonly probesPorts?: boolean;
   /** Whether agents and edges support the short deadline of a fitted lease, as from version 0.9.0. */
   readonly hasShortDeadline?: boolean;

@@ -50,7 +50,6 @@ export class EdgeCertifier {
     sign: (text: string) => SignedTrust,
   ): Promise<CertifyResult> {
     const current = await this.#fetchState();
-    if (current === null) return { because: "the edge has an older version: update it", endsAt: null };
     const { authorities, revoked, isRequired } = bundle;
     const digest = createHash("sha256").update(`${authorities}\n${revoked}`).digest("hex");
     if (
@@ -75,10 +74,10 @@ export class EdgeCertifier {
   }
 
   /** Returns null if the edge is too old to support certificates. */
-  async #fetchState(): Promise<CertificateState | null> {
+  async #fetchState(): Promise<CertificateState> {
     const signal = AbortSignal.timeout(requestTimeoutMs);
-    const { status, body } = await this.#client.call("GET", "/v1/certificate", undefined, signal);
-    return status === 404 ? null : (body as CertificateState);
+    const { body } = await this.#client.call("GET", "/v1/certificate", undefined, signal);
+    return body as CertificateState;
   }
 
   async #install(

@@ -4,7 +4,6 @@ import type { KeepAliveRequest } from "../../core/model/database/keepalive.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Epoch } from "../../core/model/id.ts";
 import { NEVER, type SpanMs } from "../../core/model/time.ts";
-import { firstVersion } from "../../core/model/version.ts";
 import type { Fencer, FencerState } from "../../ports/fencer.ts";
 import type { FencerReply, FencerRequest } from "./wire.ts";
 
@@ -57,14 +56,11 @@ export class FencerClient implements Fencer {
   }
 
   async whyUnguarded(request: { readonly epoch: Epoch; readonly name: string }): Promise<string> {
-    const { version, reads } = await this.state(this.#timeoutMs);
-    if (!reads.includes("singletons"))
-      return `the fencer has version ${version}, which does not kill singletons: upgrade and restart it while its member is a standby`;
     return (await this.#request({ ask: "guards", ...request }, this.#timeoutMs)).because;
   }
 
   async state(timeoutMs: SpanMs): Promise<FencerState> {
-    const { state, version = firstVersion, reads = [] } = await this.#request({ ask: "state" }, timeoutMs);
+    const { state, version, reads } = await this.#request({ ask: "state" }, timeoutMs);
     const { burntEpoch: firedEpoch, ...known } = state;
     return {
       ...known,

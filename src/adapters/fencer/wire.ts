@@ -1,6 +1,6 @@
 /**
  * The protocol between agent and fencer: one JSON object per line over a unix socket, with responses matched
- * by `id`. It keeps the words of version 0.1.0: `pet` is a keepalive, and `burntEpoch` the highest epoch in
+ * by `id`. `pet` is a keepalive, and `burntEpoch` the highest epoch in
  * which the fencer fired.
  */
 
@@ -9,7 +9,7 @@ import type { KeepAliveRequest } from "../../core/model/database/keepalive.ts";
 export type FencerRequest =
   | ({ readonly id: number; readonly ask: "pet" } & KeepAliveRequest)
   | { readonly id: number; readonly ask: "disarm"; readonly epoch: number }
-  /** Whether the fencer is armed for the epoch and sees the singleton. Only for a fencer that lists `singletons` in `reads`. */
+  /** Whether the fencer is armed for the epoch and sees the singleton. */
   | { readonly id: number; readonly ask: "guards"; readonly epoch: number; readonly name: string }
   | { readonly id: number; readonly ask: "state" };
 
@@ -25,10 +25,10 @@ export interface FencerReply {
   readonly done: boolean;
   /** The reason for a refusal, or "". */
   readonly because: string;
-  /** Version of Holdfast. 0.1.0 omits it. */
-  readonly version?: string;
-  /** Its capabilities (`core/model/formats.ts`). Omitted before 0.4.0. */
-  readonly reads?: readonly string[];
+  /** Version of Holdfast. */
+  readonly version: string;
+  /** Its capabilities (`core/model/formats.ts`). */
+  readonly reads: readonly string[];
   /** State of the fencer after the request. */
   readonly state: {
     readonly armed: boolean;

@@ -162,8 +162,8 @@ export class AgentClient {
    */
   readonly audit = (after: number | null) =>
     this.#call<{
-      readonly region: string /** Older agents omit `end`. */;
-      readonly end?: number;
+      readonly region: string;
+      readonly end: number;
       readonly lines: readonly string[];
     }>("GET", `/v1/audit${after === null ? "" : `?after=${after}`}`);
 

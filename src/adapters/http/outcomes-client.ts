@@ -38,8 +38,7 @@ export function openOutcomeSources(options: Options): OutcomeSources {
   return {
     async readEdge(edge, signal) {
       const { url, dispatcher } = find(edges, edge);
-      // An older edge demands a token for every route that it does not know.
-      return bodyOf(await request(`${url}/v1/outcomes`, { method: "GET", signal, dispatcher }), 401);
+      return bodyOf(await request(`${url}/v1/outcomes`, { method: "GET", signal, dispatcher }));
     },
     async readAgent(host, wanted, signal) {
       const { url, dispatcher } = find(agents, host);
@@ -47,7 +46,6 @@ export function openOutcomeSources(options: Options): OutcomeSources {
       const body = JSON.stringify({ edges: wanted });
       return bodyOf(
         await request(`${url}/v1/peer/outcomes`, { method: "POST", headers, body, signal, dispatcher }),
-        404,
       );
     },
     async close() {
@@ -58,10 +56,8 @@ export function openOutcomeSources(options: Options): OutcomeSources {
 
 async function bodyOf(
   { statusCode, body }: Awaited<ReturnType<typeof request>>,
-  unsupportedStatus: number,
 ): Promise<unknown> {
   if (statusCode === 200) return body.json();
   await body.dump();
-  if (statusCode === unsupportedStatus) return null;
   throw new Error(`status ${statusCode}`);
 }

@@ -16,7 +16,7 @@ import { derivedKey, type Files, seal, unseal } from "./sealed-files.ts";
 /** A new `passwords.key`, until the control store has accepted its change: another host may create one concurrently. */
 export const pendingKeyFile = `${passwordsKeyFile}.tmp`;
 
-/** Differs from that of other changes, so that an agent before 0.5.0 cannot mistake the witnesses' part for the whole. */
+/** Differs from that of other changes, so that no agent can mistake the witnesses' part for the whole. */
 export const restrictedPurpose = "restricted secrets";
 
 export const signedTextOf = ({ number, did, by, at, sealed }: SecretsRecord) =>

@@ -4,7 +4,7 @@
  * Each datagram contains what its sender hears from the others, so every agent knows the whole matrix, even without the control store.
  * The distances decide where requests are served, and lasting loss can move the primary. No lease depends on either.
  *
- * The same socket carries the direct heartbeats of lease holders. An older version discards them.
+ * The same socket carries the direct heartbeats of lease holders.
  */
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { createSocket, type Socket } from "node:dgram";

@@ -42,8 +42,7 @@ export function withGateObservation(
       };
       if (code === "ECONNREFUSED") unanswered += refusedCounts;
       else if (name === "TimeoutError" || code === "UND_ERR_CONNECT_TIMEOUT") unanswered++;
-      // The edge is running: either it is an older version that rejects the request, or the agent rejects its
-      // certificate.
+      // The edge is running, although the agent may reject its certificate.
       else unanswered = 0;
       if (missedAfter <= unanswered) nextAt = clock.now() + whileMissedEveryMs;
     }

@@ -27,7 +27,7 @@ export function placementViews(state: AgentState): (service: Service) => Placeme
       const text = `not served beside the primary in ${primary} (${localReasons[placement.reason]})`;
       return { regions: [], reason, text: cost ? `${text}: each query takes ${cost}` : text };
     }
-    // The publisher of the table may be an older agent.
+    // The table may not reflect the placement yet.
     if (!route.prefer) return undefined;
     const subject = route.prefer.writesOnly ? "writes" : "requests";
     const where = route.prefer.regions.includes(primary) ? "beside" : "nearest to";

@@ -1,15 +1,13 @@
 /**
  * Text form of a signed routing table in the control store.
  *
- * A table is plain JSON, up to the size that agents of 0.1.0 can write. In a larger one the services are `packed`: JSON, deflated, in
- * base64. They are similar, so two thousand take some 50 KB instead of megabytes. An agent of 0.1.0 could not publish such a table. It
- * reads one without services, which its edges refuse, so they keep their last table.
+ * A table is plain JSON, up to 256 KiB. In a larger one the services are `packed`: JSON, deflated, in
+ * base64. They are similar, so two thousand take some 50 KB instead of megabytes.
  */
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import type { SignedTable } from "../../core/model/routing.ts";
 import { storeLimits } from "../../ports/store.ts";
 
-/** The largest value that 0.1.0 accepts. */
 const plainBytesMax = 256 * 1024;
 
 export const tableBytesMax = storeLimits.valueBytesMax;

@@ -76,7 +76,7 @@ const colours: Readonly<Record<Grade, Colour>> = {
 };
 
 function readinessText(view: ReadinessView, since: Since, paint: Paint): string {
-  const { grade, forecasts, findings, assumptions, standbys, sharedSuppliers = [] } = view;
+  const { grade, forecasts, findings, assumptions, standbys, sharedSuppliers } = view;
   const section = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : ["", paint("bold", title), ...lines];
   const lines = [
@@ -89,7 +89,7 @@ function readinessText(view: ReadinessView, since: Since, paint: Paint): string 
     ),
     ...section(
       "Not protected, and not checked",
-      (view.unprotected ?? []).map(({ text, advice }) => `${text}: ${advice}`),
+      view.unprotected.map(({ text, advice }) => `${text}: ${advice}`),
     ),
     ...section(
       "Shared by regions, and not declared",

@@ -127,8 +127,6 @@ export async function change(
   const connection = connect(options);
   const allAgents = connectToAll(options);
   const survey = await requireSurvey(allAgents);
-  const outdated = survey.find(({ isOutdated }) => isOutdated);
-  if (outdated) return reportError(`${outdated.region}: ${outdated.because}`, exit.refused);
   if (name === "app" && !hasAppRole(survey))
     return reportError(
       "this cluster has no role app, only roles of its own: rotate one that the topology names, or change its password with ALTER ROLE",

@@ -26,7 +26,7 @@ async function list(options: ConnectOptions): Promise<void> {
     client.sessions().then(
       (members) => ({ members, because: "" }),
       (error: unknown) => {
-        // An older agent responds, but cannot list sessions.
+        // The agent responds, but refuses or fails to list sessions.
         if (error instanceof HoldfastError && error.code !== "HOLDFAST_AGENT_UNREACHABLE")
           return { members: null, because: error.message };
         throw error;

@@ -155,10 +155,7 @@ async function leave(
       if (!(error instanceof HoldfastError)) throw error;
       log(`cannot hand over: ${error.message}`);
       await pause(retryMs);
-      // Before 0.7.0, agents know no host in a region that lists none.
-      const isRefused =
-        error.code === "HOLDFAST_DRAIN_REFUSED" ||
-        (keepsRequests && error.code === "HOLDFAST_REQUEST_INVALID");
+      const isRefused = error.code === "HOLDFAST_DRAIN_REFUSED";
       const view = await nullWhilePending(connection.ask((client) => client.status()));
       if (!isRefused || !view) continue;
       // A refusal for lack of capacity lasts. One because another host was quicker does not.

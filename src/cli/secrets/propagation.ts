@@ -8,16 +8,12 @@ import { describeLagging, type Survey } from "./survey.ts";
 
 const waitMaxMs = 60_000;
 const pollIntervalMs = 500;
-const refusals = {
-  outdated: { because: "its agent has an older version without this command: update it", isOutdated: true },
-  stranger: { because: "its agent has another token: copy the whole secrets directory to that region" },
-};
+const otherToken = "its agent has another token: copy the whole secrets directory to that region";
 
 export async function surveyOf(connection: Connection): Promise<Survey> {
   const responses = await connection.askEach((client) =>
     client.secrets().catch((error: unknown) => {
       if (!(error instanceof HoldfastError)) throw error;
-      if (error.code === "HOLDFAST_REQUEST_UNKNOWN") return "outdated" as const;
       if (error.code === "HOLDFAST_REQUEST_UNAUTHENTICATED") return "stranger" as const;
       throw error;
     }),
@@ -27,7 +23,7 @@ export async function surveyOf(connection: Connection): Promise<Survey> {
       ? {
           region,
           view: null,
-          ...(answer ? refusals[answer] : { because: `its agent does not answer (${because})` }),
+          because: answer ? otherToken : `its agent does not answer (${because})`,
         }
       : { region, view: answer, because: "" },
   );

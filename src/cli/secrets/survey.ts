@@ -19,8 +19,6 @@ export interface RegionSecrets {
   /** Null if the agent did not report; `because` has the reason. */
   readonly view: SecretsView | null;
   readonly because: string;
-  /** True if the agent is too old to support this command. */
-  readonly isOutdated?: boolean;
 }
 
 export type Survey = readonly RegionSecrets[];

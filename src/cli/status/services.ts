@@ -3,7 +3,6 @@ import { formatDuration } from "../../core/model/primitives/describe.ts";
 import type { ServiceView, StatusView } from "../../core/model/status.ts";
 import { affectedServices } from "../../core/review/conditions/blame.ts";
 import { failsEverywhere, isUnobservable } from "../../core/review/conditions/services.ts";
-import { describeResults } from "../../core/review/conditions/traffic.ts";
 import { conditionsOf } from "../../core/review/conditions.ts";
 import type { Paint } from "../output/paint.ts";
 import { type Row, rowLines } from "../output/rows.ts";
@@ -56,9 +55,7 @@ function serviceRow(
   view: StatusView,
   paint: Paint,
 ): Row {
-  const { clients = [], failing = [], held = [] } = view.traffic ?? {};
-  // An agent of 0.6.0 or later reports all regions, which have their own section.
-  const results = view.outcomes ? undefined : clients.find(({ service }) => service === name);
+  const { failing = [], held = [] } = view.traffic ?? {};
   const isFailing =
     [...failing, ...held].some(({ service }) => service === name) ||
     view.outcomes?.subjects.some(
@@ -80,8 +77,7 @@ function serviceRow(
   const unsure =
     unreached.length === 0 ? "" : `; ${view.region} does not reach it in ${unreached.join(", ")}`;
   const placed = placement ? `; ${placement.text}` : "";
-  const where = `${mode}${but}, ${from}${formatDown(failed, isDown)}${unsure}${placed}${results ? `; ${describeResults(results)}` : ""}`;
-  // Older agents report no degradation levels.
+  const where = `${mode}${but}, ${from}${formatDown(failed, isDown)}${unsure}${placed}`;
   if (!levels) return { mark, name, text: where };
   const at = level === 0 ? `level 0 of ${levels}` : `level ${level} of ${levels} (${levelName})`;
   const until =

@@ -68,7 +68,6 @@ const colours = {
 
 function verdictLine(view: StatusView, paint: Paint): string {
   const conditions = conditionsOf(view);
-  // Older agents send no account.
   const { tone, text, served } = view.account?.customers ?? verdictOf(view, conditions);
   const problems = causesOf(conditions).filter(({ severity }) => severity !== "notice").length;
   const hasProblem = tone !== "good" || problems > 0;

@@ -35,9 +35,7 @@ export interface UpgradePlan {
   readonly lacks: readonly string[];
 }
 
-/**
- * `view` may come from any agent. `responses` are needed because a 0.1.0 agent knows only its own version.
- */
+/** `view` may come from any agent. A host's own response has its version before the others have heard it. */
 export function planUpgrade(
   view: StatusView,
   responses: readonly AgentResponse<StatusView>[],

@@ -47,7 +47,7 @@ export interface Copy {
   readonly region: RegionName;
   /** The lines exactly as stored, oldest first. */
   readonly lines: readonly string[];
-  /** The number of the newest entry that the agent has written. Older agents omit it. */
+  /** The number of the newest entry that the agent has written. */
   readonly end?: number | undefined;
 }
 

@@ -23,7 +23,7 @@ interface StorageFacts {
   readonly policy: StoragePolicy;
 }
 
-/** Returns null if the storage is neither stalled nor slow. Agents before 0.4.0 report no storage, so their standbys are not better. */
+/** Returns null if the storage is neither stalled nor slow. */
 export function storageFinding({ primary, storage, position, policy }: StorageFacts): Finding | null {
   if (storage.condition === "stalled")
     return {

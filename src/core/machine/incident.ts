@@ -119,7 +119,7 @@ function whyEnded(lease: LeaseRecord, { dataStore }: DataStoreDraft, isEarly: bo
   return `${host} did not renew its lease, and the deadlines of the fencer and the gate of ${holder} have passed`;
 }
 
-/** The reason stored in the lease after a clean shutdown. A holder before 0.7.0 parses the pause from this text. */
+/** The reason stored in the lease after a clean shutdown. */
 export function describeHandover(change: PlannedChange | null, at: InstantMs): string {
   const hold = change?.log.findLast(({ step, event }) => step === "hold" && event === "started");
   return `handed over to ${change?.to ?? "another"}${hold ? ` after a pause of ${Math.round(at - hold.at)} ms` : ""}`;

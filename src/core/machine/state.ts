@@ -59,7 +59,7 @@ export interface AgentState {
   readonly self: HostName;
   /** Identifies this agent process; changes at each start. */
   readonly boot: string;
-  /** This agent's version and supported formats (`model/formats.ts`). Absent in 0.1.0. */
+  /** This agent's version and supported formats (`model/formats.ts`). */
   readonly versionInfo?: VersionInfo;
   /** The latest reports of the local edges and fencers. Absent until one responds. */
   readonly localProcesses?: LocalProcessVersions;
@@ -561,7 +561,7 @@ export function initialState(options: {
     timing: timing(topology.profile, options.storeTimeoutMs),
     ...(topology.profile.name === "fitted" && {
       delays: delaysFrom(options.delays, at),
-      // Until its own are measured, the delays of an earlier version stand for the silences.
+      // A stored file without silences has only delays, which stand in for them.
       silences: delaysFrom(options.delays?.silences ?? options.delays, at),
     }),
     ...(options.alignsRenewals && { alignsRenewals: true }),

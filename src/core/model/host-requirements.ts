@@ -20,7 +20,7 @@ export interface ReadRequirements extends DataRequirements {
   readonly isPartial?: true;
 }
 
-/** A data store without an entry has had no primary yet, or its primary's agent is older than 0.5.0. */
+/** A data store without an entry has had no primary yet. */
 export type RequirementsByStore = Readonly<Record<StoreName, DataRequirements>>;
 
 export type Requirement =
@@ -51,7 +51,7 @@ export interface HostCheck {
   readonly problems: readonly HostProblem[];
   /** Absent if the host watches no resolver. */
   readonly resolvers?: readonly ResolverMeasurement[];
-  /** Absent from agents before 0.7.0. */
+  /** Absent in records stored before 0.7.0. */
   readonly suppliers?: readonly Supplier[];
   /** The last recovery kit that was written on this host, and what a restore would miss in it. */
   readonly kit?: { readonly writtenAt: WallMs; readonly lacks: readonly string[] } | undefined;

@@ -16,8 +16,8 @@ export interface MemberDiagnostic {
   readonly isLostByChange?: true | undefined;
 }
 
-/** Diagnostics that also have their own status field, for clients of 0.2.0, in display order. New diagnostics need no field. */
-const legacyFields = {
+/** Diagnostics that also have their own status field, in display order. New diagnostics need no field. */
+const ownFields = {
   "old-primary": { field: "oldPrimary", urgency: "page" },
   damaged: { field: "damaged", urgency: "page" },
   disk: { field: "disk", urgency: "page" },
@@ -32,12 +32,12 @@ const legacyFields = {
   Record<string, Omit<MemberDiagnostic, "key" | "text"> & { readonly field: string }>
 >;
 
-export type KnownDiagnostic = keyof typeof legacyFields;
+export type KnownDiagnostic = keyof typeof ownFields;
 export type DiagnosticFields = {
-  readonly [K in KnownDiagnostic as (typeof legacyFields)[K]["field"]]?: string;
+  readonly [K in KnownDiagnostic as (typeof ownFields)[K]["field"]]?: string;
 };
 
-const legacyKeys = Object.keys(legacyFields) as readonly KnownDiagnostic[];
+const keysWithField = Object.keys(ownFields) as readonly KnownDiagnostic[];
 
 /** The key of the diagnostic about unlogged tables, whose rows do not survive a failover. */
 export const unloggedKey = "unlogged";
@@ -80,8 +80,8 @@ export function diagnosticsFrom(
   texts: TextByDiagnostic,
   codes: TextByDiagnostic = {},
 ): readonly MemberDiagnostic[] {
-  return legacyKeys.flatMap((key) => {
-    const { field: _, ...kind } = legacyFields[key];
+  return keysWithField.flatMap((key) => {
+    const { field: _, ...kind } = ownFields[key];
     const [text, code] = [texts[key], codes[key]];
     return text ? [{ key, ...(code && { code }), ...kind, text }] : [];
   });
@@ -90,19 +90,19 @@ export function diagnosticsFrom(
 export function fieldsOf(diagnostics: readonly MemberDiagnostic[]): DiagnosticFields {
   return Object.fromEntries(
     diagnostics.flatMap(({ key, text }) => {
-      const field = legacyKeys.find((one) => one === key);
-      return field === undefined ? [] : [[legacyFields[field].field, text]];
+      const field = keysWithField.find((one) => one === key);
+      return field === undefined ? [] : [[ownFields[field].field, text]];
     }),
   );
 }
 
-type DiagnosedMember = DiagnosticFields & {
+type DiagnosedMember = {
   readonly name: string;
   readonly remarks?: readonly MemberDiagnostic[];
 };
 
 export function memberDiagnostics(member: DiagnosedMember): readonly Diagnostic[] {
-  return (member.remarks ?? legacyDiagnostics(member)).map(
+  return (member.remarks ?? []).map(
     ({ key, code: variant, urgency, text, isLostByChange }) =>
       diagnostic(key, member.name, urgency ? severityOf[urgency] : "info", text, "", {
         variant,
@@ -113,15 +113,4 @@ export function memberDiagnostics(member: DiagnosedMember): readonly Diagnostic[
 
 export function hasError(member: DiagnosedMember): boolean {
   return worstOf(memberDiagnostics(member)) === "error";
-}
-
-/** Agents of 0.2.0 send only these sentences, which can no longer change. */
-function legacyDiagnostics(member: DiagnosticFields): readonly MemberDiagnostic[] {
-  return diagnosticsFrom(
-    Object.fromEntries(legacyKeys.map((key) => [key, member[legacyFields[key].field]])),
-    {
-      disk: member.disk?.startsWith("disk full") ? "disk-full" : undefined,
-      "replay-held": member.replayHeldBy?.includes("manual pause") ? "replay-paused" : undefined,
-    },
-  );
 }

@@ -13,7 +13,6 @@ export function updateStateOf(report: Pick<MemberReport, "remarks"> | undefined)
 
 export const updateRestartPrefix = "package-update-";
 
-/** Earlier releases carry out such a request as an ordinary rolling restart. */
 export function isUpdateRestart({ kind, id }: RequestRecord): boolean {
   return kind === "restart" && id.startsWith(updateRestartPrefix);
 }

@@ -38,7 +38,7 @@ import type { SpanMs, WallMs } from "./time.ts";
  * - `claimed`: `holder` may try to become primary of `epoch`. The previous primary's data still counts.
  * - `committed`: `holder` is the primary of `epoch`.
  * - `vacant`: the holder has given up, and confirmed that its member is fenced (LEASE-4). Others may claim immediately.
- * - `released`: Holdfast no longer manages the data (`holdfast release`). Versions before 0.2.0 read this as `unknown`.
+ * - `released`: Holdfast no longer manages the data (`holdfast release`).
  * - `unknown`: a phase from a newer version. An agent that reads it does not vote, seal, follow, claim or renew.
  */
 export interface LeaseRecord {

@@ -13,11 +13,11 @@ export interface SessionInfo {
   /** Whether the session has an open transaction or a running statement. */
   readonly busy: boolean;
   readonly forMs: SpanMs;
-  /** Set if the session has turned off synchronous commits. Absent from older gates. */
+  /** Set if the session has turned off synchronous commits. */
   readonly isEarly?: true;
-  /** The client's `application_name` at its login. Absent if it set none, and from older gates. */
+  /** The client's `application_name` at its login. Absent if it set none. */
   readonly application?: string;
-  /** Set if a switchover now would close the session, or may fail its transaction. Absent from older gates. */
+  /** Set if a switchover now would close the session, or may fail its transaction. */
   readonly atRisk?: SessionRisk;
 }
 
@@ -79,15 +79,14 @@ export interface LikelySuccessor extends NextPrimary {
 export interface RoleKeys {
   /** Each role's SCRAM StoredKey (RFC 5802), in base64. */
   readonly storedKeys: Readonly<Record<string, string>>;
-  /** Role -> its ServerKey, in base64. Agents before 0.4.0 send none. */
-  readonly serverKeys?: Readonly<Record<string, string>>;
+  /** Role -> its ServerKey, in base64. */
+  readonly serverKeys: Readonly<Record<string, string>>;
 }
 
 /** What edges need to move a data store's sessions to a new primary. */
 export interface SessionMoveSettings extends RoleKeys {
   /** Whether acknowledged writes survive a failover, so that sessions may continue across it. */
   readonly isSynchronous: boolean;
-  /** Edges before 0.7.0 ignore it. */
   readonly successor?: LikelySuccessor | undefined;
 }
 

@@ -4,8 +4,8 @@ import type { Urgency } from "./notification.ts";
 
 export interface SituationView {
   readonly customers: Verdict;
-  /** Sentences, without full stops, that name the primary and its successor. Absent from older agents. */
-  readonly writes?: readonly string[];
+  /** Sentences, without full stops, that name the primary and its successor. */
+  readonly writes: readonly string[];
   /** `act`: an operator must act now. `wait`: recovery is in progress. `rest`: no action is needed before morning. */
   readonly you: "act" | "wait" | "rest";
   /** Tasks that need an operator immediately. */
@@ -14,8 +14,8 @@ export interface SituationView {
   readonly byItself: readonly string[];
   /** Tasks that can wait until the next morning. */
   readonly byMorning: readonly Todo[];
-  /** Tasks without a deadline. Absent from older agents. */
-  readonly whenYouLike?: readonly Todo[];
+  /** Tasks without a deadline. */
+  readonly whenYouLike: readonly Todo[];
   /** What the loss of one more region would mean. The string is empty if that loss would cause at most a pause. */
   readonly until: string;
 }
@@ -25,7 +25,7 @@ export interface Verdict {
   readonly text: string;
   /** Whether customers are served. */
   readonly served: "yes" | "no" | "unknown";
-  /** With `yes`: `requests` if a request or SQL connection has recently succeeded. Absent from older agents. */
+  /** With `yes`: `requests` if a request or SQL connection has recently succeeded. */
   readonly basis?: "requests" | "health-checks";
 }
 
@@ -35,8 +35,7 @@ export interface Todo {
   readonly text: string;
   /** What the operator should do, and where. The string is empty if the text already says so. */
   readonly advice: string;
-  /** Absent from older agents. */
-  readonly urgency?: Urgency;
+  readonly urgency: Urgency;
   /** The conditions that this one causes, if any. */
   readonly effects?: readonly {
     readonly key: string;

@@ -1,6 +1,6 @@
 /**
  * The status: one agent's view of the whole installation, for the API, the command line and the console.
- * An optional field is absent if it does not apply, or if the reporting agent's version predates it.
+ * An optional field is absent if it does not apply.
  */
 
 import type { BreakGlassAccess, ProposalView } from "./access/users.ts";
@@ -34,7 +34,7 @@ import type { DrainOrder } from "./traffic/drain.ts";
 import type { TrafficView } from "./traffic/traffic-failover.ts";
 
 export interface StatusView {
-  /** The reporting agent's version. Absent in 0.1.0. */
+  /** The reporting agent's version. */
   readonly version?: string;
   readonly topology: string;
   readonly mode: PolicyMode;
@@ -118,7 +118,7 @@ export interface StatusView {
   readonly outcomes?: OutcomesView;
   /** The state of each archive destination. */
   readonly archives?: readonly ArchiveView[];
-  /** Everything that is in progress, oldest first. Absent if there is nothing, or the agent is older than 0.9.0. */
+  /** Everything that is in progress, oldest first. Absent if there is nothing. */
   readonly operations?: readonly Operation[];
   /** The plans that are running, if any. */
   readonly runs?: readonly RunSummary[];
@@ -130,7 +130,7 @@ export interface StatusView {
   readonly account?: SituationView;
   /** Steps of user-defined plans that failed this agent's daily dry run. */
   readonly planTroubles?: readonly PlanProblem[];
-  /** This field and `hostChecks` are absent if the agent is older than 0.5.0. */
+  /** What each data store needs of a host. */
   readonly requirements?: RequirementsByStore;
   /** The check results of the hosts whose agent is running. */
   readonly hostChecks?: readonly HostCheck[];
@@ -317,7 +317,7 @@ export interface TakeoverView {
   readonly text: string;
 }
 
-/** A member's status, including the separate diagnostic fields of 0.2.0. */
+/** A member's status, in which some diagnostics also have a field of their own. */
 export interface MemberView extends DiagnosticFields, HostLocation {
   readonly name: MemberName;
   readonly state: MemberState;
@@ -330,14 +330,11 @@ export interface MemberView extends DiagnosticFields, HostLocation {
   readonly sealed: boolean;
   /** Whether `because` describes a failure, rather than work in progress. */
   readonly isFailing?: boolean;
-  /** Diagnostics, most important first. Read them with `memberDiagnostics`, because agents of 0.2.0 omit this field. */
+  /** Diagnostics, most important first. */
   readonly remarks?: readonly MemberDiagnostic[];
   /** Usable free disk space, 0 to 100, or null if unknown. */
   readonly freePercent: number | null;
-  /**
-   * The average sync time on the member's WAL volume. The field is absent if the member is not running, or its agent is
-   * older than 0.4.0.
-   */
+  /** The average sync time on the member's WAL volume. Absent if the member is not running. */
   readonly syncMs?: SpanMs;
   readonly connectionsTaken?: number;
   /** The limit for ordinary clients, without the slots reserved for superusers. */

@@ -62,8 +62,7 @@ export function votersOf(topology: Regions): readonly HostName[] {
 }
 
 /**
- * A voter as the lease record names it: `REGION/HOST`, or `REGION` for the host with the region's name. Versions before 0.4.0 take the
- * first form for a region that never votes, so they need more votes and never fewer.
+ * A voter as the lease record names it: `REGION/HOST`, or `REGION` for the host with the region's name.
  */
 type VoterId = string;
 

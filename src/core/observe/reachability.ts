@@ -7,7 +7,7 @@
  * - A round fails if no response arrives in it, however old the probe. Latency alone is therefore no failure.
  * - Silence is counted in rounds, so a stall of the agent does not count against another host.
  * - REACH-1. A gate that has never responded to this agent is not reported. Neither is one that rejects connections, as it
- *   does at its session limit and before version 0.6.0.
+ *   does at its session limit.
  * - REACH-2. The local gate counts as down six times later if its host was overloaded for much of its silence.
  */
 import {

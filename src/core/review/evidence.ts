@@ -76,7 +76,7 @@ export function evidenceIn(key: string, value: string): Pick<AuditDraft, "why" |
   }
 }
 
-/** Marks the copy of a record that is no evidence. Versions before 0.7.0 take every copied request for a restore. */
+/** Marks the copy of a record that is no evidence. */
 const retiredPrefix = "retired/";
 
 /** PAST-4 */

@@ -8,7 +8,7 @@
  * - GATE-5. `login` forwards only the messages of a log-in. So a member that is promoted but not committed yet can learn who its clients
  *   are, while they learn nothing from it.
  * - GATE-6. An order with `readsUntil` holds for the RPO: from `holdAt` until then, logins and reads pass, but no response that may
- *   acknowledge a write. An older gate ignores the field, and holds everything.
+ *   acknowledge a write.
  * - GATE-7. With `fencesAtHold`, another member may take over as soon as the gate holds everything (SHORT-1), so TCP routes stop then.
  *   Every session keeps its connection and its locks until `cutAt`, and continues if a later order arrives before that.
  * - GATE-8. Until `locksAfter`, a session at the previous primary may still rely on a lock. So no request passes that may take an

@@ -23,7 +23,7 @@ const silentMs: SpanMs = 3000;
 const backoffMaxMs: SpanMs = 30_000;
 const greeting = "HOLDFAST-EDGE";
 const greetingLine = new RegExp(`^${greeting} ([a-z0-9-]{1,63})\n`);
-/** DEADLINK-3. A gate before 0.7.0 takes it for a heartbeat. */
+/** DEADLINK-3. */
 const deadConnectionLine = "DEAD-CONNECTION\n";
 /** A probe without a response is sent again on a new connection, which may take another path. */
 const probeTimeoutMs: SpanMs = 1000;

@@ -34,8 +34,7 @@ export function startCollector(
 ) {
   const startedAt = clock.now();
   const agents = new Set(hostsOf(topology).map(({ name }) => name));
-  /** A null reading stands for an edge that is too old to report. */
-  const latest = new Map<EdgeName, { readonly at: InstantMs; readonly reading: EdgeReading | null }>();
+  const latest = new Map<EdgeName, { readonly at: InstantMs; readonly reading: EdgeReading }>();
   const reports = new Map<HostName, { readonly at: InstantMs; readonly checks: readonly CheckOutcome[] }>();
   const unreachable = new Set<HostName>();
   /** A relayed reading from before an edge's restart must not look like another restart. */
@@ -46,17 +45,18 @@ export function startCollector(
     return known && isFresh(known.at) ? known.reading : undefined;
   };
 
-  const accept = (name: EdgeName, reading: EdgeReading | null) => {
+  const accept = (reading: EdgeReading) => {
+    const { edge: name } = reading;
     const edge = topology.edges.find((one) => one.name === name);
     const known = latest.get(name)?.reading;
     if (!edge || signal.aborted) return;
-    if (reading && known) {
+    if (known) {
       const isSameBoot = reading.boot === known.boot;
       if (isSameBoot ? reading.uptimeMs <= known.uptimeMs : reading.boot === previousBoots.get(name)) return;
       if (!isSameBoot) previousBoots.set(name, known.boot);
     }
     latest.set(name, { at: clock.now(), reading });
-    if (reading) onReading(edge, reading);
+    onReading(edge, reading);
   };
 
   /** Unlike `clock.timeout`, this leaves no timer that wakes an idle agent after every read. */
@@ -76,18 +76,16 @@ export function startCollector(
 
   const readEdge = async ({ name }: Edge) => {
     const body = await withTimeout((within) => sources.readEdge(name, within));
-    const reading = body === null ? null : (edgeReading.parse(body) as EdgeReading);
-    accept(reading?.edge ?? name, reading);
+    accept(edgeReading.parse(body) as EdgeReading);
   };
 
   const readAgent = async (host: HostName, own: readonly Edge[]) => {
     const wanted = topology.edges.filter((edge) => own.includes(edge) || unreachable.has(hostOf(edge)));
     const names = wanted.map(({ name }) => name);
     const body = await withTimeout((within) => sources.readAgent(host, names, within));
-    const report = body === null ? null : (outcomeReport.parse(body) as OutcomeReport);
-    for (const reading of report?.readings ?? []) accept(reading.edge, reading);
-    for (const { name } of own) if (!report || report.unsupported.includes(name)) accept(name, null);
-    reports.set(host, { at: clock.now(), checks: report?.checks ?? [] });
+    const report = outcomeReport.parse(body) as OutcomeReport;
+    for (const reading of report.readings) accept(reading);
+    reports.set(host, { at: clock.now(), checks: report.checks });
     unreachable.delete(host);
   };
 
@@ -104,7 +102,6 @@ export function startCollector(
   }
 
   const reasonOf = (edge: Edge): UnmeasuredEdge["reason"] => {
-    if (current(edge.name) === null) return "unsupported";
     if (isFresh(startedAt)) return "starting";
     return agents.has(hostOf(edge)) && !unreachable.has(hostOf(edge)) ? "unresponsive" : "unreachable";
   };
@@ -112,7 +109,7 @@ export function startCollector(
   return {
     report: (edges: readonly EdgeName[]): Omit<OutcomeReport, "checks"> => ({
       readings: [...new Set(edges)].flatMap((edge) => current(edge) ?? []),
-      unsupported: edges.filter((edge) => current(edge) === null),
+      unsupported: [],
     }),
     remoteChecks: (): readonly CheckOutcome[] =>
       [...reports.values()].flatMap(({ at, checks }) => (isFresh(at) ? checks : [])),

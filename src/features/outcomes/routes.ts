@@ -31,7 +31,7 @@ export const edgeReading = z.looseObject({
       kind,
       name: text,
       waiting: count,
-      oneClientErrors: count.optional(),
+      oneClientErrors: count,
       slowerThan: z.array(count),
       versions,
     }),

@@ -25,7 +25,7 @@ function simulate(objectives: Partial<TrackedSubject["objectives"]> = {}) {
     objectives: { availability: 0.999, rtoMs: 30_000, ...objectives },
   } as const;
   const tracker = new OutcomeTracker(subject, emptyLedger());
-  const counters = { ...subject, ...noOutcomes, waiting: 0, slowerThan: [0] };
+  const counters = { ...subject, ...noOutcomes, waiting: 0, oneClientErrors: 0, slowerThan: [0] };
   const now = { at: 0, wall: 1000 * dayMs };
   /** Returns the time until the first page, or null. */
   const run = (forMs: number, stepAt: (index: number) => Step): number | null => {

@@ -40,6 +40,8 @@ const well: SituationView = {
   now: [],
   byItself: [],
   byMorning: [],
+  writes: [],
+  whenYouLike: [],
   until: "",
 };
 const fine: OutlookView = {
@@ -67,7 +69,7 @@ test("a scheduled drill starts only while the installation is healthy and can to
       },
     );
   assert.equal(why(), "");
-  const todo = { key: "x", text: "a copy is missing", advice: "" };
+  const todo = { key: "x", text: "a copy is missing", advice: "", urgency: "look" } as const;
   assert.equal(why({}, { byMorning: [todo] }), "a copy is missing");
   assert.equal(why({}, {}, "down"), "if central failed, writes stop");
   assert.equal(why({}, {}, "fine", { mode: "approve" }), "the mode is approve");

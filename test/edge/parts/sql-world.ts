@@ -70,6 +70,7 @@ export class SqlWorld {
     );
     return {
       storedKeys: Object.fromEntries(rows.map(({ rolname, key }) => [rolname, key])),
+      serverKeys: {},
       isSynchronous: true,
     };
   }

@@ -353,7 +353,7 @@ test("starting workers listen together, and only after they have the current sta
   for (const worker of sent.keys()) worker.emit("message", { kind: "up", version });
   early?.emit("message", { kind: "initialized", sequence: 0 });
   workers.applyTable(table(1, { services: {} }), Buffer.alloc(0));
-  workers.setRoles("db", { storedKeys: {}, isSynchronous: true });
+  workers.setRoles("db", { storedKeys: {}, serverKeys: {}, isSynchronous: true });
   assert.deepEqual([...sent.values()], [["initialize"], ["initialize"]]);
   late?.emit("message", { kind: "initialized", sequence: 0 });
   const state = ["table", "cache-setting", "log-settings", "sql", "roles", "paths", "refuse-clients"];

@@ -20,8 +20,7 @@ const rowsWritten = `(select coalesce(sum(n_tup_ins + n_tup_upd + n_tup_del), 0)
 export const verbatimSetting = "holdfast.everywhere";
 
 /**
- * Run this after the schema's privileges are granted. Agents of 0.3.0 read only `statement`, and forward a
- * change without `details`.
+ * Run this after the schema's privileges are granted.
  */
 export const alterationSetupSql = `
   create table if not exists ${alterationsTable} (
@@ -77,7 +76,7 @@ export interface Alteration {
   readonly id: string;
   readonly tab: string;
   readonly statement: string;
-  /** Null if the change came from or through an agent of 0.3.0. */
+  /** Null if the change was stored by 0.3.0. */
   readonly details: {
     /** The table's owners before and after the change. */
     readonly owners: readonly string[];

@@ -285,8 +285,7 @@ const guardConcurrentIndex = `declare found text[] := pg_catalog.regexp_match(pg
   end`;
 
 /**
- * Run this after `alterationSetupSql`. The main trigger has the name of one of 0.3.0, so a downgrade removes
- * it.
+ * Run this after `alterationSetupSql`.
  */
 export const guardSetupSql = `
   create table if not exists ${definitions} (

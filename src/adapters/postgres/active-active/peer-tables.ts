@@ -221,8 +221,7 @@ export class PeerTables {
 }
 
 /**
- * With `only`, returns just that table, including its definition. A region with an agent of 0.3.0 stores
- * none.
+ * With `only`, returns just that table, including its definition. A region that is not set up yet has none.
  */
 async function storedIn(query: Query, only: string | null = null) {
   return query<Stored & { readonly definition: Definition }>(

@@ -16,9 +16,9 @@ export interface Progress {
   readonly since: string;
   /** Tables whose changes are read. */
   readonly followed: readonly string[];
-  /** Each table's shape and history at the source. 0.3.0 omits it. */
+  /** Each table's shape and history at the source. Absent if 0.3.0 stored the progress. */
   readonly shapes?: readonly (readonly [string, string])[];
-  /** Tables that the other region is writing, for the DDL guard. 0.3.0 omits it. */
+  /** Tables that the other region is writing, for the DDL guard. Absent if 0.3.0 stored the progress. */
   readonly active?: readonly string[];
   readonly copies: readonly (readonly [string, ScanPosition])[];
   /** Table -> keys of rows that PostgreSQL rejected. */

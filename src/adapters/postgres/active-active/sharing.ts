@@ -78,7 +78,6 @@ export interface SharingView {
 
 interface KnownTable {
   readonly capture: string;
-  readonly columns: readonly string[];
 }
 
 const notDeclared: TableRule = { row: "last-writer", columns: {} };
@@ -130,7 +129,7 @@ export class Sharing {
   #changed = new AbortController();
   /** Configured tables that do not exist yet. */
   #missing: ReadonlyMap<string, TableRule> = new Map();
-  /** The tables as they were last captured. An agent of 0.3.0 needs every column that they ever had. */
+  /** The tables as they were last captured. */
   #known: ReadonlyMap<string, KnownTable> = new Map();
   readonly #schemaApplier: SchemaApplier;
   #view: SharingView["tables"] = [];
@@ -379,11 +378,7 @@ export class Sharing {
   #statementsFor({ table, facts }: TableSurvey): string {
     const { name } = table;
     const capture = captureSql(table, this.#number, this.#options.region);
-    const columns = new Set([
-      ...(this.#known.get(name)?.columns ?? []),
-      ...facts.columns.map((one) => one.name),
-    ]);
-    const row = [name, capture, JSON.stringify([...columns])].map(quoteText).join(", ");
+    const row = [name, capture, JSON.stringify(facts.columns.map((one) => one.name))].map(quoteText).join(", ");
     return `${capture};
       insert into ${schema}.tables (name, capture, columns) values (${row})
         on conflict (name) do update set capture = excluded.capture, columns = excluded.columns`;

@@ -17,7 +17,7 @@ import { unlessWriteOnly } from "./write-only.ts";
 
 /**
  * A part stays for this long after its replacement was stored. Otherwise a listing of several pages could miss
- * both, and release 0.6.0 would take that gap for the end of the archive.
+ * both, which looks like a gap in the archive.
  */
 const replacedForMs: SpanMs = 120_000;
 /** The next check continues. */

@@ -255,7 +255,7 @@ interface Job extends ShipRequest {
   readonly signal: AbortSignal;
 }
 
-/** The second is used only if the first is taken, because versions before 0.7.0 write only to the first. */
+/** The second is used only if the first is taken. */
 function idsOf({ systemId, writer }: Job, { timeline }: TimelineRange): readonly [string, string] {
   const id = timelineId(systemId, timeline, writer.incarnation);
   return [id, `${id}-${writer.epoch}`];

@@ -12,7 +12,7 @@ export const joinRequestSchema = z.object({
   secret: z.string().max(100),
   guest: z.string().min(8).max(100),
   step: z.enum(["look", "load", "take"]),
-  /** The version of Holdfast on the joining host. Absent before 0.5.0. */
+  /** The version of Holdfast on the joining host. An old release omits it, and is refused. */
   version: z.string().max(100).optional(),
   /** The IP addresses of the joining host, for a witness's etcd certificate. */
   addresses: z.array(z.union([z.ipv4(), z.ipv6()])).optional(),
@@ -39,9 +39,8 @@ export type JoinResponse =
       readonly hasOwnEtcd?: boolean;
       /** The etcd cluster's version, if known. */
       readonly etcdVersion?: string;
-      /** Omitted if unknown, or if the inviting host has an earlier version. */
+      /** Omitted if unknown. */
       readonly needs?: HostNeeds;
-      /** Omitted if the inviting host is older than 0.5.0. */
       readonly requirements?: RequirementsByStore | undefined;
     }
   /** `secrets` maps file names in the secrets directory to their contents. */

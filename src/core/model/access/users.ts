@@ -45,7 +45,7 @@ export interface IdentityProvider {
 
 /** The provider's public settings. */
 export interface PublicProvider extends Pick<IdentityProvider, "issuer" | "clientId"> {
-  /** Whether the client has a secret, so that only agents can exchange the authorization code. Absent from older agents. */
+  /** Whether the client has a secret, so that only agents can exchange the authorization code. */
   readonly hasSecret?: boolean;
 }
 

@@ -15,7 +15,7 @@ export interface DivergedWrites {
   readonly tables: readonly string[];
   /** The directory's path on the member's host. */
   readonly folder: string;
-  /** SQL files that reapply the rows. Absent if none could be saved, and from older agents. */
+  /** SQL files that reapply the rows. Absent if none could be saved. */
   readonly rows?: readonly string[] | undefined;
   /** Set if some commits on that primary were configured not to wait for a standby. */
   readonly early?: true | undefined;

@@ -19,7 +19,7 @@ interface Reported {
   readonly replay?: { readonly behindBytes: number; readonly heldBy: string } | undefined;
 }
 
-/** Replay from memory. Assumed until a rate is measured, and for agents before 0.8.0, which measure none. */
+/** Replay from memory. Assumed until a rate is measured. */
 export const assumedReplayBytesPerMs = (64 * 2 ** 20) / 1000;
 /** This much replay finishes while a claim or a switchover is under way. */
 const readyWithinMs: SpanMs = 1000;

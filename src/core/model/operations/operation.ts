@@ -58,7 +58,7 @@ export interface CancelBody {
   readonly region?: string | undefined;
 }
 
-/** The header in which the CLI reports `USER@HOST`. Earlier agents ignore it, but would refuse a new field of a body. */
+/** The header in which the CLI reports `USER@HOST`. */
 export const originHeader = "holdfast-origin";
 
 export const cancelCommand = ({ id }: Pick<Operation, "id">) => `holdfast operations cancel ${id}`;

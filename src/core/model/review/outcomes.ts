@@ -27,11 +27,11 @@ export type VersionCounts = Pick<OutcomeCounts, "served" | "failed">;
 export interface EdgeCounters extends OutcomeSubject, OutcomeCounts {
   /** Requests that are overdue now. */
   readonly waiting: number;
-  /** The errors that only one client got, while others were served. Absent before 0.7.0. */
-  readonly oneClientErrors?: number;
+  /** The errors that only one client got, while others were served. */
+  readonly oneClientErrors: number;
   /** For each of `latencyBoundsMs`, the number of responses that took longer. */
   readonly slowerThan: readonly number[];
-  /** Absent if the topology declares no version, and before 0.7.0. */
+  /** Absent if the topology declares no version. */
   readonly versions?: Readonly<Record<string, VersionCounts>>;
 }
 
@@ -57,7 +57,7 @@ export interface CheckOutcome {
 /** What one agent passes on to another. */
 export interface OutcomeReport {
   readonly readings: readonly EdgeReading[];
-  /** Edges that respond, but are too old to report outcomes. */
+  /** Always empty. 0.9.0 requires the field. */
   readonly unsupported: readonly EdgeName[];
   readonly checks: readonly CheckOutcome[];
 }
@@ -104,7 +104,7 @@ export interface UnmeasuredEdge {
   readonly host: string;
   /**
    * `unresponsive`: the edge does not respond to its own agent. `unreachable`: this agent reaches neither of them.
-   * `unsupported`: it is HAProxy, or an older version. `starting`: this agent has only just started.
+   * `unsupported`: it is HAProxy. `starting`: this agent has only just started.
    */
   readonly reason: "unresponsive" | "unreachable" | "unsupported" | "starting";
 }

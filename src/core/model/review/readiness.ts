@@ -30,12 +30,12 @@ export interface ReadinessView {
   /** The topology's assumptions, compared with measurements. */
   readonly assumptions: readonly Assumption[];
   readonly standbys: readonly StandbyView[];
-  /** What no grade covers. Absent from agents before 0.4.0. */
-  readonly unprotected?: readonly Unprotected[];
-  /** Absent from agents before 0.7.0. Equal addresses are only a hint, so these affect no grade. */
-  readonly sharedSuppliers?: readonly SharedSupplier[];
-  /** Absent from agents before 0.9.0. These affect no grade. */
-  readonly savings?: readonly Saving[];
+  /** What no grade covers. */
+  readonly unprotected: readonly Unprotected[];
+  /** Equal addresses are only a hint, so these affect no grade. */
+  readonly sharedSuppliers: readonly SharedSupplier[];
+  /** These affect no grade. */
+  readonly savings: readonly Saving[];
   /** The conditions under which readiness was assessed. */
   readonly basis: {
     readonly version: string;

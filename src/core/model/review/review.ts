@@ -23,7 +23,7 @@ export interface RequestCounts {
   readonly answered: number;
   readonly failed: number;
   readonly held: number;
-  /** Responses slower than their class's latency target. Absent from older agents. */
+  /** Responses slower than their class's latency target. */
   readonly late?: number;
 }
 
@@ -84,7 +84,7 @@ export type ReviewBody =
 export interface ReviewView extends Omit<ReviewRecord, "schema"> {
   readonly id: string;
   readonly title: string;
-  /** One sentence per item. Absent from older agents. */
+  /** One sentence per item. */
   readonly summary?: readonly string[];
   readonly beganAt: WallMs;
   /** When the last condition was resolved, or null while the incident is open. */

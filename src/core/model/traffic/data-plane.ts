@@ -77,7 +77,7 @@ export interface TrafficCounts {
   /** `holding` counts the requests that are on hold now, and `held` all that ever were. */
   readonly holding: number;
   readonly held: number;
-  /** How many it can hold. Absent for HAProxy, and for an edge before 0.8.0. */
+  /** How many it can hold. Absent for HAProxy. */
   readonly holdCapacity?: number;
   /** Responses slower than their class's latency target, if the plane counts them. */
   readonly late?: number;

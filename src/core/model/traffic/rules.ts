@@ -20,7 +20,7 @@ export interface ServiceRules {
   readonly ttlMs: SpanMs;
 }
 
-/** Edges before 0.8.0 ignore `adaptive`, and apply these values as fixed limits. */
+/** The values in the rules of a service that omits these limits, and so lists them in `adaptive`. */
 export const holdDefaults = { holdMax: 10_000, holdMaxCount: 1000 } as const;
 
 export function isAdaptive({ adaptive }: ServiceRules, limit: keyof typeof holdDefaults): boolean {

@@ -107,11 +107,7 @@ const failuresMin = 2;
 const checkOutageMs = 30_000;
 
 export function syntheticCheckConditions(view: StatusView): readonly Diagnostic[] {
-  const { journeys = [], outcomes, region: self } = view;
-  // An agent before 0.6.0 reports only its own checks.
-  const checks =
-    outcomes?.checks ??
-    journeys.map((one) => ({ ...one, region: self, failingMs: Number(failuresMin <= one.failed) }));
+  const checks = view.outcomes?.checks ?? [];
   const active = checks.filter(
     ({ service, region }) => !isPaused(view, service) && unlessPlanned(view, region, "warning") === "warning",
   );
@@ -126,7 +122,7 @@ export function syntheticCheckConditions(view: StatusView): readonly Diagnostic[
     const lastedMs = Math.min(...runs.map(({ failingMs }) => failingMs));
     const service = view.services.find(({ name }) => name === first.service);
     if (service && failing.every(({ problem }) => isExplainedByOrder(service, problem))) return [];
-    if (outcomes && 0 < lastedMs) {
+    if (0 < lastedMs) {
       const severity = checkOutageMs <= lastedMs ? "error" : "warning";
       return diagnostic(
         "journey",

@@ -87,7 +87,7 @@ export class OutcomeTracker {
     if (!counters) return;
     const recent = this.#recent.get(region) ?? new RecentOutcomes();
     this.#recent.set(region, recent);
-    const { waiting, oneClientErrors: count = 0 } = counters;
+    const { waiting, oneClientErrors: count } = counters;
     const oneClientErrors = Math.max(0, count - (this.#oneClientErrors.get(edge) ?? count));
     this.#oneClientErrors.set(edge, count);
     // No SQL client waits on purpose.

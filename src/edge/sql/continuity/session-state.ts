@@ -46,7 +46,7 @@ export class SessionState {
 
   /** Replaces the state with a snapshot that the gate has queried between two transactions. */
   report(snapshot: RestorableState): void {
-    // No view lists custom settings, and a gate before 0.5.0 overlooks some spellings of their names.
+    // No view lists custom settings, so a report is complete only if it has each one that the edge has seen.
     const reported = new Set(snapshot.settings.map(([name]) => name));
     const overlooked = [...this.#settings.keys()].some((key) =>
       key.split(",").some((name) => name.includes(".") && !reported.has(name)),

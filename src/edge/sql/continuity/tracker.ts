@@ -59,7 +59,7 @@ export interface TicketPolicy {
 const ticketQueriesInBlockMax = 3;
 /** The limit on request bytes in flight, above which a pipeline waits. It exceeds the socket buffers of a direct connection. */
 const pendingMaxBytes = 8 * 1024 * 1024;
-/** The gate reports the session's state after it has seen this text. An older gate ignores it. */
+/** The gate reports the session's state after it has seen this text. */
 export const reportRequest = "holdfast: report the session";
 
 const toMessages = (texts: readonly string[]) => texts.map((text) => clientMessage(text));

@@ -192,7 +192,6 @@ export class SessionRecorder {
   ): SessionMove | null {
     const credentials = this.loginCredentials(startup, storedKeyOf);
     const state = { ...restorable, expected: this.#prepared.expectations(false) };
-    // A gate before 0.5.0 overlooks some spellings of a setting's name.
     if (
       credentials === null ||
       unreportedSettings(state).length > 0 ||

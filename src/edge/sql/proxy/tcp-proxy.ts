@@ -239,7 +239,7 @@ export class TcpProxy implements SessionListener<TcpSession> {
   }
 
   /** Replaces the SCRAM keys of the data store's roles, its replication mode and its likely successor. */
-  setRoleKeys({ storedKeys, serverKeys = {}, isSynchronous, successor }: SessionMoveSettings): void {
+  setRoleKeys({ storedKeys, serverKeys, isSynchronous, successor }: SessionMoveSettings): void {
     this.isSynchronous = isSynchronous;
     // Role names in startup packets are decoded as latin1.
     const bytesOf = (role: string) => Buffer.from(role).toString("latin1");

@@ -70,7 +70,7 @@ const showsWithinMs: SpanMs = 30_000;
  */
 const reportEveryMs: SpanMs = 10_000;
 
-/** The text is part of the stored format: agents before 0.4.0 write it without the code, and compare it. */
+/** The text is part of the stored format: runs stored before 0.4.0 have it without the code. */
 export const alreadyDone = { code: "already-done", because: "the condition was already met" } as const;
 
 export function wasAlreadyDone({ code, because }: StepProgress): boolean {

@@ -87,7 +87,7 @@ async function startSession(
   const limits = { holdMaxMs: 10_000, sessionsMax: 10, tls: null, cancel: async () => null };
   const config = { store: "s", region, listen: anyPort, gates, ...limits, ...copies };
   const proxy = new TcpProxy(config, new Metrics(), onLost);
-  proxy.setRoleKeys({ storedKeys: {}, isSynchronous: true });
+  proxy.setRoleKeys({ storedKeys: {}, serverKeys: {}, isSynchronous: true });
   proxy.follow(ledBy(1, primary));
   const client = startWireClient((await proxy.listen()).port);
   await until(() => gate.sessions.length === 1, "it arrives");

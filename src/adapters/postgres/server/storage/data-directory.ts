@@ -6,7 +6,7 @@
  *     mount.
  * FOLDER-3. If `pg_wal` is a link, it stays one. FOLDER-1 and FOLDER-2 also apply to the directory that it points to.
  */
-import { chmod, chown, readdir, readFile, rm, rmdir, stat } from "node:fs/promises";
+import { chmod, chown, rm, rmdir, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { makeSymlink, syncTree } from "../../../../host/files/durable.ts";
 import { DatabaseError } from "../../database-error.ts";
@@ -19,11 +19,11 @@ import {
   retainedDirectoryName,
   stagingDirectoryName,
 } from "./directory-checks.ts";
+import { clearFormerStaging } from "./former-staging.ts";
 import { makePrivateDirectory } from "./durable-file.ts";
 import {
   discard,
   findUserFiles,
-  listDirectory,
   moveAll,
   moveFiles,
   moveManaged,
@@ -80,7 +80,7 @@ export async function prepareStaging(file: MemberFile, dataDir: string, account:
   const staging = await stagingIn(dataDir);
   if (staging.wal) await ensureOwnerAndMode(staging.wal.directory, member, account);
   await removeStaging(dataDir);
-  await clearLegacyStaging(file, dataDir);
+  await clearFormerStaging(file, dataDir);
   await createReplacedDirectory(staging, account);
   return staging;
 }
@@ -226,42 +226,3 @@ async function ensureOwnerAndMode(dataDir: string, member: string, account: OsUs
     );
 }
 
-/** Removes the staging directories that version 0.1.0 created beside the data directory, if they are certainly Holdfast's. */
-async function clearLegacyStaging(file: MemberFile, dataDir: string): Promise<void> {
-  for (const name of ["init", "seed", "replaced"]) {
-    const directory = `${dataDir}.${name}`;
-    if (await file.owns(directory)) await discard(directory, dataDir);
-    else if ((await isLeftover(directory)) || (name === "init" && (await isInterruptedInitdb(directory))))
-      await rm(directory, { recursive: true, force: true });
-  }
-}
-
-/** Whether a directory is left from an incomplete base backup by Holdfast, or from data that was being removed. */
-async function isLeftover(directory: string): Promise<boolean> {
-  const label = await readFile(join(directory, "backup_label"), "utf8").catch(() => "");
-  if (/^LABEL: holdfast$/m.test(label)) return true;
-  if (readControlFile(directory) !== null) return false;
-  return hasOnlyManagedFiles(directory);
-}
-
-async function hasOnlyManagedFiles(directory: string): Promise<boolean> {
-  const isEmpty = (await listDirectory(directory).catch(() => [])).length === 0;
-  return !isEmpty && (await findUserFiles(directory)).length === 0;
-}
-
-/**
- * Whether a directory is the result of an interrupted initdb by Holdfast: WAL segments of 4 MB, and no object that a user made.
- */
-async function isInterruptedInitdb(directory: string): Promise<boolean> {
-  const wal = (await listDirectory(join(directory, "pg_wal"))).find(({ name }) =>
-    /^[0-9A-F]{24}$/.test(name),
-  );
-  const hasHoldfastSegmentSize =
-    wal !== undefined && (await stat(join(directory, "pg_wal", wal.name))).size === 4 << 20;
-  if (!hasHoldfastSegmentSize || !(await hasOnlyManagedFiles(directory))) return false;
-  const names = await readdir(join(directory, "base"), { recursive: true });
-  return names.every((path) => !(firstNormalObjectId <= Number.parseInt(basename(path), 10)));
-}
-
-/** FirstNormalObjectId: objects that users make have this number or a higher one. */
-const firstNormalObjectId = 16_384;
