@@ -19,8 +19,6 @@ import {
 import type { Problem, RequestBody, StatusView } from "../core/model/status.ts";
 import { describeHolds, holdsOf, repeatedWithinMs } from "../core/model/traffic/drain.ts";
 import {
-  drainOrder,
-  type MaintenanceAction,
   type MaintenanceRequest,
   type MaintenanceStep,
   maintenanceNames,
@@ -236,9 +234,8 @@ async function afterEarlierRun(options: Maintenance): Promise<StatusView> {
 const idleRunMaxMs = 1_200_000;
 
 /** Returns a function that waits for a step, and resolves with an error message or "". */
-async function startPlan(options: Maintenance, request: MaintenanceRequest) {
+async function startPlan(options: Maintenance, request: MaintenanceRequest): Promise<(step: MaintenanceStep) => Promise<string>> {
   const { connection, why } = options;
-  const oneByOne = ({ act }: MaintenanceStep) => sendOrder(options, act);
   const { direction, region, ...maintenance } = request;
   const body = { plan: `${direction} ${region}`, maintenance, by: userName(), why };
   const key = randomUUID();
@@ -246,8 +243,11 @@ async function startPlan(options: Maintenance, request: MaintenanceRequest) {
   try {
     run = await connection.ask((client) => client.startRun(body, key));
   } catch (error) {
-    if ((error as HoldfastError).code === "HOLDFAST_REQUEST_FORBIDDEN") return oneByOne;
-    throw error;
+    const isForbidden = (error as HoldfastError).code === "HOLDFAST_REQUEST_FORBIDDEN";
+    if (!isForbidden || direction === "leave" || request.keepPrimaries) throw error;
+    // GUARD-2: a forbidden failback does not keep the region in maintenance.
+    const finish = await startPlan(options, { ...request, keepPrimaries: true });
+    return (step) => (step.act.kind === "failback" ? Promise.reject(error) : finish(step));
   }
   return async ({ id, act }: MaintenanceStep) => {
     const report = progress();
@@ -265,16 +265,6 @@ async function startPlan(options: Maintenance, request: MaintenanceRequest) {
     }
     return `the maintenance plan is still running: see "holdfast plan runs ${run.id}"`;
   };
-}
-
-/** Performs a step without a run. Returns an error message, or "" on success. */
-async function sendOrder({ connection, region, why }: Maintenance, act: MaintenanceAction): Promise<string> {
-  if ("dataStore" in act) return await move(connection, act, why);
-  const record = await order(connection, region, drainOrder(act, userName(), why));
-  if (act.kind === "undrain") return "";
-  const { view, late } = await untilRouted(connection, record);
-  // Its own edges may be dead, and are switched off anyway.
-  return describeLagging({ view, late: late.filter((name) => name !== region) });
 }
 
 function movesNoRequests({ regions }: StatusView, region: string): boolean {

@@ -2,19 +2,15 @@
 
 import type { VNode } from "preact";
 import { describeNames } from "../core/model/primitives/describe.ts";
-import type { RequestRecord } from "../core/model/record.ts";
 import type { RunView } from "../core/model/run.ts";
 import { primariesIn, quorumStandbysIn, shutdownBlockers } from "../core/model/shutdown-blockers.ts";
 import type { DrainView, RegionView, StatusView } from "../core/model/status.ts";
 import {
-  drainOrder,
-  type MaintenanceAction,
   type MaintenanceRequest,
-  maintenanceSteps,
   movedWithinMs,
   whyNoMaintenance,
 } from "../features/plans/decisions/maintenance.ts";
-import { type Action, followRequest } from "./action-dialog.ts";
+import type { Action } from "./action-dialog.ts";
 import { preservedBy } from "./actions.ts";
 import { type ApiError, apiGet, send } from "./api-client.ts";
 import { pause, quoted } from "./components.ts";
@@ -92,27 +88,18 @@ async function runPlan(request: MaintenanceRequest, by: string, why: string): Pr
   if (refusal !== "") throw new Error(refusal);
   const { direction, region, ...maintenance } = request;
   const body = { plan: `${direction} ${region}`, maintenance, by, why };
-  const ifForbidden = (error: ApiError) => (error.status === 403 ? null : Promise.reject(error));
-  let run = await send<RunView>("POST", "/v1/runs", body).catch(ifForbidden);
-  if (!run) {
-    for (const { act } of maintenanceSteps(view, request)) await sendOrder(act, by, why);
-    return;
-  }
+  let run = await send<RunView>("POST", "/v1/runs", body).catch(async (error: ApiError) => {
+    // GUARD-2: a forbidden failback does not keep the region in maintenance.
+    if (error.status !== 403 || direction === "leave" || request.keepPrimaries) throw error;
+    await runPlan({ ...request, keepPrimaries: true }, by, why);
+    throw new Error(`the maintenance of ${region} has ended, but no primary has returned: ${error.message}`);
+  });
   for (let waitedMs = 0; !run.ended && waitedMs < run.steps.length * movedWithinMs; waitedMs += 500) {
     await pause(500);
     run = await apiGet<RunView>(`/v1/runs/${run.id}`);
   }
   if (run.ended?.how !== "done")
     throw new Error(run.ended?.because ?? "the plan is still running: see Plans");
-}
-
-/** Performs a step without a run. */
-async function sendOrder(act: MaintenanceAction, by: string, why: string): Promise<void> {
-  if (!("dataStore" in act)) return await send("PUT", `/v1/drains/${act.region}`, drainOrder(act, by, why));
-  const { kind, dataStore, toRegion } = act;
-  const body = { kind, dataStore, toRegion, ifEpoch: 0, by, why };
-  const { status, detail } = await followRequest(await send<RequestRecord>("POST", "/v1/requests", body));
-  if (status !== "succeeded") throw new Error(`the ${kind} of ${dataStore} is ${status}: ${detail}`);
 }
 
 /** Whether its hosts may be switched off, as far as agents know. */

@@ -35,7 +35,6 @@ function inMaintenance(): StatusView {
     routing: { generation: 1, epoch: 1, because: "" },
     regions: healthy.regions.map((one) => ({
       ...one,
-      version: "0.4.0",
       drains: one.name === "central" ? [drain] : [],
     })),
   };
@@ -54,12 +53,14 @@ test("GUARD-2: a guardrail against the failback does not keep a region in mainte
   };
   const view = inMaintenance();
   const handlers = fakeHandlers({ status: () => view });
-  const drains = t.mock.method(handlers, "drain");
+  const run = { id: "r", steps: [] };
+  const starts = t.mock.method(handlers, "startRun", async () => ({ kind: "taken", view: run }) as never);
+  t.mock.method(handlers, "runs", () => [run] as never);
   const guard = createGuard({
     topology: { ...topology, guardrails: [guardrail] },
     view: () => view,
     clock: systemClock,
-    expand: (name) => expandMaintenance({ topology, view, past: {}, whyNoDrain: () => "" }, name, {}),
+    expand: (name, options = {}) => expandMaintenance({ topology, view, past: {}, whyNoDrain: () => "" }, name, options),
     runs: () => [],
   });
   const api = createApi({ clock: systemClock, handlers, guard, token: "t", logger() {} });
@@ -72,10 +73,9 @@ test("GUARD-2: a guardrail against the failback does not keep a region in mainte
     code: "HOLDFAST_REQUEST_FORBIDDEN",
   });
   assert.deepEqual(
-    drains.mock.calls.map(({ arguments: [region, { percent }] }) => [region, percent]),
-    [["central", 0]],
+    starts.mock.calls.map((call) => call.arguments[1]?.maintenance),
+    [{ keepPrimaries: true }],
   );
-  assert.equal(handlers.records.size, 0, "no failback was requested");
 });
 
 test("--end fails while there is no primary or no standby is ready to take over yet, but not because another region is down", async () => {

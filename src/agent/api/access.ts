@@ -281,15 +281,9 @@ export function createAccessMiddleware(
         if (found.kind === "refused") return await refuse(actor, requested, body, found.because);
       }
       const objection = guard.checkGuardrails(actions);
-      // Each step of a maintenance needs its own confirmation, except its end (GUARD-2). After this refusal,
-      // clients request the steps individually.
-      if (objection && requested.isMaintenancePlan)
-        return await refuse(
-          actor,
-          requested,
-          body,
-          `${objection.because}. Its steps must be requested one by one`,
-        );
+      // GUARD-2. No confirmation is awaited: the client ends the maintenance without the failback instead.
+      if (objection && requested.maintenance === "end")
+        return await refuse(actor, requested, body, `${objection.because}. Run "holdfast failback" separately`);
       // GUARD-3
       if (objection && !isOverridden(objection, actor)) {
         const overriders = overridersOf(objection.guardrail);

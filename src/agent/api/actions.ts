@@ -22,7 +22,8 @@ export interface RequestedAction {
   readonly did: string;
   /** The plan run that the request responds to. */
   readonly run?: string;
-  readonly isMaintenancePlan?: true;
+  /** Set if the request starts a maintenance plan. */
+  readonly maintenance?: "begin" | "end";
 }
 
 /** The body fields that identify a request's subject. */
@@ -72,7 +73,8 @@ export function actionOf(
         ? `${first === "return" ? "end of " : ""}${maintenanceText(scope ?? "")}`
         : `start the plan ${plan}`;
       const requested = { on: scope ? { region: regionOfScope(scope) } : {}, did };
-      return maintenance ? { ...requested, act: "drain", isMaintenancePlan: true } : { ...requested, act };
+      if (!maintenance) return { ...requested, act };
+      return { ...requested, act: "drain", maintenance: first === "return" ? "end" : "begin" };
     }
     case "answerRun": {
       const { answer, step } = body as RunResponseBody;

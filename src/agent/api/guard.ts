@@ -34,7 +34,7 @@ export function createGuard({ topology, view, clock, expand, runs }: Options): G
           ? []
           : stepsStartedBy(run, body as RunResponseBody).flatMap(({ act }) => plannedActionsOf(act));
       }
-      if (requested.act === "run-plan" || requested.isMaintenancePlan) {
+      if (requested.act === "run-plan" || requested.maintenance) {
         const steps = stepsOf(body as RunBody, expand, view());
         return steps.flatMap(({ act }) => plannedActionsOf(act));
       }

@@ -221,7 +221,7 @@ test("a scoped user can start a plan only if permitted to run each of its steps"
   }
 });
 
-test("maintenance is checked per order, so one confirmation cannot override a later step's guardrail", async () => {
+test("every step of a maintenance is checked before it starts, so a confirmation of its drain cannot override a later guardrail", async () => {
   const root = temporaryDirectory();
   const store = await openSharedStore(root);
   const guardrails: Guardrail[] = [

@@ -1,8 +1,4 @@
-/**
- * The two plans of `holdfast maintenance`. A failed step stops the run instead of asking an operator, who runs the command again.
- * Beside agents of earlier releases, or if a guardrail or a limit of the user forbids a step, the CLI and the console send the
- * orders of the same steps themselves.
- */
+/** The two plans of `holdfast maintenance`. A failed step stops the run instead of asking an operator, who runs the command again. */
 
 import { describeOperation } from "../../../core/model/operations/operation.ts";
 import type { DrainAction, MaintenanceOptions, PlanStep, StepAction } from "../../../core/model/plan.ts";
@@ -24,7 +20,7 @@ export interface MaintenanceRequest extends MaintenanceOptions {
   readonly region: Scope;
 }
 
-export type MaintenanceAction =
+type MaintenanceAction =
   DrainAction | Extract<StepAction, { readonly kind: "switchover" | "failback" }>;
 export type MaintenanceStep = PlanStep & { readonly act: MaintenanceAction };
 
