@@ -9,7 +9,7 @@ import type { ObjectInfo, Objects } from "../../ports/objects.ts";
 import { byName, keyPrefix, objectInfoOf, requireProgress } from "./bucket.ts";
 import type { OutagePolicy } from "./retries.ts";
 import { S3Client } from "./s3-client.ts";
-import { elementsIn, fieldIn } from "./s3-xml.ts";
+import { elementsIn, fieldIn } from "../../core/model/primitives/xml.ts";
 
 export class OldestVersions implements Objects {
   readonly title: string;

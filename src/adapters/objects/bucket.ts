@@ -5,7 +5,7 @@ import type { ArchiveBucket } from "../../core/model/topology.ts";
 import type { ObjectInfo, Objects } from "../../ports/objects.ts";
 import { inFlightMax, type OutagePolicy } from "./retries.ts";
 import { S3Client, type S3Response } from "./s3-client.ts";
-import { elementsIn, fieldIn } from "./s3-xml.ts";
+import { elementsIn, fieldIn } from "../../core/model/primitives/xml.ts";
 
 const probe = Buffer.from("Whether this store keeps the first of two objects with one name.\n");
 

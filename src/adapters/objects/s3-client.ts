@@ -8,7 +8,7 @@ import { outboundRouteTo } from "../../host/network/outbound.ts";
 import { request } from "../../host/network/undici.ts";
 import { type AwsCredentials, awsCredentials } from "./aws-credentials.ts";
 import { attemptTimeout, type OutagePolicy, Retries, responseWithinMs } from "./retries.ts";
-import { fieldIn } from "./s3-xml.ts";
+import { fieldIn } from "../../core/model/primitives/xml.ts";
 
 export interface S3Request {
   /** For messages: `store NAME`. */

@@ -59,18 +59,13 @@ function mended<Valid extends { readonly kind: "valid" }>(
   const slips: Problem[] = [];
   let left = Math.min(repairsMax, Math.max(2, Math.floor(charactersMax / Math.max(1, text.length))));
   for (const mend of corrections) {
-    for (let isMended = true; isMended && best.compiled.kind === "invalid";) {
-      const before = best;
-      let chosen: Repair | null = null;
-      for (const repair of mend(before.text.split("\n"), best.compiled.problems)) {
-        if (left-- <= 0 || best.compiled.kind === "valid") break;
-        const compiled = compile(repair.text);
-        if (!isBetter(compiled, best.compiled.problems) || isLeftWrong(repair, compiled)) continue;
-        best = { text: repair.text, compiled };
-        chosen = repair;
-      }
-      isMended = chosen !== null;
-      if (chosen?.typo) slips.push(problemOf(text, file, chosen.lines, chosen.typo));
+    while (best.compiled.kind === "invalid") {
+      const repair = mend(best.text.split("\n"));
+      if (repair === null || left-- <= 0) break;
+      const compiled = compile(repair.text);
+      if (!isBetter(compiled, best.compiled.problems) || isLeftWrong(repair, compiled)) break;
+      best = { text: repair.text, compiled };
+      if (repair.typo) slips.push(problemOf(text, file, repair.lines, repair.typo));
     }
   }
   if (best.text === text) return best.compiled;
@@ -99,11 +94,11 @@ function problemOf(
   text: string,
   file: string,
   lines: readonly number[],
-  { message, hint, column: told }: Typo,
+  { message, hint }: Typo,
 ): Problem {
   const [first = 0, ...others] = lines;
   const line = text.split("\n")[first] ?? "";
-  const column = told ?? indentOf(line) + 1;
+  const column = indentOf(line) + 1;
   const shown = others.slice(0, 10).map((at) => at + 1);
   const more = others.length > shown.length ? ` and ${others.length - shown.length} more` : "";
   const also = others.length === 0 ? "" : `; also in line ${shown.join(", ")}${more}`;

@@ -4,6 +4,7 @@
  * A change batch is atomic, and a DELETE must match the current record. Deleting the old version marker
  * therefore rejects a stale writer.
  */
+import { elementsIn, fieldIn } from "../model/primitives/xml.ts";
 import {
   isBelow,
   type Listing,
@@ -57,15 +58,15 @@ function* list(path: string, domain: string): ProviderExchange<Listing> {
   for (let page = 0; page < pagesMax; page++) {
     const { status, body } = yield { method: "GET", path: `${path}?${from}`, body: "" };
     if (status !== 200) return { kind: "failed", because: messageIn(status, body) };
-    const found = elements(body, "ResourceRecordSet").flatMap(recordsIn);
+    const found = elementsIn(body, "ResourceRecordSet").flatMap(recordsIn);
     const inDomain = found.filter(({ name }) => isBelow(name, domain));
     records.push(...inDomain);
-    const isLast = element(body, "IsTruncated") !== "true" || inDomain.length < found.length;
+    const isLast = fieldIn(body, "IsTruncated") !== "true" || inDomain.length < found.length;
     if (isLast) return { kind: "found", records };
     from = [
-      ["name", element(body, "NextRecordName")],
-      ["type", element(body, "NextRecordType")],
-      ["identifier", element(body, "NextRecordIdentifier")],
+      ["name", fieldIn(body, "NextRecordName")],
+      ["type", fieldIn(body, "NextRecordType")],
+      ["identifier", fieldIn(body, "NextRecordIdentifier")],
     ]
       .filter(([, value]) => value !== "")
       .map(([key, value = ""]) => `${key}=${encodeURIComponent(value)}`)
@@ -75,12 +76,12 @@ function* list(path: string, domain: string): ProviderExchange<Listing> {
 }
 
 function recordsIn(set: string): readonly ProviderRecord[] {
-  const texts = elements(set, "Value");
+  const texts = elementsIn(set, "ResourceRecord").map((record) => fieldIn(record, "Value"));
   const isSpecial = /<(AliasTarget|SetIdentifier)>/.test(set);
   return (texts.length > 0 ? texts : [""]).map((text) => ({
-    name: nameIn(element(set, "Name")),
-    type: element(set, "Type"),
-    ttlSeconds: Number(element(set, "TTL")),
+    name: nameIn(fieldIn(set, "Name")),
+    type: fieldIn(set, "Type"),
+    ttlSeconds: Number(fieldIn(set, "TTL")),
     text,
     id: "",
     isSpecial,
@@ -115,28 +116,7 @@ function deletion(records: readonly ProviderRecord[]): string {
 }
 
 function messageIn(status: number, body: string): string {
-  const code = element(body, "Code");
-  const message = element(body, "Message");
+  const code = fieldIn(body, "Code");
+  const message = fieldIn(body, "Message");
   return `${code || `status ${status}`}${message && `: ${message}`}`;
-}
-
-function element(xml: string, name: string): string {
-  return elements(xml, name)[0] ?? "";
-}
-
-function elements(xml: string, name: string): readonly string[] {
-  const found = xml.matchAll(new RegExp(`<${name}>(.*?)</${name}>`, "gs"));
-  return Array.from(found, ([, inside = ""]) => (inside.includes("<") ? inside : unescaped(inside)));
-}
-
-const xmlEntities: Readonly<Record<string, string>> = {
-  quot: '"',
-  "#34": '"',
-  apos: "'",
-  "#39": "'",
-  amp: "&",
-};
-
-function unescaped(text: string): string {
-  return text.replace(/&(#?\w+);/g, (whole, name: string) => xmlEntities[name] ?? whole);
 }

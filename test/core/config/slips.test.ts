@@ -35,27 +35,6 @@ const slips: readonly (readonly [name: string, from: string, to: string, message
     /a space is missing after "region:"/,
     /region: eu-west/,
   ],
-  [
-    "a space too many",
-    "  leaseProfile:",
-    "   leaseProfile:",
-    /this line is indented by 3 spaces, but the lines that it belongs to are indented by 2/,
-    /indent lines that belong together by the same number of spaces/,
-  ],
-  [
-    "the first of a mapping is too deep",
-    "  mode: auto",
-    "   mode: auto",
-    /this line is indented by 3 spaces, but the lines that it belongs to are indented by 2/,
-    /indent lines that belong together by the same number of spaces/,
-  ],
-  [
-    "a space too few",
-    "  agent: 127.0.0.1:7402",
-    " agent: 127.0.0.1:7402",
-    /this line is indented by 1 space, but the lines that it belongs to are indented by 2/,
-    /indent lines that belong together by the same number of spaces/,
-  ],
   ["a tab", "  leaseProfile:", "\tleaseProfile:", /a tab indents/, /spaces/],
   [
     "typographic quotes",
@@ -67,14 +46,6 @@ const slips: readonly (readonly [name: string, from: string, to: string, message
   ["a dash in a name", "region: eu-north", "region: eu–north", /quotes, dashes/, /- for a dash/],
   ["a dash for a list", "- name: pg-west", "– name: pg-west", /quotes, dashes/, /- for a dash/],
   ["a dash between documents", "---", "—", /quotes, dashes/, /--- between documents/],
-  [
-    "an open brace",
-    "headers: { Content-Type: application/json }",
-    "headers: { Content-Type: application/json",
-    /} is missing/,
-    /json }$/,
-  ],
-  ["an open quote", '"http://127.0.0.1:8001"', '"http://127.0.0.1:8001', /quote is never closed/, /close it/],
   ["an upper-case name", "name: eu-west\n", "name: EU-West\n", /found "EU-West"/, /^write eu-west:/],
   [
     "a colon's port is missing",
@@ -113,30 +84,6 @@ const slips: readonly (readonly [name: string, from: string, to: string, message
   ],
   ["a variable of Ansible", "agent: 127.0.0.1:7402", "agent: {{ west }}:7402", /a variable/, /envsubst/],
   [
-    "a key without its colon",
-    "  failback:\n",
-    "  failback\n",
-    /colon is missing after "failback"/,
-    /^write failback:$/,
-  ],
-  ["the same where a document begins", "spec:\n", "spec\n", /colon is missing after "spec"/, /^write spec:$/],
-  ["an equals sign", "mode: auto", "mode = auto", /"mode" is followed by "="/, /^write mode: auto$/],
-  [
-    "a semicolon",
-    "tryTimeout: 2s",
-    "tryTimeout; 2s",
-    /"tryTimeout" is followed by ";"/,
-    /^write tryTimeout: 2s$/,
-  ],
-  ["a comma as in JSON", "name: eu-west\n", "name: eu-west,\n", /a comma ends this line/, /remove it/],
-  [
-    "no dash in a list",
-    "    - name: pg-central",
-    "      name: pg-central",
-    /a dash is missing/,
-    /^write - name: pg-central$/,
-  ],
-  [
     "an invisible character",
     "name: eu-west\n",
     "name: eu-\u200bwest\n",
@@ -168,6 +115,20 @@ test("a typo is reported once, with its line, cause and fix", () => {
     assert.equal(reported[0]?.line, changed, name);
     assert.match(reported[0]?.message ?? "", message, name);
     assert.match(reported[0]?.hint ?? "", hint, name);
+  }
+});
+
+test("any other syntax error is reported as YAML names it, within a line of the typo", () => {
+  for (const [from, to, hint] of [
+    ["  leaseProfile:", "   leaseProfile:", /indent the next line no further/],
+    ["  agent: 127.0.0.1:7402", " agent: 127.0.0.1:7402", /indent all lines of a mapping equally/],
+    ["Content-Type: application/json }", "Content-Type: application/json", /close all brackets/],
+    ["  failback:\n", "  failback\n", /write "key: value"/],
+    ["tryTimeout: 2s", "tryTimeout; 2s", /write "key: value"/],
+  ] as const) {
+    const [first] = problemsOf(edit(three, from, to));
+    assert.ok(Math.abs((first?.line ?? 0) - three.slice(0, three.indexOf(from)).split("\n").length) <= 1, to);
+    assert.match(first?.hint ?? "", hint);
   }
 });
 

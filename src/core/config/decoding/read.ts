@@ -164,10 +164,12 @@ function explain(code: string, message: string, token: string): readonly [messag
       return [`the tag ${token} is not supported`, "remove it"];
     case "MISSING_CHAR":
       if (!message.includes("quote"))
-        return [message, "close all brackets and braces before the next document"];
+        return [message, 'write "key: value", and close all brackets and braces'];
       return ["this quote is never closed", "close the quote, or remove both quotes"];
     case "BLOCK_AS_IMPLICIT_KEY":
-      return [message, 'put text that contains ": " in quotes'];
+      return [message, 'indent the next line no further than this one, and put text that contains ": " in quotes'];
+    case "MULTILINE_IMPLICIT_KEY":
+      return [message, 'write "key: value", and indent the next line no further than this one'];
     default:
       return [message, "this is a syntax error in YAML: see https://yaml.org/spec/1.2.2"];
   }

@@ -1,4 +1,4 @@
-/** Reads the few XML elements that S3's listings and errors have. */
+/** Reads the few XML elements that the listings and errors of S3 and Route 53 have. */
 
 const entities: Readonly<Record<string, string>> = { amp: "&", lt: "<", gt: ">", quot: '"', apos: "'" };
 
