@@ -172,10 +172,7 @@ function linksTo(names: readonly string[], sections: readonly Section[]): string
     .flatMap((name) =>
       sections
         .filter(({ path }) => path.split(" ")[0] === name)
-        .map(
-          ({ path }) =>
-            `[${path}](#holdfast-${spellingOf(path).replaceAll(" ", "-")})`,
-        ),
+        .map(({ path }) => `[${path}](#holdfast-${spellingOf(path).replaceAll(" ", "-")})`),
     )
     .join(", ");
 }

@@ -54,10 +54,7 @@ export async function runCommandLine(commands: Commands): Promise<void> {
   }
   const subject = requested === "help" ? next : requested;
   // Shell completion needs all commands.
-  const needed =
-    requested === "completion"
-      ? Object.keys(commands)
-      : (subcommandsOf(subject) ?? [subject]);
+  const needed = requested === "completion" ? Object.keys(commands) : (subcommandsOf(subject) ?? [subject]);
   for (const [name, load] of Object.entries(commands)) {
     if (needed.includes(name)) (await load()).register(program);
     // The name is enough to suggest it for a misspelt command.
@@ -99,9 +96,7 @@ function addNoun(program: Command, noun: string): void {
   if (words === undefined) return;
   const group = program.command(noun).helpCommand(false);
   for (const word of words)
-    group
-      .command(word)
-      .description(program.commands.find((one) => one.name() === word)?.description() ?? "");
+    group.command(word).description(program.commands.find((one) => one.name() === word)?.description() ?? "");
 }
 
 /** Adds `--version` to every command, so that `holdfast fencer --version` shows what a unit runs. */

@@ -234,7 +234,10 @@ async function afterEarlierRun(options: Maintenance): Promise<StatusView> {
 const idleRunMaxMs = 1_200_000;
 
 /** Returns a function that waits for a step, and resolves with an error message or "". */
-async function startPlan(options: Maintenance, request: MaintenanceRequest): Promise<(step: MaintenanceStep) => Promise<string>> {
+async function startPlan(
+  options: Maintenance,
+  request: MaintenanceRequest,
+): Promise<(step: MaintenanceStep) => Promise<string>> {
   const { connection, why } = options;
   const { direction, region, ...maintenance } = request;
   const body = { plan: `${direction} ${region}`, maintenance, by: userName(), why };

@@ -60,7 +60,8 @@ test("GUARD-2: a guardrail against the failback does not keep a region in mainte
     topology: { ...topology, guardrails: [guardrail] },
     view: () => view,
     clock: systemClock,
-    expand: (name, options = {}) => expandMaintenance({ topology, view, past: {}, whyNoDrain: () => "" }, name, options),
+    expand: (name, options = {}) =>
+      expandMaintenance({ topology, view, past: {}, whyNoDrain: () => "" }, name, options),
     runs: () => [],
   });
   const api = createApi({ clock: systemClock, handlers, guard, token: "t", logger() {} });

@@ -66,8 +66,15 @@ export class Installation extends Hosts<Host> {
   }
 
   async sql(text: string): Promise<pg.QueryResultRow[]> {
-    const edge = this.#since("0.2.0") ? { host: addresses.west, port: 7432 } : { host: "127.0.0.1", port: 8112 };
-    const client = new pg.Client({ ...edge, user: "app", password: this.#passwords().app, database: this.#database() });
+    const edge = this.#since("0.2.0")
+      ? { host: addresses.west, port: 7432 }
+      : { host: "127.0.0.1", port: 8112 };
+    const client = new pg.Client({
+      ...edge,
+      user: "app",
+      password: this.#passwords().app,
+      database: this.#database(),
+    });
     await client.on("error", () => undefined).connect();
     return (await client.query(text).finally(() => client.end())).rows;
   }
@@ -85,9 +92,14 @@ export class Installation extends Hosts<Host> {
 
   async #initAndJoin(): Promise<void> {
     for (const host of [addresses.west, addresses.east])
-      createServer((_request, response) => response.end()).listen(8080, host).unref();
+      createServer((_request, response) => response.end())
+        .listen(8080, host)
+        .unref();
     const regions = `--region west=${addresses.west} --region east=${addresses.east} --witness north=${addresses.north}`;
-    const started = await this.on("west", ...`init --name shop --here west --service 8080 ${regions}`.split(" "));
+    const started = await this.on(
+      "west",
+      ...`init --name shop --here west --service 8080 ${regions}`.split(" "),
+    );
     assert.equal(started.code, 0, started.stderr);
     for (const [host, token] of tokensIn(started)) {
       const { code, stderr } = await this.on(host as Host, "join", token);
@@ -101,7 +113,10 @@ export class Installation extends Hosts<Host> {
     const text = readFileSync(join(cli, "../../../examples/topologies/two-regions-and-witness.yaml"), "utf8")
       .replace(/^ {4}etcd:.*\n(.*\n)*?.*endpoints.*/m, "    embedded: { path: ../state/store.sqlite }")
       .replace(/\.\/(data|state)\//g, "../state/")
-      .replace(/eu-west|eu-witness|(eu-)?central/g, (name) => ({ "eu-west": "west", "eu-witness": "north" })[name] ?? "east");
+      .replace(
+        /eu-west|eu-witness|(eu-)?central/g,
+        (name) => ({ "eu-west": "west", "eu-witness": "north" })[name] ?? "east",
+      );
     mkdirSync(this.configDir("west"), { recursive: true });
     mkdirSync(this.stateDir("west"));
     writeFileSync(this.topologyFile, text);
@@ -125,7 +140,13 @@ export class Installation extends Hosts<Host> {
     const dataDir = join(this.stateDir("west"), "pg-west");
     const [, , , port, host] = readFileSync(join(dataDir, "postmaster.pid"), "utf8").split("\n");
     for (const database of ["postgres", this.#database()]) {
-      const client = new pg.Client({ host, port: Number(port), user: "holdfast", password: this.#passwords().admin, database });
+      const client = new pg.Client({
+        host,
+        port: Number(port),
+        user: "holdfast",
+        password: this.#passwords().admin,
+        database,
+      });
       await client.connect();
       await client.query("update pg_database set datistemplate = false; delete from pg_description");
       for (const name of ["template0", "template1"]) await client.query(`drop database if exists ${name}`);

@@ -101,11 +101,18 @@ if (import.meta.main) {
   const manual = pages.map((page) => readFileSync(join(root, page), "utf8")).join("\n");
   const words = new Set(manual.match(/[\w-]+/g));
   // An exit code is `NAME=NUMBER`, and the manual has only the number. A value is `=WORD`.
-  const isShown = (name: string) => (name.replace(/.*=/, "").match(/[\w-]+/g) ?? []).every((word) => words.has(word));
+  const isShown = (name: string) =>
+    (name.replace(/.*=/, "").match(/[\w-]+/g) ?? []).every((word) => words.has(word));
   // For the API, the manual refers to /v1/openapi.json.
   const isRoute = (place: string) => /^[A-Z]+ \//.test(place);
   const lines = [...(await offeredBy(root))]
-    .map(([place, names]) => `${place}\t${[...names].filter((name) => isRoute(place) || isShown(name)).sort().join(" ")}\n`)
+    .map(
+      ([place, names]) =>
+        `${place}\t${[...names]
+          .filter((name) => isRoute(place) || isShown(name))
+          .sort()
+          .join(" ")}\n`,
+    )
     .filter((line) => !line.endsWith("\t\n"));
   writeFileSync(releasedFile, lines.sort().join(""));
 }

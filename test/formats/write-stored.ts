@@ -36,7 +36,10 @@ try {
   const options = ["--sort=name", "--owner=0", "--group=0", ...omitted.map((name) => `--exclude=${name}`)];
   const tar = execFileSync("tar", ["-c", ...options, "-C", home, "."], { maxBuffer: 2 ** 28 });
   const params = { [constants.ZSTD_c_compressionLevel]: 15, [constants.ZSTD_c_windowLog]: 26 };
-  writeFileSync(new URL(`stored/${checkout.version}.tar.zst`, import.meta.url), zstdCompressSync(tar, { params }));
+  writeFileSync(
+    new URL(`stored/${checkout.version}.tar.zst`, import.meta.url),
+    zstdCompressSync(tar, { params }),
+  );
 } finally {
   await installation.remove(members);
 }

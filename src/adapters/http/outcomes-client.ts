@@ -54,9 +54,7 @@ export function openOutcomeSources(options: Options): OutcomeSources {
   };
 }
 
-async function bodyOf(
-  { statusCode, body }: Awaited<ReturnType<typeof request>>,
-): Promise<unknown> {
+async function bodyOf({ statusCode, body }: Awaited<ReturnType<typeof request>>): Promise<unknown> {
   if (statusCode === 200) return body.json();
   await body.dump();
   throw new Error(`status ${statusCode}`);

@@ -4,12 +4,12 @@
  * version is its own.
  */
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { elementsIn, fieldIn } from "../../core/model/primitives/xml.ts";
 import type { ArchiveBucket } from "../../core/model/topology.ts";
 import type { ObjectInfo, Objects } from "../../ports/objects.ts";
 import { byName, keyPrefix, objectInfoOf, requireProgress } from "./bucket.ts";
 import type { OutagePolicy } from "./retries.ts";
 import { S3Client } from "./s3-client.ts";
-import { elementsIn, fieldIn } from "../../core/model/primitives/xml.ts";
 
 export class OldestVersions implements Objects {
   readonly title: string;

@@ -1,11 +1,11 @@
 /** Objects in an S3 bucket. */
 import { posix } from "node:path";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { elementsIn, fieldIn } from "../../core/model/primitives/xml.ts";
 import type { ArchiveBucket } from "../../core/model/topology.ts";
 import type { ObjectInfo, Objects } from "../../ports/objects.ts";
 import { inFlightMax, type OutagePolicy } from "./retries.ts";
 import { S3Client, type S3Response } from "./s3-client.ts";
-import { elementsIn, fieldIn } from "../../core/model/primitives/xml.ts";
 
 const probe = Buffer.from("Whether this store keeps the first of two objects with one name.\n");
 

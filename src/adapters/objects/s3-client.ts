@@ -2,13 +2,13 @@
 import { createHash, getFips } from "node:crypto";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { HoldfastError } from "../../core/model/error-code.ts";
+import { fieldIn } from "../../core/model/primitives/xml.ts";
 import type { ArchiveBucket } from "../../core/model/topology.ts";
 import { signForAws } from "../../host/network/aws-signature.ts";
 import { outboundRouteTo } from "../../host/network/outbound.ts";
 import { request } from "../../host/network/undici.ts";
 import { type AwsCredentials, awsCredentials } from "./aws-credentials.ts";
 import { attemptTimeout, type OutagePolicy, Retries, responseWithinMs } from "./retries.ts";
-import { fieldIn } from "../../core/model/primitives/xml.ts";
 
 export interface S3Request {
   /** For messages: `store NAME`. */

@@ -283,7 +283,12 @@ export function createAccessMiddleware(
       const objection = guard.checkGuardrails(actions);
       // GUARD-2. No confirmation is awaited: the client ends the maintenance without the failback instead.
       if (objection && requested.maintenance === "end")
-        return await refuse(actor, requested, body, `${objection.because}. Run "holdfast failback" separately`);
+        return await refuse(
+          actor,
+          requested,
+          body,
+          `${objection.because}. Run "holdfast failback" separately`,
+        );
       // GUARD-3
       if (objection && !isOverridden(objection, actor)) {
         const overriders = overridersOf(objection.guardrail);

@@ -85,7 +85,8 @@ async function cancelRequest(parts: Parts, id: string, by: string, signal: Abort
       const request = recordIn<RequestRecord>(found);
       if (!request || !isOpenRequest(request)) return `the request has finished: ${request?.detail}`;
       const state = parts.records.state();
-      if (request.kind === "reseed" && !describeRequest(state, request).isCancellable) return "the reseed has begun";
+      if (request.kind === "reseed" && !describeRequest(state, request).isCancellable)
+        return "the reseed has begun";
       const { dataStore, lease } = state.dataStores[request.dataStore ?? ""] ?? {};
       const holder = dataStore?.members.find(({ name }) => name === lease?.record.holder);
       // Without a primary, a request that has not begun would stay open until the next one.

@@ -5,12 +5,13 @@
  * time. As long as the file is the same, the stored topology applies. A file that was changed since takes
  * precedence, for operators who prefer to manage files.
  */
-import { defaultsOf, type StoredDefaults, withStoredDefaults } from "../../core/config/stored/defaults.ts";
+
 import { once } from "node:events";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { Worker } from "node:worker_threads";
 import { compileTopology } from "../../core/config/spec.ts";
+import { defaultsOf, type StoredDefaults, withStoredDefaults } from "../../core/config/stored/defaults.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { ActiveTopology } from "../../features/rollout/record.ts";
 import { digest } from "../../host/digest.ts";
@@ -69,7 +70,10 @@ export function compileFor(file: string, text: string): Topology | string {
 }
 
 /** Like `compileFor`, for the text that an agent runs. */
-export function compileRunning(file: string, running: StoredDefaults & { readonly text: string }): Topology | string {
+export function compileRunning(
+  file: string,
+  running: StoredDefaults & { readonly text: string },
+): Topology | string {
   const topology = compileFor(file, running.text);
   return typeof topology === "string" ? topology : withStoredDefaults(topology, running);
 }

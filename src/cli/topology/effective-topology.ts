@@ -2,7 +2,7 @@
  * Selects the topology that a process starts with: the host's file, or the last one from `holdfast apply`
  * (`stored-topology.ts`).
  */
-import { withStoredDefaults } from "../../core/config/stored/defaults.ts";
+
 import { basename, dirname, join, resolve } from "node:path";
 import {
   compileInPlace,
@@ -10,6 +10,7 @@ import {
   readStoredTopology,
   storedTopologyName,
 } from "../../agent/process/stored-topology.ts";
+import { withStoredDefaults } from "../../core/config/stored/defaults.ts";
 import type { ActiveTopology } from "../../features/rollout/record.ts";
 import { recordedStateDir } from "./host-directories.ts";
 import {

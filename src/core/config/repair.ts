@@ -90,12 +90,7 @@ function isBetter(compiled: { readonly kind: "valid" } | Invalid, before: readon
   return now < then || (now === then && compiled.problems.length < before.length);
 }
 
-function problemOf(
-  text: string,
-  file: string,
-  lines: readonly number[],
-  { message, hint }: Typo,
-): Problem {
+function problemOf(text: string, file: string, lines: readonly number[], { message, hint }: Typo): Problem {
   const [first = 0, ...others] = lines;
   const line = text.split("\n")[first] ?? "";
   const column = indentOf(line) + 1;

@@ -102,12 +102,11 @@ type DiagnosedMember = {
 };
 
 export function memberDiagnostics(member: DiagnosedMember): readonly Diagnostic[] {
-  return (member.remarks ?? []).map(
-    ({ key, code: variant, urgency, text, isLostByChange }) =>
-      diagnostic(key, member.name, urgency ? severityOf[urgency] : "info", text, "", {
-        variant,
-        isLostByChange,
-      }),
+  return (member.remarks ?? []).map(({ key, code: variant, urgency, text, isLostByChange }) =>
+    diagnostic(key, member.name, urgency ? severityOf[urgency] : "info", text, "", {
+      variant,
+      isLostByChange,
+    }),
   );
 }
 

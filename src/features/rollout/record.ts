@@ -1,8 +1,8 @@
 /** Encodes and decodes the control store's `topology` record and the topologies in it. */
 
-import { withStoredDefaults } from "../../core/config/stored/defaults.ts";
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { z } from "zod";
+import { withStoredDefaults } from "../../core/config/stored/defaults.ts";
 import type { RolloutRecord, StoredTopology } from "../../core/model/rollout.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { readAs } from "../../host/files/read-as.ts";

@@ -16,7 +16,9 @@ export function newArchivePolicy(fields = "", edit = (text: string) => text): Ar
     stateDir: "/state",
   });
   const archive = `archive: { places: [{ name: near, to: { folder: { region: b, path: /archive } } }], ${fields} }`;
-  const text = edit(starter.replace("# backupSchedule:", "backupSchedule:").replace("  members:", `  ${archive}\n  members:`));
+  const text = edit(
+    starter.replace("# backupSchedule:", "backupSchedule:").replace("  members:", `  ${archive}\n  members:`),
+  );
   const compiled = compileTopology({ text, file: "holdfast.yaml", baseDir: "/" }, () => "");
   const policy = compiled.kind === "valid" && compiled.topology.dataStores[0]?.archive;
   assert.ok(policy);

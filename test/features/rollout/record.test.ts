@@ -10,9 +10,14 @@ import { effectiveTopology } from "../../../src/cli/topology/effective-topology.
 import { diffTopologies } from "../../../src/core/config/diff.ts";
 import type { Topology } from "../../../src/core/model/topology.ts";
 import { fieldsOutsideDigest } from "../../../src/features/rollout/decisions/outside-digest.ts";
-import { temporaryDirectory } from "../../temporary-directory.ts";
-import { type ActiveTopology, createTopologyReader, packTopology, unpackTopology } from "../../../src/features/rollout/record.ts";
+import {
+  type ActiveTopology,
+  createTopologyReader,
+  packTopology,
+  unpackTopology,
+} from "../../../src/features/rollout/record.ts";
 import { composed, sha256 } from "../../agent/three-regions.ts";
+import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const sealWith = (key: string) => ({
   sign: (text: string) => ({ keyId: key, signature: sha256(key + text) }),
@@ -48,7 +53,10 @@ test("a topology that 0.9.0 stored without sessionContinuity keeps it on, until 
   const former = (await open(packed)) as ActiveTopology;
   const applied = (await open({ ...packed, ...fieldsOutsideDigest(today) })) as ActiveTopology;
   assert.deepEqual([isOn(former), isOn(applied)], [true, false]);
-  assert.deepEqual(diffTopologies(former.topology, today).map(({ path }) => path.split(" ").at(-1)), ["sessionContinuity"]);
+  assert.deepEqual(
+    diffTopologies(former.topology, today).map(({ path }) => path.split(" ").at(-1)),
+    ["sessionContinuity"],
+  );
 
   const afterRestart = (running: ActiveTopology) => {
     storeAppliedTopology(stateDir, file, running);

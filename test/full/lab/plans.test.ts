@@ -216,7 +216,10 @@ test("the lose-region plan finishes once a majority returns, even if the region 
   const run = await carryOut(["lose-region", "eu-west"], [], ["tell"]);
   assert.deepEqual([run.now, run.ended?.how], ["unplanned", "done"], JSON.stringify(run.ended));
   assert.equal(new Set(keys.filter((key) => key.includes(run.id))).size, 1);
-  const all = JSON.parse(await done("incident", "list", "--json")) as readonly { id: string; beganAt: string }[];
+  const all = JSON.parse(await done("incident", "list", "--json")) as readonly {
+    id: string;
+    beganAt: string;
+  }[];
   // The last change of primary before the run finished is a failover that this test caused.
   const [failover] = all
     .filter(({ id, beganAt }) => id.startsWith("orders-db-") && Date.parse(beganAt) <= (run.ended?.at ?? 0))

@@ -297,7 +297,9 @@ test("each command that calls agents is authorized by the rule that the guide na
   // Its request is sent only for an open operation. The table of routes covers it.
   const viaRoutes = ["operations cancel"];
   assert.deepEqual(
-    all.filter((name) => !(name in asking || spellingOf(name) in asking) && ![...open, ...viaRoutes].includes(name)),
+    all.filter(
+      (name) => !(name in asking || spellingOf(name) in asking) && ![...open, ...viaRoutes].includes(name),
+    ),
     [],
     "say above what else they need",
   );

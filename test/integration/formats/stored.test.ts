@@ -120,14 +120,21 @@ for (const name of readdirSync(fixtures)) {
         assert.equal(readRoute(service, route).kind, "parsed");
     }
     const lines = (path: string) => read(path).trimEnd().split("\n");
-    assert.deepEqual(lines("east/state/journal.jsonl").map((line) => decodeEntry(line)).filter(({ kind }) => kind === "malformed"), []);
+    assert.deepEqual(
+      lines("east/state/journal.jsonl")
+        .map((line) => decodeEntry(line))
+        .filter(({ kind }) => kind === "malformed"),
+      [],
+    );
     for (const path of find("*/state/store-snapshot.json")) assert.ok(decodeSnapshot(read(path)));
     if (version === "0.1.0") return;
 
     assert.equal(readStoredTopology(join(home, "east/state"))?.text, read("next.yaml"));
     const copies = find("*/state/audit/audit.jsonl").map((path) => ({ region: path, lines: lines(path) }));
     assert.deepEqual([copies.length, verifyAuditCopies(copies, adapters.digest)], [3, []]);
-    assert.partialDeepStrictEqual(readers.people?.(read("west/state/people.json")), { accounts: [{ name: "on-call" }] });
+    assert.partialDeepStrictEqual(readers.people?.(read("west/state/people.json")), {
+      accounts: [{ name: "on-call" }],
+    });
   });
 
   if (existsSync(join(home, "shop.kit")))
@@ -144,7 +151,9 @@ for (const name of readdirSync(fixtures)) {
   const skip = !existsSync(binDir) && `needs ${binDir}: scripts/install-test-parts.sh`;
 
   if (existsSync(join(home, "archive")))
-    test(`the archive of ${version} is intact, and restores the rows of both its timelines`, { skip }, async () => {
+    test(`the archive of ${version} is intact, and restores the rows of both its timelines`, {
+      skip,
+    }, async () => {
       const place = archiveIn(home);
       const verified = await adapters.verifyArchive(place, () => undefined, signal);
       assert.deepEqual([verified.damages, verified.keyless], [[], []]);
@@ -155,15 +164,31 @@ for (const name of readdirSync(fixtures)) {
       const plan = await adapters.planRestore(place, null, signal);
       const request = { place, plan, folder, binDir, runAs: undefined, clock, onProgress: () => undefined };
       await using server = (await adapters.restoreFromArchive(request, signal)).server;
-      const client = new pg.Client({ host: server.socketDir, port: 5432, user: "holdfast", database: "shop" });
+      const client = new pg.Client({
+        host: server.socketDir,
+        port: 5432,
+        user: "holdfast",
+        database: "shop",
+      });
       await client.connect();
       const { rows } = await client.query("select n from kept order by n").finally(() => client.end());
-      assert.deepEqual(rows, Array.from({ length: rowCount }, (_, index) => ({ n: index + 1 })));
+      assert.deepEqual(
+        rows,
+        Array.from({ length: rowCount }, (_, index) => ({ n: index + 1 })),
+      );
     });
 
   for (const backup of find("backups/*/2*"))
     test(`the local backup of ${version} passes a restore test`, { skip }, async () => {
-      const { code, stdout, stderr } = await holdfast(["backup", "test", join(home, backup), "--pg-bin", binDir, "--scratch", home]);
+      const { code, stdout, stderr } = await holdfast([
+        "backup",
+        "test",
+        join(home, backup),
+        "--pg-bin",
+        binDir,
+        "--scratch",
+        home,
+      ]);
       assert.equal(code, 0, stdout + stderr);
     });
 }

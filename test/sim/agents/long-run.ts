@@ -190,7 +190,13 @@ export class LongRun {
       const served = 100 * oracle.acknowledged;
       const counts = { served, failed: 0, abandoned: 0, slow: 0, sumMs: 5 * served, waiting: 0 };
       const slowerThan = latencyBoundsMs.map(() => 0);
-      const counters = subjectsOf(topology).map(({ kind, name }) => ({ kind, name, ...counts, slowerThan, oneClientErrors: 0 }));
+      const counters = subjectsOf(topology).map(({ kind, name }) => ({
+        kind,
+        name,
+        ...counts,
+        slowerThan,
+        oneClientErrors: 0,
+      }));
       return { edge, boot: "first", uptimeMs: Math.floor(kernel.now / 1000), counters };
     };
     return {

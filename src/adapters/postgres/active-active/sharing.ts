@@ -378,7 +378,9 @@ export class Sharing {
   #statementsFor({ table, facts }: TableSurvey): string {
     const { name } = table;
     const capture = captureSql(table, this.#number, this.#options.region);
-    const row = [name, capture, JSON.stringify(facts.columns.map((one) => one.name))].map(quoteText).join(", ");
+    const row = [name, capture, JSON.stringify(facts.columns.map((one) => one.name))]
+      .map(quoteText)
+      .join(", ");
     return `${capture};
       insert into ${schema}.tables (name, capture, columns) values (${row})
         on conflict (name) do update set capture = excluded.capture, columns = excluded.columns`;

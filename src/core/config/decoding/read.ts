@@ -167,7 +167,10 @@ function explain(code: string, message: string, token: string): readonly [messag
         return [message, 'write "key: value", and close all brackets and braces'];
       return ["this quote is never closed", "close the quote, or remove both quotes"];
     case "BLOCK_AS_IMPLICIT_KEY":
-      return [message, 'indent the next line no further than this one, and put text that contains ": " in quotes'];
+      return [
+        message,
+        'indent the next line no further than this one, and put text that contains ": " in quotes',
+      ];
     case "MULTILINE_IMPLICIT_KEY":
       return [message, 'write "key: value", and indent the next line no further than this one'];
     default:

@@ -20,8 +20,7 @@ export interface MaintenanceRequest extends MaintenanceOptions {
   readonly region: Scope;
 }
 
-type MaintenanceAction =
-  DrainAction | Extract<StepAction, { readonly kind: "switchover" | "failback" }>;
+type MaintenanceAction = DrainAction | Extract<StepAction, { readonly kind: "switchover" | "failback" }>;
 export type MaintenanceStep = PlanStep & { readonly act: MaintenanceAction };
 
 /** A table is published and applied in milliseconds; a control store that elects a leader takes a second or two. */

@@ -73,7 +73,10 @@ export function targetTopologyFor(
     adaptiveHolds = running.adaptiveHolds,
     defaults,
   }: StoredTopology) =>
-    digest === running.digest && profile === running.profile && adaptiveHolds === running.adaptiveHolds && defaults === running.defaults;
+    digest === running.digest &&
+    profile === running.profile &&
+    adaptiveHolds === running.adaptiveHolds &&
+    defaults === running.defaults;
   if (runs(wanted)) return null;
   const runsNext = runs(next);
   if (running.overrides !== null && wanted.number <= running.overrides && !runsNext) return null;

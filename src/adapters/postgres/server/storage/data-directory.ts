@@ -19,16 +19,9 @@ import {
   retainedDirectoryName,
   stagingDirectoryName,
 } from "./directory-checks.ts";
-import { clearFormerStaging } from "./former-staging.ts";
 import { makePrivateDirectory } from "./durable-file.ts";
-import {
-  discard,
-  findUserFiles,
-  moveAll,
-  moveFiles,
-  moveManaged,
-  moveWal,
-} from "./managed-files.ts";
+import { clearFormerStaging } from "./former-staging.ts";
+import { discard, findUserFiles, moveAll, moveFiles, moveManaged, moveWal } from "./managed-files.ts";
 import { saveEdits } from "./manual-edits.ts";
 import type { MemberFile } from "./member-file.ts";
 
@@ -225,4 +218,3 @@ async function ensureOwnerAndMode(dataDir: string, member: string, account: OsUs
       `${account.name} cannot read ${lostAndFound}, and without that no base backup of ${member} can be taken: run "chown ${account.name} ${lostAndFound}", or set dataDir to a directory below ${dataDir}`,
     );
 }
-
