@@ -155,6 +155,7 @@ test("a low-traffic region whose requests all fail pages, unless other regions s
         ...noOutcomes,
         served: elsewhere * index,
         waiting: 0,
+        oneClientErrors: 0,
         slowerThan: [],
       };
       tracker.add({ edge: "busy", boot: "a", uptimeMs: at.at, counters: [] }, "east", counters, at);
