@@ -4,7 +4,7 @@ import { createHmac } from "node:crypto";
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { regionOfHost } from "../core/model/hosts.ts";
-import type { RegionName } from "../core/model/id.ts";
+import type { HostName } from "../core/model/id.ts";
 import { etcdAttemptMs } from "../core/model/profile.ts";
 import type { RoutingTable, SignedTable } from "../core/model/routing.ts";
 import type { ThirdPartyRouter, Topology } from "../core/model/topology.ts";
@@ -306,7 +306,7 @@ export async function openStore(
   topology: Topology,
   secretsDir: string,
   callTimeoutMs: number | (() => number),
-  region?: RegionName,
+  region?: HostName,
   recovery?: string,
 ): Promise<Store> {
   const store = await openMarkedStore(topology, secretsDir, callTimeoutMs, region, recovery);
@@ -338,7 +338,7 @@ export async function openMarkedStore(
   { name, store, regions }: Topology,
   secretsDir: string,
   callTimeoutMs: number | (() => number),
-  region?: RegionName,
+  region?: HostName,
   recovery?: string,
 ): Promise<Store> {
   const index = regions.findIndex((each) => each.name === regionOfHost({ regions }, region ?? ""));

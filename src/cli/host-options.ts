@@ -3,6 +3,7 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
 import { listsHosts } from "../core/model/hosts.ts";
+import { soleHostOf } from "../core/model/id.ts";
 import type { DataStore, Topology } from "../core/model/topology.ts";
 import { exit, fail } from "./exit.ts";
 
@@ -24,7 +25,9 @@ export function onHost(command: Command): Command {
 }
 
 export function requireHost(topology: Topology, name: string, file: string): void {
-  const known = topology.regions.flatMap((region) => region.hosts?.map((host) => host.name) ?? region.name);
+  const known = topology.regions.flatMap(
+    (region) => region.hosts?.map((host) => host.name) ?? soleHostOf(region.name),
+  );
   if (known.includes(name)) return;
   const kind = listsHosts(topology) ? "host" : "region";
   fail(`no ${kind} ${name} in ${file}; known ${kind}s: ${known.join(", ")}`, exit.invalid);

@@ -3,12 +3,12 @@ import { dirname } from "node:path";
 import { addressesOf, ownAddresses } from "../agent/process/addresses.ts";
 import { isLocal } from "../core/config/decoding/units.ts";
 import { hostOf, hostsOf } from "../core/model/hosts.ts";
-import type { RegionName } from "../core/model/id.ts";
+import type { HostName } from "../core/model/id.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { regionOf } from "./setup/host.ts";
 
 /** Null if it cannot be determined, as behind NAT. */
-export type LocalRegions = ReadonlySet<RegionName> | null;
+export type LocalRegions = ReadonlySet<HostName> | null;
 
 /** The region that this host was set up for, else those whose processes have an address of it. */
 export async function localRegions(

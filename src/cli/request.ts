@@ -242,7 +242,7 @@ async function targetOf(
   const view = name === null ? null : await connection.ask((client) => client.status()).catch(() => null);
   if (!view || view.regions.some((region) => region.name === name)) return {};
   const { members = [] } = view.dataStores.find((store) => store.name === dataStore) ?? {};
-  const member = members.find((one) => one.name === name || hostOf(one) === name);
+  const member = members.find((one) => one.name === name || hostOf(one) === (name as string));
   if (!member) return {};
   return {
     toRegion: member.region,

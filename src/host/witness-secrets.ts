@@ -8,7 +8,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { hostOf, regionOfHost } from "../core/model/hosts.ts";
-import type { RegionName } from "../core/model/id.ts";
+import type { HostName } from "../core/model/id.ts";
 import type { Rotation } from "../core/model/secrets.ts";
 import type { Topology } from "../core/model/topology.ts";
 import { jsonIfAny } from "./files/json.ts";
@@ -71,7 +71,7 @@ export const isRestricted = (directory: string) => existsSync(join(directory, ad
 
 export const hasPasswordsKey = (directory: string) => existsSync(join(directory, passwordsKeyFile));
 
-export function isWitness({ regions, dataStores }: Topology, region: RegionName): boolean {
+export function isWitness({ regions, dataStores }: Topology, region: HostName): boolean {
   const hasMember = dataStores.some(({ members }) => members.some((member) => hostOf(member) === region));
   return (
     !hasMember &&

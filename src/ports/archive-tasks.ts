@@ -6,13 +6,13 @@
 import type { ArchivedUpTo, ArchiveRecord, RestoreRates, RestoreTestResult } from "../core/model/archive.ts";
 import type { Lsn } from "../core/model/database/lsn.ts";
 import type { HostCheck } from "../core/model/host-requirements.ts";
-import type { Epoch, RegionName } from "../core/model/id.ts";
+import type { Epoch, HostName } from "../core/model/id.ts";
 import type { InstantMs, SpanMs, WallMs } from "../core/model/time.ts";
 import type { ArchiveDestination, DataStore } from "../core/model/topology.ts";
 
 interface Order {
   readonly topology: string;
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly store: DataStore;
   readonly place: ArchiveDestination;
   readonly keyFile?: string | undefined;

@@ -1,7 +1,7 @@
 /** Port to the agents of other regions, for messages that do not go through the control store (LEASE-6). */
 
 import type { Lsn } from "../core/model/database/lsn.ts";
-import type { Epoch, MemberName, RegionName, Revision, StoreName } from "../core/model/id.ts";
+import type { Epoch, HostName, MemberName, Revision, StoreName } from "../core/model/id.ts";
 import type { DirectHeartbeat, DirectReport } from "../core/model/record.ts";
 import type { Address } from "../core/model/topology.ts";
 import type { HotFile, WarmingProgress } from "./page-cache.ts";
@@ -12,7 +12,7 @@ import type { WalChunk } from "./wal-tail.ts";
  * either to promise that it will allow no claim of `dataStore` for one lease duration.
  */
 export interface PeerRequest {
-  readonly from: RegionName;
+  readonly from: HostName;
   readonly dataStore: StoreName;
   readonly epoch: Epoch;
   /** Revision of the lease that the holder knows. */
@@ -34,12 +34,12 @@ export interface WalRequest {
 }
 
 export interface Peers {
-  sendSeal(region: RegionName, notice: SealNotice, signal: AbortSignal): Promise<void>;
+  sendSeal(region: HostName, notice: SealNotice, signal: AbortSignal): Promise<void>;
   /** Keeps a connection to each agent open, so that a message takes only half a round trip. Never rejects. */
   keepConnectionsWarm(signal: AbortSignal): Promise<void>;
-  requestPromise(region: RegionName, request: PeerRequest, signal: AbortSignal): Promise<PeerResponse>;
+  requestPromise(region: HostName, request: PeerRequest, signal: AbortSignal): Promise<PeerResponse>;
   /** Reads WAL from the copy on the host of `region`. */
-  readWal(region: RegionName, request: WalRequest, signal: AbortSignal): Promise<WalChunk>;
+  readWal(region: HostName, request: WalRequest, signal: AbortSignal): Promise<WalChunk>;
   /** See `MajorUpgrade.readPiece`. */
   readUpgradePiece(
     agent: string,
@@ -59,9 +59,9 @@ export interface Peers {
 
 /** Carries the direct heartbeats of lease holders, which may be lost, late or duplicated, and probes a holder that sends none. */
 export interface DirectHeartbeats {
-  send(regions: readonly RegionName[], heartbeat: DirectHeartbeat): void;
+  send(regions: readonly HostName[], heartbeat: DirectHeartbeat): void;
   /** Replaces the receiver. */
-  onReceived(receive: (from: RegionName, heartbeat: DirectHeartbeat) => void): void;
+  onReceived(receive: (from: HostName, heartbeat: DirectHeartbeat) => void): void;
   /** EARLY-1. Resolves with false after a refusal, or when `signal` aborts. */
   acceptsConnection(address: Address, signal: AbortSignal): Promise<boolean>;
 }

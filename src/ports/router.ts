@@ -1,7 +1,7 @@
 /** Port to a data plane (edge or HAProxy), which applies routing tables, and to the gate in front of a member. */
 
 import type { MemberPosition } from "../core/model/database/lsn.ts";
-import type { Epoch, Generation, MemberName, RegionName, StoreName } from "../core/model/id.ts";
+import type { Epoch, Generation, HostName, MemberName, StoreName } from "../core/model/id.ts";
 import type { EdgeFault } from "../core/model/review/fault.ts";
 import type { SignedTable } from "../core/model/routing.ts";
 import type { SignedTrust } from "../core/model/secrets.ts";
@@ -73,8 +73,8 @@ export interface GateOrder {
   readonly keepsLocks?: true;
   /** GATE-8. Requests that may take a lock wait until then. */
   readonly locksAfter?: InstantMs;
-  /** Regions with unresponsive agents. The gate closes their sessions if their edges are unresponsive too. */
-  readonly lostRegions?: readonly RegionName[];
+  /** Hosts with unresponsive agents. The gate closes their sessions if their edges are unresponsive too. */
+  readonly lostRegions?: readonly HostName[];
 }
 
 /** Order for clients that read from a standby. Refused while the member is a primary, or if the gate has seen a higher epoch. */

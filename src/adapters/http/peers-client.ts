@@ -1,7 +1,7 @@
 /** Calls other regions' agents directly. Connections stay open, so that a request costs one round trip. */
 import { urlOf } from "../../core/model/address.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { describeNetworkError } from "../../host/network/failure.ts";
 import { Agent } from "../../host/network/undici.ts";
@@ -13,7 +13,7 @@ import { connectWithinMs, request } from "./request.ts";
 
 export interface PeersClientOptions {
   /** The addresses of the regions' agents. */
-  readonly agents: Readonly<Record<RegionName, Address>>;
+  readonly agents: Readonly<Record<HostName, Address>>;
   readonly token: string;
   /** Opens connections over TLS. Without it, they use plain text. */
   readonly connector?: Connector;
@@ -68,7 +68,7 @@ export class PeersClient implements Peers {
     this.#wal = new Agent({ ...commonOptions, connections: 1, maxResponseSize: walBytesMax });
   }
 
-  async requestPromise(region: RegionName, payload: PeerRequest, signal: AbortSignal): Promise<PeerResponse> {
+  async requestPromise(region: HostName, payload: PeerRequest, signal: AbortSignal): Promise<PeerResponse> {
     const address = this.#options.agents[region];
     const errorPrefix = `cannot query the agent of ${region}`;
     if (address === undefined) {
@@ -102,24 +102,24 @@ export class PeersClient implements Peers {
     );
   }
 
-  readWal(region: RegionName, payload: WalRequest, signal: AbortSignal): Promise<WalChunk> {
+  readWal(region: HostName, payload: WalRequest, signal: AbortSignal): Promise<WalChunk> {
     return this.#read(region, "wal", payload, signal) as Promise<WalChunk>;
   }
 
-  async readUpgradePiece(region: RegionName, piece: object, signal: AbortSignal): Promise<Buffer> {
+  async readUpgradePiece(region: HostName, piece: object, signal: AbortSignal): Promise<Buffer> {
     return (await this.#read(region, "upgrade-piece", piece, signal)).bytes;
   }
 
-  readHotPages(region: RegionName, member: string, signal: AbortSignal): Promise<readonly HotFile[]> {
+  readHotPages(region: HostName, member: string, signal: AbortSignal): Promise<readonly HotFile[]> {
     return this.#call<readonly HotFile[]>(region, "hot-pages", { member }, signal);
   }
 
-  topUpCache(region: RegionName, target: object, signal: AbortSignal): Promise<WarmingProgress> {
+  topUpCache(region: HostName, target: object, signal: AbortSignal): Promise<WarmingProgress> {
     return this.#call(region, "top-up-cache", target, signal);
   }
 
   async #read(
-    region: RegionName,
+    region: HostName,
     route: "wal" | "upgrade-piece",
     payload: object,
     signal: AbortSignal,
@@ -129,7 +129,7 @@ export class PeersClient implements Peers {
   }
 
   async #call<T>(
-    region: RegionName,
+    region: HostName,
     route: keyof typeof subjects,
     payload: object,
     signal: AbortSignal,
@@ -160,7 +160,7 @@ export class PeersClient implements Peers {
     return JSON.parse(text) as T;
   }
 
-  async sendSeal(region: RegionName, notice: SealNotice, signal: AbortSignal): Promise<void> {
+  async sendSeal(region: HostName, notice: SealNotice, signal: AbortSignal): Promise<void> {
     await this.#sendOneWay(region, "POST", "/v1/peer/seal", JSON.stringify(notice), signal);
   }
 
@@ -173,7 +173,7 @@ export class PeersClient implements Peers {
   }
 
   async #sendOneWay(
-    region: RegionName,
+    region: HostName,
     method: "GET" | "POST",
     path: string,
     body: string | null,

@@ -1,5 +1,5 @@
 /**
- * Response schemas for `/v1/openapi.json`. The status schema is in `status-response.ts`. Later versions add
+ * Response schemas for `/v1/openapi.json`. That of the status is generated from its type. Later versions add
  * fields and enum values, so clients must ignore unknown ones. A required field is never removed.
  */
 

@@ -38,7 +38,7 @@ import {
   sealNoticeSchema,
   walRequestSchema,
 } from "./schema.ts";
-import { statusResponse } from "./status-response.ts";
+import statusSchema from "./status.schema.json" with { type: "json" };
 
 /** A query or header parameter that a route reads in addition to the common ones. */
 interface Parameter {
@@ -95,7 +95,7 @@ export const routes = {
   status: {
     ...readRoute,
     path: "/v1/status",
-    responseSchema: statusResponse,
+    responseSchema: z.lazy(() => z.fromJSONSchema(statusSchema as z.core.JSONSchema.JSONSchema)),
     summary: "Status of the whole installation, as this agent sees it",
     answers: { 200: "a StatusView" },
   },

@@ -9,7 +9,7 @@
 import { createHmac, timingSafeEqual } from "node:crypto";
 import { createSocket, type Socket } from "node:dgram";
 import { z } from "zod";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import type { DirectHeartbeat } from "../../core/model/record.ts";
 import type { LinkView } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
@@ -32,10 +32,10 @@ import type { Clock } from "../../ports/clock.ts";
 import { sleep } from "../../runtime/waiting.ts";
 
 export interface BeaconsOptions {
-  readonly region: RegionName;
+  readonly region: HostName;
   /** A new value at each start. */
   readonly boot: string;
-  readonly agents: Readonly<Record<RegionName, Address>>;
+  readonly agents: Readonly<Record<HostName, Address>>;
   /** The shared tokens: the agent sends the first, and accepts any of them during a rotation. Called each time. */
   readonly tokens: () => readonly string[];
   readonly clock: Clock;
@@ -45,7 +45,7 @@ export interface BeaconsOptions {
  * Returns the time since a region's last beacon. Returns null if none ever arrived (a firewall), or if its
  * agent announced a shutdown.
  */
-export type Silence = (region: RegionName) => SpanMs | null;
+export type Silence = (region: HostName) => SpanMs | null;
 
 /** Older rows are stale. */
 const rowMaxAgeMs = 5000;
@@ -81,15 +81,15 @@ const datagram = z.union([
 ]);
 
 export class Beacons {
-  onHeartbeat: (from: RegionName, heartbeat: DirectHeartbeat) => void = () => {};
+  onHeartbeat: (from: HostName, heartbeat: DirectHeartbeat) => void = () => {};
   readonly #options: BeaconsOptions;
-  readonly #traces = new Map<RegionName, Trace>();
-  readonly #rows = new Map<RegionName, { readonly hears: LinkMeasurements; readonly at: InstantMs }>();
+  readonly #traces = new Map<HostName, Trace>();
+  readonly #rows = new Map<HostName, { readonly hears: LinkMeasurements; readonly at: InstantMs }>();
   readonly #sentAt = new Map<number, InstantMs>();
   #socket: Socket | null = null;
   #stopSending = () => {};
   /** For each region, the boot ID of the agent that announced its shutdown. */
-  readonly #stopped = new Map<RegionName, string>();
+  readonly #stopped = new Map<HostName, string>();
   #number = 0;
   #bad: ReadonlySet<string> = new Set();
 
@@ -112,14 +112,14 @@ export class Beacons {
     socket.bind({ address: localHost(at.host), port: at.port }, sendSoon);
   }
 
-  sendHeartbeat(regions: readonly RegionName[], heartbeat: DirectHeartbeat): void {
+  sendHeartbeat(regions: readonly HostName[], heartbeat: DirectHeartbeat): void {
     void this.#sendTo(regions, JSON.stringify({ from: this.#options.region, heartbeat }));
   }
 
   /** Every known link, from the latest report of each listener. */
   view(): readonly LinkView[] {
     const now = this.#options.clock.now();
-    const rows = new Map<RegionName, LinkMeasurements>([[this.#options.region, this.#hearings(now)]]);
+    const rows = new Map<HostName, LinkMeasurements>([[this.#options.region, this.#hearings(now)]]);
     for (const [region, { hears, at }] of this.#rows) if (now - at < rowMaxAgeMs) rows.set(region, hears);
     const links = judgeLinks(rows, this.#bad);
     this.#bad = new Set(links.filter(({ isBad }) => isBad).map(linkName));
@@ -130,13 +130,13 @@ export class Beacons {
     return [...this.#traces.values()].some(hasScatteredLoss);
   }
 
-  recentDropsFrom(host: RegionName): readonly InstantMs[] {
+  recentDropsFrom(host: HostName): readonly InstantMs[] {
     const trace = this.#traces.get(host);
     return trace ? recentDrops(trace, this.#options.clock.now()) : [];
   }
 
-  distances(): ReadonlyMap<RegionName, SpanMs> {
-    const distances = new Map<RegionName, SpanMs>();
+  distances(): ReadonlyMap<HostName, SpanMs> {
+    const distances = new Map<HostName, SpanMs>();
     for (const [host, trace] of this.#traces) {
       const ms = distanceOf(trace);
       if (ms !== null) distances.set(host, ms);
@@ -194,7 +194,7 @@ export class Beacons {
     return this.#sendTo(others, text);
   }
 
-  #sendTo(regions: readonly RegionName[], text: string): Promise<unknown> {
+  #sendTo(regions: readonly HostName[], text: string): Promise<unknown> {
     const { agents, tokens } = this.#options;
     const bytes = Buffer.concat([seal(text, tokens()[0] ?? ""), Buffer.from(text)]);
     // An unknown name or an absent agent shows up as loss, which is what this measures.

@@ -6,7 +6,7 @@
  *     orders.
  */
 
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import { httpEndpointOf, isReadOnlyCheck } from "../../core/model/synthetic-check.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { SyntheticCheck, Topology } from "../../core/model/topology.ts";
@@ -17,12 +17,7 @@ import { onSchedule } from "./schedule.ts";
 /** Default of `every`. */
 const everyDefaultMs: SpanMs = 5000;
 
-export function startSyntheticChecks(
-  runtime: Runtime,
-  topology: Topology,
-  region: RegionName,
-  prober: Prober,
-) {
+export function startSyntheticChecks(runtime: Runtime, topology: Topology, region: HostName, prober: Prober) {
   const endpoint = httpEndpointOf(topology, region);
   const planned = topology.services.flatMap((service) =>
     service.journeys

@@ -2,7 +2,7 @@
 
 import { z } from "zod";
 import { hostOf, hostsOf } from "../../core/model/hosts.ts";
-import type { HostName, RegionName, StoreName } from "../../core/model/id.ts";
+import type { HostName, StoreName } from "../../core/model/id.ts";
 import { livenessOf } from "../../core/model/liveness.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { StatusView } from "../../core/model/status.ts";
@@ -29,7 +29,7 @@ export interface Demand {
   /** Of all regions. */
   all(): Promise<readonly DemandRecord[]>;
   /** What copies in a region have to receive and to hold; null: not measured yet. */
-  replicationLoadIn(region: RegionName): Promise<ReturnType<typeof replicationLoad>>;
+  replicationLoadIn(region: HostName): Promise<ReturnType<typeof replicationLoad>>;
   /** Counts once more. */
   collect(): Promise<void>;
 }
@@ -72,7 +72,7 @@ const sizeQuery = `SELECT sum(pg_database_size(oid)) FROM pg_database
 
 export function createDemand(
   topology: Topology,
-  region: RegionName,
+  region: HostName,
   parts: Parts,
   view: () => Pick<StatusView, "dataStores" | "regions" | "traffic">,
 ): Demand {

@@ -1,7 +1,7 @@
 /** Stores the evidence of past incidents, and operators' additions, in the control store. */
 
 import { z } from "zod";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import type { AlertRecord } from "../../core/model/notification.ts";
 import { type RequestRecord, recordKeys } from "../../core/model/record.ts";
 import type {
@@ -52,7 +52,7 @@ export interface Reviews {
 
 interface Options {
   readonly topology: Topology;
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly parts: Pick<AgentParts, "store" | "clock" | "planes" | "log" | "kept">;
   readonly recentHistory: RecentHistory;
   readonly measure: Outcomes["impact"];

@@ -25,7 +25,7 @@ import type { ArchivedBackup } from "../../core/model/archive.ts";
 import type { Lsn } from "../../core/model/database/lsn.ts";
 import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import type { WallMs } from "../../core/model/time.ts";
 import type { DataStore, Member } from "../../core/model/topology.ts";
 import { version } from "../../core/model/version.ts";
@@ -145,7 +145,7 @@ async function restore(
   return {};
 }
 
-function memberIn({ name, members }: DataStore, region: RegionName): Member {
+function memberIn({ name, members }: DataStore, region: HostName): Member {
   const member = members.find((one) => hostOf(one) === region);
   if (!member) throw new Error(`${name} has no member in ${region}`);
   return member;

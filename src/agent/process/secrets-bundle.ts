@@ -3,7 +3,7 @@ import { mkdirSync, readdirSync, statSync } from "node:fs";
 import { dirname, isAbsolute, join, normalize, relative } from "node:path";
 import { renewalKeyFor } from "../../adapters/adapters.ts";
 import { hostNamed, hostOf } from "../../core/model/hosts.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { managesZone } from "../../core/model/topology.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
@@ -59,7 +59,7 @@ export function readSecretsBundle(secretsDir: string): Readonly<Record<string, s
  */
 export function readSecretsBundleFor(
   topology: Topology,
-  host: RegionName,
+  host: HostName,
   secretsDir: string,
   installedDir = secretsDir,
 ): Readonly<Record<string, string>> {

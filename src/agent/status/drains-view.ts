@@ -1,6 +1,6 @@
 /** A region's drains as `holdfast status` shows them, and how far their routing table has propagated. */
 import type { AgentState } from "../../core/machine/state.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import { isHostScope, type Scope } from "../../core/model/scope.ts";
 import type { DrainView, RegionView } from "../../core/model/status.ts";
 import { type DrainRecord, isActiveDrain } from "../../core/model/traffic/drain.ts";
@@ -32,7 +32,7 @@ function viewDrain({ routing }: AgentState, { region, service, order }: DrainRec
 }
 
 /** Regions of `alive` whose data planes do not have the newest table yet. */
-export function regionsAwaitingTable(state: AgentState, alive: readonly RegionName[]): readonly RegionName[] {
+export function regionsAwaitingTable(state: AgentState, alive: readonly HostName[]): readonly HostName[] {
   const { agents, routing, self } = state;
   const newest = routing.signed?.table.generation ?? 0;
   return alive.filter(

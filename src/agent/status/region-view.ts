@@ -5,7 +5,7 @@ import type { AgentState } from "../../core/machine/state.ts";
 import { isKnownAlive } from "../../core/machine/state.ts";
 import { urlOf } from "../../core/model/address.ts";
 import { pendingRestartsOf, versionsOf } from "../../core/model/formats.ts";
-import type { HostName } from "../../core/model/id.ts";
+import { type HostName, soleHostOf } from "../../core/model/id.ts";
 import { livenessOf } from "../../core/model/liveness.ts";
 import { scopeOf } from "../../core/model/scope.ts";
 import type { HostView, RegionView } from "../../core/model/status.ts";
@@ -27,6 +27,8 @@ function versionOf(reported: { readonly version?: string | undefined } | undefin
 /** A takeover that waited for this agent has begun by then. */
 const justBackMs = 30_000;
 
+type HostAddress = Pick<Region, "agent"> & { readonly name: HostName };
+
 /** `gone` lists the hosts from which neither records nor beacons arrive. */
 export function viewRegion(
   state: AgentState,
@@ -34,14 +36,18 @@ export function viewRegion(
   now: InstantMs,
   gone: readonly HostName[],
 ): RegionView {
-  const view = (host: Pick<Region, "name" | "agent">) => ({
+  const view = (host: HostAddress) => ({
     ...viewHost(state, region, host, now),
     ...(gone.includes(host.name) && { isGone: true }),
   });
   if (!region.hosts)
-    return { ...view(region), ...viewDrains(state, region.name, scopeOf({ region: region.name })) };
+    return {
+      ...view({ ...region, name: soleHostOf(region.name) }),
+      ...viewDrains(state, region.name, scopeOf({ region: region.name })),
+    };
   const hosts = region.hosts.map((host) => ({
     ...view(host),
+    name: host.name,
     region: region.name,
     zone: host.zone,
     ...viewDrains(state, region.name, scopeOf({ region: region.name, hostName: host.name })),
@@ -68,7 +74,7 @@ export function viewRegion(
 function viewHost(
   state: AgentState,
   region: Region,
-  { name, agent }: Pick<Region, "name" | "agent">,
+  { name, agent }: HostAddress,
   now: InstantMs,
 ): RegionView {
   const seen = state.agents[name];

@@ -2,11 +2,11 @@
 
 import type { AgentState } from "../../core/machine/state.ts";
 import { hostOfMember } from "../../core/model/hosts.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import { failoverFields } from "../../host/telemetry/failover-trace.ts";
 import type { Log } from "../../runtime/log.ts";
 
-export function logOfEpochs(log: Log, self: RegionName, state: () => AgentState): Log {
+export function logOfEpochs(log: Log, self: HostName, state: () => AgentState): Log {
   return (level, text, fields = {}) => {
     const subject = fields.member ?? fields.subject;
     const { topology, dataStores } = state();

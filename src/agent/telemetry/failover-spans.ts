@@ -5,7 +5,7 @@
 
 import type { AgentState } from "../../core/machine/state.ts";
 import { hostOfMember } from "../../core/model/hosts.ts";
-import type { RegionName, StoreName } from "../../core/model/id.ts";
+import type { HostName, StoreName } from "../../core/model/id.ts";
 import type { LeaseRecord } from "../../core/model/record.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import { type IncidentRecord, titleOf } from "../../core/review/incident.ts";
@@ -61,7 +61,7 @@ export function createFailoverSpans(
 function followed(
   topology: string,
   store: StoreName,
-  self: RegionName,
+  self: HostName,
   last: Seen,
   now: Seen,
   clock: ClockReadings,

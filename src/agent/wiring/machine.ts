@@ -7,7 +7,7 @@ import {
 } from "../../core/machine/observers/duplicate-agent.ts";
 import { initialState } from "../../core/machine/state.ts";
 import { ownVersionInfo } from "../../core/model/formats.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import { startReadOnlyFallbacks } from "../../features/read-only/controller.ts";
 import { startSingletons } from "../../features/singletons/singletons.ts";
 import { startWarming } from "../../features/warming/controller.ts";
@@ -145,7 +145,7 @@ export function createPeerResponder({ parts }: Wiring, { controller, performer }
     });
 }
 
-function describeRival(rival: Exclude<DuplicateAgent, null>, region: RegionName): string {
+function describeRival(rival: Exclude<DuplicateAgent, null>, region: HostName): string {
   switch (rival) {
     case "earlier":
       return `another agent of ${region} was running already, so this one stops: if this host is a copy, switch it off, or give it a region of its own`;

@@ -18,7 +18,7 @@ import { bytesToRestore } from "../../core/archive/incremental.ts";
 import { type ArchivedBackup, locationOf, type RestoreRates } from "../../core/model/archive.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import { describeSize } from "../../core/model/primitives/describe.ts";
 import {
   type ArchiveDestination,
@@ -62,7 +62,7 @@ export async function chooseDestination(job: RestoreJob) {
 }
 
 /** Another region's directory may be mounted on this host too, or have been copied to it. */
-export const isMounted = (place: ArchiveDestination, store: DataStore, here: RegionName) =>
+export const isMounted = (place: ArchiveDestination, store: DataStore, here: HostName) =>
   place.to.kind === "folder" &&
   !hasSameLocalPath(here, place, store) &&
   existsSync(join(place.to.path, store.name));

@@ -7,7 +7,7 @@
  *   recomputed.
  */
 import { type AuditDraft, type AuditEntry, auditBytesMax } from "../model/access/audit.ts";
-import type { RegionName } from "../model/id.ts";
+import type { HostName } from "../model/id.ts";
 
 export interface Link {
   readonly n: number;
@@ -44,7 +44,7 @@ export function isIntact(line: string, digest: Digest): boolean {
 }
 
 export interface Copy {
-  readonly region: RegionName;
+  readonly region: HostName;
   /** The lines exactly as stored, oldest first. */
   readonly lines: readonly string[];
   /** The number of the newest entry that the agent has written. */
@@ -53,7 +53,7 @@ export interface Copy {
 
 /** An integrity violation in one region's copy. */
 export interface AuditViolation {
-  readonly region: RegionName;
+  readonly region: HostName;
   /** The entry's number, or 0 if no specific entry is affected. */
   readonly n: number;
   readonly kind: "edited" | "gap" | "cut" | "differs";
@@ -129,10 +129,10 @@ function findShortCopies(copies: readonly Copy[]) {
  * AUDIT-3: reports the first entry at which each region differs from the majority. A tie reports both sides.
  */
 function findDivergences(
-  copies: readonly { readonly region: RegionName; readonly lines: ReadonlyMap<number, string> }[],
+  copies: readonly { readonly region: HostName; readonly lines: ReadonlyMap<number, string> }[],
   edited: ReadonlySet<string>,
 ): readonly AuditViolation[] {
-  const reported = new Set<RegionName>();
+  const reported = new Set<HostName>();
   const violations: AuditViolation[] = [];
   const numbers = [...new Set(copies.flatMap(({ lines }) => [...lines.keys()]))].sort((a, b) => a - b);
   for (const n of numbers) {

@@ -1,7 +1,7 @@
 /** What a change of the topology means for a system that runs: what it costs, what `holdfast apply` refuses, what it cannot undo, and what needs a restart. */
 
 import { hostNamed, hostOf } from "../model/hosts.ts";
-import type { HostName, MemberName } from "../model/id.ts";
+import { type HostName, type MemberName, soleHostOf } from "../model/id.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import { type Edge, managesZone, type Topology, tcpRoutesAt } from "../model/topology.ts";
 import { votersOf } from "../model/voters.ts";
@@ -32,7 +32,7 @@ export function whyNotApplicable(before: Topology, after: Topology, facts: Runni
   for (const region of votersOf(before))
     if (!votersOf(after).includes(region) && facts.alive.has(region))
       found.push(
-        after.regions.some(({ name, hosts }) => name === region && hosts)
+        after.regions.some(({ name, hosts }) => soleHostOf(name) === region && hosts)
           ? `the host ${region} is running, but is not among the hosts of its region: list it under the name ${region}, or stop its agent first`
           : `${region} would lose its running agent: stop it first on that host: systemctl disable --now holdfast-agent`,
       );
@@ -142,7 +142,8 @@ export function hostChanges(before: Topology, after: Topology) {
   const only = (one: Topology, other: Topology) =>
     votersOf(one).filter(
       (name) =>
-        !hostNamed(other, name) && !other.regions.some((region) => region.name === name && !region.hosts),
+        !hostNamed(other, name) &&
+        !other.regions.some((region) => soleHostOf(region.name) === name && !region.hosts),
     );
   return { joining: only(after, before), leaving: only(before, after) };
 }

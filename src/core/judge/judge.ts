@@ -7,12 +7,12 @@
  * VERDICT-3. A silent vantage point does not count. If too few remain for a verdict, and not all of them see the target up, the
  *     previous verdict stays.
  */
-import type { RegionName } from "../model/id.ts";
+import type { HostName } from "../model/id.ts";
 import { majorityOf } from "../model/voters.ts";
 import type { Observation } from "../observe/window.ts";
 
 export interface VantagePoint {
-  readonly region: RegionName;
+  readonly region: HostName;
   /** True if its last heartbeat is recent enough for a live agent. */
   readonly fresh: boolean;
   /** Its observations, by target. */

@@ -4,7 +4,7 @@
  */
 
 import type { Lsn } from "../model/database/lsn.ts";
-import type { Epoch, MemberName, RegionName, Revision, StoreName } from "../model/id.ts";
+import type { Epoch, HostName, MemberName, Revision, StoreName } from "../model/id.ts";
 import type {
   AgentRecord,
   DirectHeartbeat,
@@ -70,7 +70,7 @@ export type Command =
       /** GATE-8. */
       readonly locksAfter?: InstantMs;
       /** Hosts whose agents have stopped sending heartbeats. */
-      readonly lostRegions?: readonly RegionName[];
+      readonly lostRegions?: readonly HostName[];
     }
   /** Inspect the member immediately. Yields `member-inspected`. */
   | { readonly kind: "look"; readonly member: MemberName }
@@ -100,7 +100,7 @@ export type Command =
   | {
       readonly kind: "ask-peers";
       readonly id: number;
-      readonly regions: readonly RegionName[];
+      readonly regions: readonly HostName[];
       readonly dataStore: StoreName;
       readonly epoch: Epoch;
       readonly revision: Revision;
@@ -116,7 +116,7 @@ export type Command =
   /** Send a direct heartbeat or its acknowledgement, without confirmation of delivery. */
   | {
       readonly kind: "send-heartbeat";
-      readonly regions: readonly RegionName[];
+      readonly regions: readonly HostName[];
       readonly heartbeat: DirectHeartbeat;
     }
   /** Connect to a member's PostgreSQL port. Yields `primary-responded` if that succeeds within `timeoutMs`, and else no event. */
@@ -129,7 +129,7 @@ export type Command =
   /** Send a member's report directly to these agents, without confirmation of delivery. */
   | {
       readonly kind: "tell-seal";
-      readonly regions: readonly RegionName[];
+      readonly regions: readonly HostName[];
       readonly member: MemberName;
       readonly told: DirectReport;
       readonly timeoutMs: SpanMs;
@@ -176,7 +176,7 @@ export type MemberOp =
       readonly kind: "take-wal";
       readonly basis: Revision;
       readonly from: MemberName;
-      readonly region: RegionName;
+      readonly region: HostName;
       readonly position: Lsn;
     }
   /** Replays archived WAL into a sealed standby (CLAIM-6). The machine repeats it until its outcome has a `detail`. */

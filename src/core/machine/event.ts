@@ -5,7 +5,7 @@ import type { ExternalWriter } from "../model/database/external.ts";
 import type { Lsn } from "../model/database/lsn.ts";
 import type { ReachabilityReport } from "../model/database/reachability.ts";
 import type { FeatureLevel, LocalProcessVersions } from "../model/formats.ts";
-import type { Epoch, MemberName, RegionName, Revision, StoreName } from "../model/id.ts";
+import type { Epoch, HostName, MemberName, Revision, StoreName } from "../model/id.ts";
 import type { MemberInspection } from "../model/inspection.ts";
 import type {
   AgentRecord,
@@ -66,7 +66,7 @@ export type AgentEventBody =
   | {
       readonly kind: "peer-asked";
       readonly id: number;
-      readonly from: RegionName;
+      readonly from: HostName;
       readonly dataStore: StoreName;
       readonly epoch: Epoch;
       readonly revision: Revision;
@@ -75,12 +75,12 @@ export type AgentEventBody =
   | {
       readonly kind: "peer-answered";
       readonly id: number;
-      readonly from: RegionName;
+      readonly from: HostName;
       readonly promised: boolean;
       readonly because: string;
     }
   /** A holder's direct heartbeat, or another agent's acknowledgement of one, has arrived. */
-  | { readonly kind: "heartbeat-received"; readonly from: RegionName; readonly heartbeat: DirectHeartbeat }
+  | { readonly kind: "heartbeat-received"; readonly from: HostName; readonly heartbeat: DirectHeartbeat }
   /** The member's PostgreSQL port has accepted the connection of a `probe-primary`. */
   | { readonly kind: "primary-responded"; readonly member: MemberName }
   /** The agent stops as soon as its gates can do without direct heartbeats (DIRECT-3). */

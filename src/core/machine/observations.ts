@@ -5,7 +5,7 @@
  * therefore has the same size for one service as for thousands.
  */
 import type { VantagePoint } from "../judge/judge.ts";
-import type { RegionName } from "../model/id.ts";
+import type { HostName } from "../model/id.ts";
 import type { AgentRecord } from "../model/record.ts";
 import type { Topology } from "../model/topology.ts";
 import { votersOf } from "../model/voters.ts";
@@ -79,7 +79,7 @@ function allObservations(
 /** The observations for the status: every target by name, unless there are thousands. */
 export function statusObservations(
   { topology, self, agents, healthByTarget, unlisted }: AgentState,
-  region: RegionName,
+  region: HostName,
 ) {
   const reported =
     region === self ? { sees: healthByTarget, unlisted, topology: topology.digest } : agents[region]?.record;
@@ -101,7 +101,7 @@ export function observationsDiffer(before: AgentRecord, now: AgentRecord): boole
  * Another agent's observations count only after two consecutive heartbeats, because the first record may be from an agent
  * that died long ago. This agent's own observations are always fresh.
  */
-export function vantagePointOf(context: TransitionContext, region: RegionName): VantagePoint {
+export function vantagePointOf(context: TransitionContext, region: HostName): VantagePoint {
   const { self, topology, agents } = context.state;
   if (region === self) return { region, fresh: true, ...localObservations(context) };
   const agent = agents[region];

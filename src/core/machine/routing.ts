@@ -2,7 +2,7 @@
 
 import { combineObservations, credibleVantagePoints } from "../judge/judge.ts";
 import { hostsIn } from "../model/hosts.ts";
-import type { Generation, RegionName, ServiceName } from "../model/id.ts";
+import type { Generation, HostName, ServiceName } from "../model/id.ts";
 import type { AgentRecord, LeaseRecord } from "../model/record.ts";
 import type { RoutingTable, SignedTable } from "../model/routing.ts";
 import { type InstantMs, NEVER } from "../model/time.ts";
@@ -234,10 +234,10 @@ function isPublisher(context: TransitionContext): boolean {
 export function isAppliedByAll(
   context: TransitionContext,
   generation: Generation,
-  lost: readonly RegionName[] = [],
+  lost: readonly HostName[] = [],
 ): boolean {
   const { agents, routing, self, topology } = context.state;
-  const appliedIn = (region: RegionName) =>
+  const appliedIn = (region: HostName) =>
     region === self ? routing.applied : (agents[region]?.record.applied ?? 0);
   const live = votersOf(topology).filter((region) => isAlive(context, region) && !lost.includes(region));
   return live.every((region) => generation <= appliedIn(region));

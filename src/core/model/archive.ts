@@ -2,7 +2,7 @@
 
 import type { Lsn } from "./database/lsn.ts";
 import { hostOf } from "./hosts.ts";
-import type { Epoch, Incarnation, MemberName, RegionName, StoreName } from "./id.ts";
+import type { Epoch, HostName, Incarnation, MemberName, StoreName } from "./id.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 import type { ArchiveDestination } from "./topology.ts";
 
@@ -43,7 +43,7 @@ export interface WalShipResult {
 export interface ArchiveRecord {
   readonly schema: 1;
   /** The archiving agent. */
-  readonly by: RegionName;
+  readonly by: HostName;
   /** The directory or bucket that this record describes, since a destination can be reconfigured. Absent from older agents. */
   readonly of?: string | undefined;
   /** Increases with each write. */
@@ -100,7 +100,7 @@ export interface ArchiveRecord {
   /** When an operator last requested a full one. */
   readonly fullRequestedAt?: WallMs | undefined;
   /** The agent that is taking a base backup. The backup continues if another agent takes over archiving. */
-  readonly backingUp?: { readonly by: RegionName; readonly since: WallMs } | undefined;
+  readonly backingUp?: { readonly by: HostName; readonly since: WallMs } | undefined;
 }
 
 export interface RestoreRange {
@@ -262,7 +262,7 @@ export interface ArchiveView {
   readonly dataStore: StoreName;
   readonly place: string;
   /** The archiving agent, or empty. */
-  readonly by: RegionName;
+  readonly by: HostName;
   /** The ID of the branch that the data store serves. Absent while the destination does not follow the current primary. */
   readonly branch?: string;
   /** Absent until WAL has been archived, and from older agents. */

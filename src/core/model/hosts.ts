@@ -3,7 +3,7 @@
  * both with the region's name.
  */
 
-import type { HostName, MemberName, RegionName } from "./id.ts";
+import { type HostName, type MemberName, type RegionName, soleHostOf } from "./id.ts";
 import { type DataStore, type Host, type HostLocation, membersAndWalCopy, type Region } from "./topology.ts";
 
 /** The part of a topology that names its hosts. */
@@ -20,7 +20,7 @@ export function hostsOf({ regions }: Regions): readonly Host[] {
   if (cached) return cached;
   const all = regions.flatMap(({ name: region, agent, hosts }) => {
     if (hosts) return hosts.map((host) => ({ ...host, region }));
-    return agent ? [{ name: region, region, zone: region, agent }] : [];
+    return agent ? [{ name: soleHostOf(region), region, zone: region, agent }] : [];
   });
   cache.set(regions, all);
   return all;
@@ -35,7 +35,7 @@ export function hostNamed(topology: Regions, name: HostName): Host | undefined {
 }
 
 export function regionOfHost(topology: Regions, name: HostName): RegionName {
-  return hostNamed(topology, name)?.region ?? name;
+  return hostNamed(topology, name)?.region ?? (name as string);
 }
 
 export function listsHosts({ regions }: Regions): boolean {
@@ -43,7 +43,7 @@ export function listsHosts({ regions }: Regions): boolean {
 }
 
 export function hostOf({ region, hostName }: HostLocation): HostName {
-  return hostName ?? region;
+  return hostName ?? soleHostOf(region);
 }
 
 /** The host of a member or WAL copy, or undefined if the topology lacks it. */
@@ -67,7 +67,7 @@ export function separationOf(
 
 /** Extracts only the location fields. */
 export function hostLocationOf({ region, hostName }: HostLocation): HostLocation {
-  return hostName === undefined || hostName === region ? { region } : { region, hostName };
+  return hostName === undefined || hostName === soleHostOf(region) ? { region } : { region, hostName };
 }
 
 /** The host of `location`, its zone and its region, each with the hosts that fail with it. */

@@ -1,9 +1,17 @@
-/** Aliases for identifiers, so that a signature shows what each string or number means. */
+/**
+ * Aliases for identifiers, so that a signature shows what each string or number means.
+ *
+ * The names of regions and hosts have a tag that exists only for the compiler. It accepts a plain string as either, but not one as the
+ * other. Some stored and released fields are called `region` although they hold a host: their type says so.
+ */
 
 /** A region of the topology, such as `eu-west`. */
-export type RegionName = string;
+export type RegionName = string & { readonly nameOf?: "region" };
 /** A host with an agent, such as `west-a`; unique within the topology. A region that lists no hosts is one host with the region's name. */
-export type HostName = string;
+export type HostName = string & { readonly nameOf?: "host" };
+/** The host of a region that lists none. */
+export const soleHostOf = (region: RegionName): HostName => region as string;
+
 /** A data store of the topology, such as `orders-db`. */
 export type StoreName = string;
 /** A member of a data store, such as `pg-west`; unique within the topology. */

@@ -1,5 +1,4 @@
 /** Classifies the liveness of a region's agent, in the same way for the status, alerts and the console. */
-import type { RegionName } from "./id.ts";
 import type { RegionView } from "./status.ts";
 
 /**
@@ -16,11 +15,11 @@ export type Liveness = "heard" | "late" | "silent" | "hidden" | "new" | "none";
  * Regions whose agent counts as running. `agentAlive` alone stays true until the lease expires, long after the agent is
  * reported down.
  */
-export function liveRegions(regions: readonly RegionView[]): readonly RegionName[] {
+export function liveRegions(regions: readonly RegionView[]): readonly string[] {
   return regions.flatMap((one) => (one.agentAlive && livenessOf(one) !== "silent" ? [one.name] : []));
 }
 
-export function reportingRegions(regions: readonly RegionView[]): readonly RegionName[] {
+export function reportingRegions(regions: readonly RegionView[]): readonly string[] {
   return regions.flatMap((one) => (livenessOf(one) === "heard" ? [one.name] : []));
 }
 

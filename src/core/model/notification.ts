@@ -1,5 +1,5 @@
 /** Alerts (`AlertRecord`) and notifications (`NotificationMessage`): their receivers, their content, and the state that deduplicates them. */
-import type { NotifierName, RegionName } from "./id.ts";
+import type { HostName, NotifierName } from "./id.ts";
 import type { WallMs } from "./time.ts";
 
 /** `page`: clients are affected, or the next fault would affect them, and an operator must act. `look`: act within working hours. */
@@ -80,12 +80,12 @@ export interface SentNotification {
   /** Counts this alert's notifications to this notifier, from 1. It is part of the ID by which receivers deduplicate. */
   readonly number: number;
   readonly about: NotificationMessage["about"];
-  readonly by: RegionName;
+  readonly by: HostName;
   readonly at: WallMs;
   /** This is false while the notification is being sent. */
   readonly isDone: boolean;
   /** The regions that could not deliver the notification, if any. */
-  readonly failedBy?: readonly RegionName[];
+  readonly failedBy?: readonly HostName[];
   /** See `NotificationMessage.alert`. */
   readonly alert?: number;
   /** For an acknowledgement: when the preceding notification about the problem was sent. */
@@ -106,7 +106,7 @@ export interface NotificationMessage {
   /** The serving regions, and one line per active or resolved condition. */
   readonly lines: readonly string[];
   readonly topology: string;
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly at: WallMs;
   /** The console's URL, or empty if unknown. */
   readonly link: string;
@@ -121,7 +121,7 @@ export interface NotificationMessage {
 }
 
 export interface AlertLink {
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly url: string;
 }
 

@@ -1,11 +1,11 @@
 /** The operator decision that a data store without a primary is waiting for. */
-import type { RegionName } from "./id.ts";
+import type { HostName } from "./id.ts";
 
 export interface PendingDecision {
   /** `approval` allows a lossless failover. `loss` allows one that may lose acknowledged writes. */
   readonly kind: "approval" | "loss";
   /** The hosts whose return would end the wait. With `approval`, they may have taken over before a cold start (COLD-1). */
-  readonly awaits: readonly RegionName[];
+  readonly awaits: readonly HostName[];
 }
 
 /** The command that accepts the loss of writes. `withoutCommand` removes it from a message. */

@@ -1,7 +1,7 @@
 /** Plans are executable runbooks: built-in ones that evacuate a region or return to it, and those that users write. */
 
 import type { Role } from "./access/users.ts";
-import type { RegionName, ServiceName, StoreName } from "./id.ts";
+import type { HostName, RegionName, ServiceName, StoreName } from "./id.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 
 /** `planned`: the region is up and can switch over. `unplanned`: it is down. */
@@ -259,7 +259,8 @@ export interface PlanProblem {
 }
 
 export interface PlanChecksView {
-  readonly region: RegionName;
+  /** The region in the control store, and the host in the API. */
+  readonly region: string;
   readonly steps: readonly PlanCheck[];
 }
 
@@ -270,7 +271,7 @@ export function runbookFileName({ name }: Pick<PlanView, "name">): string {
 
 /** The addresses and paths of a region's components. */
 export interface RegionAddresses {
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly hasVote: boolean;
   /** `agent 10.1.0.5:7400`, `pg-west 10.1.0.6:5432, data in /var/lib/holdfast/pg-west` */
   readonly parts: readonly string[];

@@ -1,5 +1,5 @@
 /** Topology rollouts: the `topology` record of the control store, and its API types. */
-import type { RegionName } from "./id.ts";
+import type { HostName } from "./id.ts";
 import type { SpanMs, WallMs } from "./time.ts";
 
 /** A topology as the control store has it. */
@@ -15,7 +15,7 @@ export interface StoredTopology {
   readonly profile?: string | undefined;
   /** One digit per service for the hold limits that it omits: an explicit default has the same digest. Absent before 0.8.0. */
   readonly adaptiveHolds?: string | undefined;
-  /** See `config/stored/defaults.ts`. */
+  /** See `stored-defaults.ts`. */
   readonly defaults?: string | undefined;
   /** Text of the file, deflated, in base64. */
   readonly packed: string;
@@ -35,7 +35,7 @@ export interface RolloutRecord {
   readonly why: string;
   readonly at: WallMs;
   /** The rollout order. A region whose agent was down at the start is omitted, and applies the topology when it returns. */
-  readonly regions: readonly RegionName[];
+  readonly regions: readonly HostName[];
   /** How many of those regions have applied the topology, or are about to. */
   readonly reached: number;
   /** Whether all regions are healthy with the new topology, and only an operator's confirmation is missing. */
@@ -65,14 +65,14 @@ export interface RolloutEnd {
 
 /** The topology that an agent runs. */
 export interface TopologyView {
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly digest: string;
   /** Whether the topology comes from `holdfast apply`, or from the file on the agent's host. */
   readonly source: "applied" | "file";
   /** The number of the `holdfast apply` that delivered it, or 0. */
   readonly number: number;
   readonly text: string;
-  /** See `config/stored/defaults.ts`. */
+  /** See `stored-defaults.ts`. */
   readonly defaults?: string | undefined;
   /** The last rollout, without its topology texts, or null. */
   readonly rollout: RolloutView | null;
@@ -102,7 +102,7 @@ export interface ActiveTopologyView {
   readonly source: TopologyView["source"];
   readonly number: number;
   /** Regions whose live agents run a different topology. */
-  readonly others: readonly RegionName[];
+  readonly others: readonly HostName[];
   /** A sentence about the progress of a running rollout. */
   readonly onItsWay?: string;
 }

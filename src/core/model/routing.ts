@@ -1,6 +1,6 @@
 /** The routing table: which regions serve each service, and which members are primary. Every data plane applies it. */
 
-import type { Epoch, Generation, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
+import type { Epoch, Generation, HostName, MemberName, RegionName, ServiceName, StoreName } from "./id.ts";
 import type { TimelineFork } from "./record.ts";
 import type { WallMs } from "./time.ts";
 import type { Address } from "./topology.ts";
@@ -29,7 +29,7 @@ export interface RoutingTable {
   readonly digestBefore: string;
   readonly issuedAt: WallMs;
   /** The agent that computed it. */
-  readonly issuedBy: RegionName;
+  readonly issuedBy: HostName;
   /** One sentence that explains the change from the previous table. */
   readonly because: string;
   readonly regions: Readonly<Record<RegionName, RegionState>>;

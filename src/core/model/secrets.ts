@@ -1,5 +1,5 @@
 /** The secrets that all regions share, and their rotation. Records and responses to users never hold a secret in clear text. */
-import type { MemberName, RegionName, StoreName } from "./id.ts";
+import type { HostName, MemberName, StoreName } from "./id.ts";
 import type { WallMs } from "./time.ts";
 
 /** `holdfast` is the password of the superuser, which only agents use. `authority` is the CA. */
@@ -107,7 +107,7 @@ export interface MemberLogins {
 
 /** The secrets of one region, as its agent has them. */
 export interface SecretsView {
-  readonly region: RegionName;
+  readonly region: HostName;
   /** The number of the last change applied to this host's directory, or 0. */
   readonly number: number;
   /** The last change that the agent has read from the control store, or null. */

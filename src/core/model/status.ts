@@ -1,6 +1,6 @@
 /**
  * The status: one agent's view of the whole installation, for the API, the command line and the console.
- * An optional field is absent if it does not apply.
+ * An optional field is absent if it does not apply. `npm run test:update` derives its schema in OpenAPI from these types and comments.
  */
 
 import type { BreakGlassAccess, ProposalView } from "./access/users.ts";
@@ -72,7 +72,7 @@ export interface StatusView {
     readonly epoch: Epoch;
     readonly because: string;
     /** Regions with a live agent whose data planes do not have this table yet. */
-    readonly waitsFor?: readonly RegionName[];
+    readonly waitsFor?: readonly HostName[];
     /** The number of each drain order that the table reflects, by `REGION` or `REGION/SERVICE`. */
     readonly drains?: Readonly<Record<string, number>>;
   } | null;
@@ -184,8 +184,8 @@ export interface RevocationListView {
 }
 
 export interface LinkView {
-  readonly from: RegionName;
-  readonly to: RegionName;
+  readonly from: HostName;
+  readonly to: HostName;
   /** Packet loss over the last ten seconds, 0 to 100. */
   readonly lostPercent: number;
   /** Null if unknown. */
@@ -350,7 +350,8 @@ export interface MemberView extends DiagnosticFields, HostLocation {
 }
 
 export interface RegionView {
-  readonly name: RegionName;
+  /** The region, or in a `HostView` the host. */
+  readonly name: string;
   /** The agent's URL, such as `http://10.1.0.7:7070`. */
   readonly agent?: string;
   readonly state: RegionState | "unknown";
@@ -397,6 +398,7 @@ export interface RegionView {
 
 /** The fields of a region, for one of its hosts. */
 export interface HostView extends Omit<RegionView, "hosts"> {
+  readonly name: HostName;
   readonly region: RegionName;
   readonly zone: string;
 }
@@ -440,7 +442,7 @@ export interface ServiceView {
   /** The regions where the service is down, each with the agents that observe that. */
   readonly down?: readonly {
     readonly region: RegionName;
-    readonly seenBy: readonly RegionName[];
+    readonly seenBy: readonly HostName[];
     /** The error of the reporting agent's last health check there. */
     readonly problem?: string;
   }[];

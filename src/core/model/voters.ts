@@ -24,7 +24,7 @@
 import { urlOf } from "./address.ts";
 import type { Regions } from "./hosts.ts";
 import { hostNamed, hostOf, hostsOf } from "./hosts.ts";
-import type { HostName } from "./id.ts";
+import { type HostName, soleHostOf } from "./id.ts";
 import type { LeaseRecord } from "./record.ts";
 import type { DataStore, Edge, Host, Region, Topology } from "./topology.ts";
 
@@ -67,7 +67,7 @@ export function votersOf(topology: Regions): readonly HostName[] {
 type VoterId = string;
 
 function voterIdOf({ name, region }: Host): VoterId {
-  return name === region ? name : `${region}/${name}`;
+  return name === soleHostOf(region) ? name : `${region}/${name}`;
 }
 
 /** The voters among the survivors of a recovery. If none has a vote, they all get one (VOTER-6). */

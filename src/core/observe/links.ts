@@ -8,7 +8,7 @@
  * beacons reach no other is down or isolated, and no link is blamed.
  * - With only two regions, a bad link cannot be distinguished from a bad endpoint, so nothing is reported.
  */
-import type { RegionName } from "../model/id.ts";
+import type { HostName } from "../model/id.ts";
 import type { LinkView } from "../model/status.ts";
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
@@ -23,7 +23,7 @@ export interface LinkMeasurement {
  * Measurements by sender. A sender whose beacons never arrived is omitted, because a firewall is not a broken
  * link.
  */
-export type LinkMeasurements = Readonly<Record<RegionName, LinkMeasurement>>;
+export type LinkMeasurements = Readonly<Record<HostName, LinkMeasurement>>;
 
 /**
  * Losing a fifth of the packets costs TCP most of its speed, while one in twenty is tolerable. In between, a
@@ -37,7 +37,7 @@ const goodUpToPercent = 5;
  * link that was bad until now.
  */
 export function judgeLinks(
-  rows: ReadonlyMap<RegionName, LinkMeasurements>,
+  rows: ReadonlyMap<HostName, LinkMeasurements>,
   before: ReadonlySet<string> = new Set(),
 ): readonly LinkView[] {
   const all = [...rows].flatMap(([to, hearings]) =>

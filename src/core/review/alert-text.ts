@@ -1,7 +1,7 @@
 /** The text of a notification: a title that fits a phone, and the lines below it. */
 
 import { type Diagnostic, withAdvice } from "../model/diagnostic.ts";
-import type { RegionName } from "../model/id.ts";
+import type { HostName } from "../model/id.ts";
 import type {
   AlertCondition,
   AlertLink,
@@ -27,7 +27,7 @@ export const ranks: Readonly<Record<Urgency, number>> = { page: 2, look: 1, note
 
 export interface AlertFacts {
   readonly now: WallMs;
-  readonly self: RegionName;
+  readonly self: HostName;
   /** The conditions that have lasted long enough for an alert (`isLasting`), each with its start. */
   readonly activeConditions: readonly { readonly condition: Diagnostic; readonly since: WallMs }[];
   readonly view: StatusView;

@@ -25,7 +25,7 @@
  */
 import type { Diagnostic } from "../model/diagnostic.ts";
 import { alertJson } from "../model/diagnostic-json.ts";
-import type { RegionName } from "../model/id.ts";
+import type { HostName } from "../model/id.ts";
 import type {
   Acknowledgement,
   AlertCondition,
@@ -158,7 +158,7 @@ export function markedFailed(
   alert: AlertRecord,
   notifier: string,
   number: number,
-  region: RegionName,
+  region: HostName,
 ): AlertRecord | null {
   const notification = alert.told[notifier];
   if (notification?.number !== number || notification.isDone || notification.failedBy?.includes(region))

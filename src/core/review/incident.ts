@@ -5,7 +5,7 @@
  * Times are milliseconds after `impactAt`, this agent's earliest evidence of the fault. For a silent primary
  * that is the last observed renewal, so every figure is an upper bound.
  */
-import type { Epoch, MemberName, RegionName, StoreName } from "../model/id.ts";
+import type { Epoch, HostName, MemberName, StoreName } from "../model/id.ts";
 import { shortDeadlineMinMs } from "../model/profile.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { regionOf, type Topology } from "../model/topology.ts";
@@ -19,7 +19,7 @@ export interface IncidentRecord {
   readonly epoch: Epoch;
   readonly from: MemberName | null;
   readonly to: MemberName;
-  readonly writtenBy: RegionName;
+  readonly writtenBy: HostName;
   readonly impactAt: WallMs;
   readonly chronicle: IncidentTimeline;
   /** The reason for the decision and, after a failure, how the last lease ended. This is evidence for P8. */

@@ -1,6 +1,6 @@
 /** Merges the evidence of all regions into one review, as data for the console and as Markdown. */
 
-import type { RegionName } from "../model/id.ts";
+import type { HostName } from "../model/id.ts";
 import type { Acknowledgement, AlertRecord } from "../model/notification.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
 import type { RequestRecord } from "../model/record.ts";
@@ -48,7 +48,7 @@ export interface ReviewFacts {
   /** Reads this agent's own measurements, for an incident whose impact no region has filed. */
   readonly measure?: (period: Period) => Impact | null;
   readonly record: ReviewRecord | null;
-  readonly regions: readonly RegionName[];
+  readonly regions: readonly HostName[];
   readonly now: WallMs;
 }
 

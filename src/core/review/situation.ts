@@ -9,7 +9,7 @@
 
 import { alertJson } from "../model/diagnostic-json.ts";
 import { hostOf } from "../model/hosts.ts";
-import type { Epoch, RegionName } from "../model/id.ts";
+import type { Epoch, HostName, RegionName } from "../model/id.ts";
 import { livenessOf, liveRegions, reportingRegions } from "../model/liveness.ts";
 import { gateKey, hasError } from "../model/member-diagnostic.ts";
 import { coldStartAdvice, describeColdStart, forcedFailoverCommand } from "../model/pending-decision.ts";
@@ -226,7 +226,7 @@ function decision(
 }
 
 /** Names what to bring back. If a region's agent is alive, only its standby is missing. */
-function missingOf(awaits: readonly RegionName[], { regions }: StatusView): string {
+function missingOf(awaits: readonly HostName[], { regions }: StatusView): string {
   const reporting = liveRegions(hostViews({ regions }));
   if (!awaits.some((name) => reporting.includes(name)))
     return awaits.length === 1 ? "its host" : "one of their hosts";

@@ -8,7 +8,7 @@
  */
 
 import type { ExternalStore, ExternalWriter } from "../model/database/external.ts";
-import type { Generation, RegionName, ServiceName, StoreName } from "../model/id.ts";
+import type { Generation, HostName, RegionName, ServiceName, StoreName } from "../model/id.ts";
 import {
   intactSinceOf,
   type RegionState,
@@ -80,7 +80,7 @@ export interface CompileArguments {
    */
   readonly inUse?: Generation;
   readonly issuedAt: WallMs;
-  readonly issuedBy: RegionName;
+  readonly issuedBy: HostName;
   readonly digest: Digest;
 }
 

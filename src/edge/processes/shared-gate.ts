@@ -8,7 +8,7 @@
  *   (PROOFSQL-1), or after all have responded that they have no such session.
  */
 import { createServer } from "node:net";
-import type { Epoch, RegionName } from "../../core/model/id.ts";
+import type { Epoch, HostName } from "../../core/model/id.ts";
 import type { NextPrimary, SessionInfo } from "../../core/model/session.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
@@ -89,10 +89,10 @@ export class SharedGate implements GateControl {
     await worker.callGate({ member: config.member, method: "listen", args: [] }, listenTimeoutMs);
   }
 
-  async order(command: GateCommand, lostRegions: readonly RegionName[]): Promise<string> {
+  async order(command: GateCommand, lostHosts: readonly HostName[]): Promise<string> {
     // Send to the workers first, because `onLogin` sends clients to their gates.
-    if (isRenewal(this.state, command, monotonicNow())) this.#broadcast("order", [command, lostRegions]);
-    else this.#applied = this.#callAndConfirm("order", [command, lostRegions]);
+    if (isRenewal(this.state, command, monotonicNow())) this.#broadcast("order", [command, lostHosts]);
+    else this.#applied = this.#callAndConfirm("order", [command, lostHosts]);
     const refusal = this.#mirror.order(command);
     await this.#applied;
     return refusal;

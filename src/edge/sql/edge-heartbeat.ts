@@ -9,7 +9,7 @@
  */
 
 import type { Socket } from "node:net";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import type { Reachability } from "../../core/sql/dead-connection.ts";
@@ -44,7 +44,7 @@ export class EdgeHeartbeat {
   #retryAt: InstantMs = 0;
 
   /** `gateOf`: returns the gate that needs heartbeats now, or null if none does. */
-  constructor(region: RegionName, dialer: GateDialer, gateOf: () => Address | null) {
+  constructor(region: HostName, dialer: GateDialer, gateOf: () => Address | null) {
     this.#dialer = dialer;
     this.#heartbeatLine = `${greeting} ${region}\n`;
     this.#gateOf = gateOf;
@@ -114,7 +114,7 @@ export class GateProbe {
   #sentAt: InstantMs | null = null;
   reachability: Reachability | null = null;
 
-  constructor(region: RegionName, dialer: GateDialer, gate: Address) {
+  constructor(region: HostName, dialer: GateDialer, gate: Address) {
     this.#heartbeatLine = `${greeting} ${region}\n`;
     this.#dialer = dialer;
     this.#gate = gate;
@@ -154,18 +154,18 @@ export class GateProbe {
 
 /** The gate's side: records when each region's last heartbeat arrived. */
 export class EdgeLiveness {
-  readonly #lastHeartbeatAt = new Map<RegionName, InstantMs>();
+  readonly #lastHeartbeatAt = new Map<HostName, InstantMs>();
   readonly #sockets = new Set<Socket>();
-  readonly #broadcast: (region: RegionName) => void;
+  readonly #broadcast: (region: HostName) => void;
   /** Called with the address of an edge that has found a dead connection. */
   onDeadConnection: (address: string) => void = () => undefined;
 
   /** `broadcast` notifies the gate's other processes, because a heartbeat reaches only one of them. */
-  constructor(broadcast: (region: RegionName) => void = () => undefined) {
+  constructor(broadcast: (region: HostName) => void = () => undefined) {
     this.#broadcast = broadcast;
   }
 
-  recordHeartbeat(region: RegionName): void {
+  recordHeartbeat(region: HostName): void {
     // Every new session counts as a heartbeat, and there can be thousands in a second.
     if (
       monotonicNow() <
@@ -176,12 +176,12 @@ export class EdgeLiveness {
     this.#broadcast(region);
   }
 
-  recordLocally(region: RegionName): void {
+  recordLocally(region: HostName): void {
     if (this.#lastHeartbeatAt.size < regionsMax || this.#lastHeartbeatAt.has(region))
       this.#lastHeartbeatAt.set(region, monotonicNow());
   }
 
-  isSilent(region: RegionName): boolean {
+  isSilent(region: HostName): boolean {
     return (this.#lastHeartbeatAt.get(region) ?? Number.NEGATIVE_INFINITY) + silentMs <= monotonicNow();
   }
 

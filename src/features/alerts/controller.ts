@@ -1,6 +1,6 @@
 /** Maintains the alert record, in memory while the control store is down, and sends due notifications if this agent is the sender. */
 import type { Diagnostic } from "../../core/model/diagnostic.ts";
-import type { NotifierName, RegionName, Revision } from "../../core/model/id.ts";
+import type { HostName, NotifierName, Revision } from "../../core/model/id.ts";
 import type { Acknowledgement, AlertRecord } from "../../core/model/notification.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { StatusView } from "../../core/model/status.ts";
@@ -49,12 +49,12 @@ export interface AlertParts {
   /** Creates the links with which receivers acknowledge an alert. */
   readonly alertLinks?: AlertLinks;
   /** Returns the time since a region's last beacon, or null if unknown. */
-  readonly silence?: (region: RegionName) => SpanMs | null;
+  readonly silence?: (region: HostName) => SpanMs | null;
 }
 
 interface Options {
   readonly topology: Topology;
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly parts: AlertParts;
   readonly recentHistory: { activeConditions(): AlertFacts["activeConditions"] };
   readonly view: () => StatusView;
@@ -172,7 +172,7 @@ export function startAlerts(
       replaced = null;
     }
     contact = nextContact(contact, isAway(now), clock.now());
-    const silenceMs = (other: RegionName) => parts.silence?.(other) ?? 0;
+    const silenceMs = (other: HostName) => parts.silence?.(other) ?? 0;
     const facts = { ...contact, topology, view: now, alarm: last?.record, now: clock.now(), silenceMs };
     const isSending = isSender(region, facts);
     const wall = clock.wall();

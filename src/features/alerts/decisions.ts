@@ -11,7 +11,7 @@
  */
 
 import { alertJson } from "../../core/model/diagnostic-json.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import type { Alert, AlertRecord } from "../../core/model/notification.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { hostViews } from "../../core/model/status.ts";
@@ -48,14 +48,14 @@ interface SenderFacts extends Contact {
   readonly alarm: AlertRecord | undefined;
   readonly now: InstantMs;
   /** Returns the time since a region's last beacon. */
-  readonly silenceMs: (region: RegionName) => SpanMs;
+  readonly silenceMs: (region: HostName) => SpanMs;
 }
 
-export function isSender(self: RegionName, facts: SenderFacts): boolean {
+export function isSender(self: HostName, facts: SenderFacts): boolean {
   const { topology, view, lostAt, now } = facts;
   const plan = votersOf(topology);
   if (lostAt === null) {
-    const isAlive = (name: RegionName) =>
+    const isAlive = (name: HostName) =>
       hostViews(view).some((one) => one.name === name && one.agentAlive && !one.isGone);
     const alive = plan.filter((name) => name === self || isAlive(name));
     const notifications = Object.values(facts.alarm?.told ?? {});

@@ -1,6 +1,6 @@
 /** Delivers notifications and alerts, and remembers the notifiers that cannot be reached. */
 
-import type { NotifierName, RegionName } from "../../core/model/id.ts";
+import type { HostName, NotifierName } from "../../core/model/id.ts";
 import type { Alert, AlertRecord, NotificationMessage, Notifier } from "../../core/model/notification.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { InstantMs } from "../../core/model/time.ts";
@@ -25,7 +25,7 @@ const [restWithinMs, restEveryMs] = [3_600_000, 60_000];
 export function createDelivery(
   { clock, log, signal }: Runtime,
   topology: Topology,
-  region: RegionName,
+  region: HostName,
   channels: ReadonlyMap<NotifierName, OpenChannel>,
   note: (alarm: string, change: (record: AlertRecord) => AlertRecord | null) => Promise<void>,
 ) {

@@ -11,7 +11,7 @@ import {
   isBackupTarget,
 } from "../../core/model/archive.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { ArchiveDestination, DataStore } from "../../core/model/topology.ts";
@@ -48,10 +48,10 @@ export interface ArchiveParts {
 }
 
 interface Options {
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly parts: ArchiveParts;
   /** Whether the agent of that region is alive. */
-  readonly isAgentAlive: (state: AgentState, region: RegionName) => boolean;
+  readonly isAgentAlive: (state: AgentState, region: HostName) => boolean;
   readonly state: () => AgentState;
   readonly clocks: ClockFacts;
 }

@@ -2,7 +2,7 @@
 
 import type { ArchiveRecord, ArchiveView, BackupSummary } from "../../core/model/archive.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import type { Epoch, RegionName } from "../../core/model/id.ts";
+import type { Epoch, HostName } from "../../core/model/id.ts";
 import { describeSize, describeSpan } from "../../core/model/primitives/describe.ts";
 import type { SpanMs, WallMs } from "../../core/model/time.ts";
 import type { ArchiveDestination, DataStore } from "../../core/model/topology.ts";
@@ -18,7 +18,7 @@ interface ViewFacts {
   readonly epoch?: Epoch | undefined;
   /** WAL that the local member keeps for archives. */
   readonly keptBytes: number;
-  readonly isHeard: (region: RegionName) => boolean;
+  readonly isHeard: (region: HostName) => boolean;
 }
 
 export function viewArchive(

@@ -4,7 +4,7 @@ import type { ArchiveRecord, FailedArchiveTask } from "../../core/model/archive.
 import { describeBackupKind } from "../../core/model/archive-text.ts";
 import { HoldfastError, messageOf } from "../../core/model/error-code.ts";
 import { hostOf } from "../../core/model/hosts.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import type { InstantMs, SpanMs, WallMs } from "../../core/model/time.ts";
 import type { ArchiveDestination, DataStore, Member } from "../../core/model/topology.ts";
 import type { RunArchiveTask } from "../../ports/archive-tasks.ts";
@@ -54,7 +54,7 @@ export interface ClockFacts {
 
 interface Destination {
   readonly clocks: ClockFacts;
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly dataStore: DataStore;
   readonly place: ArchiveDestination;
   readonly objects: Objects;

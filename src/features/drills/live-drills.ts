@@ -6,7 +6,7 @@
 import { z } from "zod";
 import type { ObservedRecord } from "../../core/model/decision.ts";
 import { hostLocationOf, hostOf } from "../../core/model/hosts.ts";
-import type { MemberName, RegionName } from "../../core/model/id.ts";
+import { type HostName, type MemberName, type RegionName, soleHostOf } from "../../core/model/id.ts";
 import { withOrder } from "../../core/model/order.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import {
@@ -62,12 +62,12 @@ interface DrillParts extends Ports {
 
 interface Options {
   readonly topology: Topology;
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly boot: string;
   readonly parts: DrillParts;
   readonly incidents: () => Promise<readonly IncidentRecord[]>;
   readonly state: () => {
-    readonly agents: Readonly<Record<RegionName, { readonly record: { readonly boot: string } }>>;
+    readonly agents: Readonly<Record<HostName, { readonly record: { readonly boot: string } }>>;
   };
   readonly view: () => StatusView;
   /** Returns why the other regions cannot take a service's traffic, or an empty string. */
@@ -153,7 +153,7 @@ export function createLiveDrills(runtime: Runtime, options: Options): LiveDrills
       fault.kind === "primary-crash"
         ? view().dataStores.find(({ name }) => name === fault.dataStore)?.primary
         : topology.edges.find((edge) => edge.region === where && (edge.http || edge.tls));
-    const host = place?.hostName ?? where;
+    const host = place?.hostName ?? soleHostOf(where);
     return {
       ...hostLocationOf({ region: where, hostName: host }),
       boot: options.state().agents[host]?.record.boot ?? "",

@@ -1,6 +1,6 @@
 /** Runs plans together with the agents of all other regions, by the rules of `decisions/run.ts`. */
 
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import type { Run } from "../../core/model/run.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
@@ -16,7 +16,7 @@ import { type RecordParts, watchRuns } from "./record.ts";
 import { createRunRequests, type RequestParts, type RunRequests } from "./requests.ts";
 
 export interface RunsOptions extends RecordParts, Omit<EffectParts, "clock" | "hasEnded">, RequestParts {
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly boot: string;
   readonly measurements: Pick<Measurements, "whyNot" | "isUnattainable">;
   /** Returns the plans that are due to start automatically. */

@@ -3,11 +3,10 @@
  * `features/rollout/decisions/progress.ts`.
  */
 
-import { defaultsOf } from "../../core/config/stored/defaults.ts";
 import { automaticRequester } from "../../core/machine/failback.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ObservedRecord } from "../../core/model/decision.ts";
-import type { RegionName, Revision } from "../../core/model/id.ts";
+import type { HostName, Revision } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type {
   ActiveTopologyView,
@@ -18,6 +17,7 @@ import type {
   UnmetRequirements,
 } from "../../core/model/rollout.ts";
 import type { RequestBody } from "../../core/model/status.ts";
+import { defaultsOf } from "../../core/model/stored-defaults.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
@@ -43,7 +43,7 @@ import { type ActiveTopology, createTopologyReader, decodeRollout } from "./reco
 import { agentsOf, beginRollout, respondToRollout } from "./requests.ts";
 
 export interface RolloutOptions {
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly state: () => AgentState;
   readonly inForce: () => ActiveTopology;
   readonly seal: RecordSigner;

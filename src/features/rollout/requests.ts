@@ -2,7 +2,7 @@
 
 import { whyNotApplicable } from "../../core/config/plan.ts";
 import type { AgentState } from "../../core/machine/state.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import type { RolloutRecord, TopologyBody } from "../../core/model/rollout.ts";
 import type { Problem } from "../../core/model/status.ts";
 import type { Topology } from "../../core/model/topology.ts";
@@ -18,7 +18,7 @@ import type { ActiveTopology } from "./record.ts";
 import { packTopology } from "./record.ts";
 
 interface Facts {
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly clock: Clock;
   readonly state: () => AgentState;
   readonly inForce: () => ActiveTopology;
@@ -89,7 +89,7 @@ export function respondToRollout(
   return { ...last, ended: { how: "taken-back", because, at: clock.wall() } };
 }
 
-export function agentsOf({ agents }: AgentState, now: number): Readonly<Record<RegionName, ObservedAgent>> {
+export function agentsOf({ agents }: AgentState, now: number): Readonly<Record<HostName, ObservedAgent>> {
   return Object.fromEntries(
     Object.entries(agents).map(([name, { record, seenAt }]) => [name, { record, silentForMs: now - seenAt }]),
   );

@@ -4,7 +4,7 @@
  */
 
 import type { HoldfastError } from "../../core/model/error-code.ts";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import {
   type MemberLogins,
@@ -60,7 +60,7 @@ const callTimeoutMs = 1500;
 export function startSecrets(
   runtime: Runtime,
   topology: Topology,
-  region: RegionName,
+  region: HostName,
   parts: SecretsParts,
 ): SecretsController {
   const { clock, store, log } = runtime;

@@ -3,7 +3,7 @@
 import { hookRole, singletonAction } from "../../core/machine/singletons/singletons.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import { hostOf, regionOfHost } from "../../core/model/hosts.ts";
-import type { MemberName, RegionName } from "../../core/model/id.ts";
+import type { HostName, MemberName } from "../../core/model/id.ts";
 import type { MemberDiagnostic } from "../../core/model/member-diagnostic.ts";
 import type { Member, Topology } from "../../core/model/topology.ts";
 import type { Fencer } from "../../ports/fencer.ts";
@@ -38,7 +38,7 @@ export function startSingletons(
   runtime: Runtime,
   options: {
     readonly topology: Topology;
-    readonly region: RegionName;
+    readonly region: HostName;
     readonly parts: SingletonParts;
     readonly state: () => AgentState;
   },

@@ -1,7 +1,7 @@
 /** The records of traffic failover in the control store: what each agent has found, and the evacuations of the last day. */
 
 import { z } from "zod";
-import type { RegionName } from "../../core/model/id.ts";
+import type { HostName } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import { dayMs } from "../../core/traffic/failover/history.ts";
@@ -66,7 +66,7 @@ const noMoves: Moves = { schema: 1, moves: [] };
 export const emptyReport: TrafficReport = { schema: 1, held: [], failing: [], dependencies: {} };
 
 export interface TrafficRecords {
-  reportOf(region: RegionName): TrafficReport;
+  reportOf(region: HostName): TrafficReport;
   /** Writes this agent's report if more than its numbers has changed, or those are old. */
   publish(report: TrafficReport): Promise<void>;
   /** `heardAt` is when this agent learned of the newest move. */
@@ -83,7 +83,7 @@ const numbersEveryMs = 10_000;
 /** Some 400 kB. A region that fails more services than this has its oldest moves forgotten early. */
 const movesMax = 4000;
 
-export function createTrafficRecords(region: RegionName, runtime: Runtime): TrafficRecords {
+export function createTrafficRecords(region: HostName, runtime: Runtime): TrafficRecords {
   const { clock } = runtime;
   const reports = watchRecords(
     runtime,
@@ -96,7 +96,7 @@ export function createTrafficRecords(region: RegionName, runtime: Runtime): Traf
     (text) => readAs<Moves>(movesShape, text) ?? noMoves,
   );
   let publishedAt = Number.NEGATIVE_INFINITY;
-  const reportOf = (name: RegionName) => reports.seen.get(recordKeys.traffic(name))?.record ?? emptyReport;
+  const reportOf = (name: HostName) => reports.seen.get(recordKeys.traffic(name))?.record ?? emptyReport;
   const moves = () => {
     const { record = noMoves, revision = 0, seenAt } = evacuations.seen.get(recordKeys.evacuations) ?? {};
     return { all: record.moves, revision, heardAt: seenAt ?? Number.NEGATIVE_INFINITY };

@@ -1,7 +1,13 @@
 /** Traffic failover in an agent: once a second it reads the measurements, applies the rules of the core, and writes drains (ADR 0062). */
 
 import { hostOf, hostsIn, regionOfHost } from "../../core/model/hosts.ts";
-import type { HostName, RegionName, ServiceName, StoreName } from "../../core/model/id.ts";
+import {
+  type HostName,
+  type RegionName,
+  type ServiceName,
+  type StoreName,
+  soleHostOf,
+} from "../../core/model/id.ts";
 import { liveRegions } from "../../core/model/liveness.ts";
 import type { DependencyView } from "../../core/model/review/checks.ts";
 import type { StatusView, SyntheticCheckView } from "../../core/model/status.ts";
@@ -34,7 +40,7 @@ import { type CheckResult, combineResults, createSyntheticChecks, passing } from
 
 interface Options {
   readonly topology: Topology;
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly parts: TrafficParts;
   readonly state: () => DrainState;
   readonly view: () => StatusView;
@@ -43,8 +49,8 @@ interface Options {
 export interface TrafficFailover {
   reconcile(): Promise<void>;
   /** `liveRegions`: the regions whose reports count. */
-  view(liveRegions: readonly RegionName[]): TrafficView;
-  fasterLocally(liveRegions: readonly RegionName[]): Measurements["fasterLocally"];
+  view(liveHosts: readonly HostName[]): TrafficView;
+  fasterLocally(liveHosts: readonly HostName[]): Measurements["fasterLocally"];
   readonly hasSlowRequest: Measurements["hasSlowRequest"];
 }
 
@@ -76,7 +82,7 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
       .filter((edge) => edge.region === region && (edge.http || edge.tls))
       .map(hostOf);
     const [latest = hostsIn(topology, region)[0]?.name] = hosts.sort((a, b) => heardAt(b) - heardAt(a));
-    return records.reportOf(latest ?? region);
+    return records.reportOf(latest ?? soleHostOf(region));
   };
 
   const shiftOf = (service: Service, region: RegionName): Shift | null => {
@@ -293,9 +299,9 @@ export function createTrafficFailover(runtime: Runtime, options: Options): Traff
   return {
     reconcile,
     hasSlowRequest: (target, isTimeoutDeclared) => measurements.hasSlowRequest(target, isTimeoutDeclared),
-    fasterLocally: (liveRegions) => liveRegions.flatMap((name) => records.reportOf(name).fasterLocally ?? []),
-    view(liveRegions) {
-      const others = liveRegions.filter((name) => name !== host).map(records.reportOf);
+    fasterLocally: (liveHosts) => liveHosts.flatMap((name) => records.reportOf(name).fasterLocally ?? []),
+    view(liveHosts) {
+      const others = liveHosts.filter((name) => name !== host).map(records.reportOf);
       const overloaded = [...measurements.overloaded, ...others.flatMap((report) => report.overloaded ?? [])];
       return {
         clients: measurements.clients,

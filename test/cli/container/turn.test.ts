@@ -23,7 +23,7 @@ const withListedHosts: Topology = {
   ...plain,
   regions: plain.regions.map((region) => {
     const { name, agent } = region;
-    return agent ? { ...region, hosts: [{ name, zone: name, agent }] } : region;
+    return agent ? { ...region, hosts: [{ name: name as string, zone: name, agent }] } : region;
   }),
 };
 

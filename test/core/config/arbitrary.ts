@@ -270,7 +270,7 @@ export const topologyArb: fc.Arbitrary<Omit<Topology, "digest">> = fc.noShrink(
       };
     });
     const serving = regions.filter(({ role }) => role !== "witness").map(({ name }) => name);
-    const holding = serving.filter((name) => votersOf({ regions }).includes(name));
+    const holding = serving.filter((name) => votersOf({ regions }).includes(name as string));
     const some = () => gen(() => fc.shuffledSubarray(holding, { minLength: 1 }));
     const memberNames = gen(() => names(8, 8));
     const dataStores = gen(() => names(0, 2)).map((name, index): Topology["dataStores"][number] => {
@@ -419,7 +419,7 @@ export const topologyArb: fc.Arbitrary<Omit<Topology, "digest">> = fc.noShrink(
       })),
       routers: planes.slice(2).map((name, index) => ({
         name,
-        region: gen(() => fc.constantFrom(...votersOf({ regions }))),
+        region: gen(() => fc.constantFrom<string>(...votersOf({ regions }))),
         kind: "haproxy",
         http: address(),
         stateDir: `/state/haproxy-${index}`,

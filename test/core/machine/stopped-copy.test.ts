@@ -23,7 +23,12 @@ function startsAfterMs(region: string, lease: LeaseRecord, shape = plainShape): 
     if (name === region || name === "west") continue;
     const members = { [`pg-${name}`]: reportOn(`${name[0]}#1`, { position: 105 }) };
     const record = agentRecord(name, { beat: 40, members });
-    agent.dispatch({ kind: "record-changed", key: recordKeys.agent(name), revision: revision++, record });
+    agent.dispatch({
+      kind: "record-changed",
+      key: recordKeys.agent(name as string),
+      revision: revision++,
+      record,
+    });
   }
   agent.dispatch({ kind: "record-changed", key: recordKeys.lease(storeName), revision: 9, record: lease });
   agent.dispatch({ kind: "store-loaded" });

@@ -4,7 +4,7 @@ import type { Command } from "../../../src/core/machine/command.ts";
 import type { AgentEventBody } from "../../../src/core/machine/event.ts";
 import { transition } from "../../../src/core/machine/machine.ts";
 import { type AgentState, initialState } from "../../../src/core/machine/state.ts";
-import type { MemberName, RegionName } from "../../../src/core/model/id.ts";
+import type { HostName, MemberName } from "../../../src/core/model/id.ts";
 import type { MemberInspection } from "../../../src/core/model/inspection.ts";
 import type { InstantMs, SpanMs } from "../../../src/core/model/time.ts";
 import type { VersionInfo } from "../../../src/core/model/version.ts";
@@ -25,7 +25,7 @@ export interface ToldAgent {
 }
 
 export function startAgent(
-  self: RegionName,
+  self: HostName,
   shape: Shape = plainShape,
   topology = topologyOf(shape),
   speaks?: VersionInfo,

@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { alertJson } from "../../../src/core/model/diagnostic-json.ts";
+import { diagnosticsFrom } from "../../../src/core/model/member-diagnostic.ts";
 import type { DataStoreView, MemberView, StatusView } from "../../../src/core/model/status.ts";
 import { type Change, isUnmeasured, type Watched, watch } from "../../../src/core/review/changes.ts";
 import { conditionsOf } from "../../../src/core/review/conditions.ts";
@@ -225,11 +226,19 @@ test("brief disagreement about a recovered region is not reported as a broken li
 });
 
 test("a full disk is dated from when it became full, not from when it was nearly full", () => {
-  const withDisk = (disk: string): StatusView => ({
+  const withDisk = (disk: string, code?: string): StatusView => ({
     ...calm,
-    dataStores: [{ ...store, members: [member("pg-west", "west", { disk })] }],
+    dataStores: [
+      {
+        ...store,
+        members: [member("pg-west", "west", { remarks: diagnosticsFrom({ disk }, { disk: code }) })],
+      },
+    ],
   });
-  const [nearly, full] = [withDisk("disk nearly full: 3 % free"), withDisk("disk full: it cannot write")];
+  const [nearly, full] = [
+    withDisk("disk nearly full: 3 % free"),
+    withDisk("disk full: it cannot write", "disk-full"),
+  ];
   const began = follow([...Array(6).fill(nearly), ...Array(6).fill(full)]).filter(({ key }) =>
     key.startsWith("disk/"),
   );

@@ -38,7 +38,7 @@ const full = (copy = {}) => ({
   stalled: "the disk of pg-east is full",
   members: led.members.map((one) =>
     one.name === "pg-east"
-      ? { ...one, remarks: [{ key: "disk", urgency: "page" as const, text: "disk full" }] }
+      ? { ...one, remarks: [{ key: "disk", code: "disk-full", urgency: "page" as const, text: "disk full" }] }
       : { ...one, ...copy },
   ),
 });

@@ -2,8 +2,10 @@
  * The summary for the on-call operator: what needs action now, what recovers automatically, and what can wait
  * until morning.
  */
+
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { diagnosticsFrom } from "../../../src/core/model/member-diagnostic.ts";
 import type { DataStoreView, MemberView, RegionView, StatusView } from "../../../src/core/model/status.ts";
 import {
   operatorActionText,
@@ -55,7 +57,7 @@ test("a nearly full disk on the primary needs action now, although customers are
 });
 
 test("a primary's full disk needs no action while another member can take over", () => {
-  const remarks = [{ key: "disk", urgency: "page", text: "disk full" }] as const;
+  const remarks = diagnosticsFrom({ disk: "disk full" }, { disk: "disk-full" });
   const members = led.members.map((one) => (one.name === "pg-east" ? { ...one, remarks } : one));
   const full = { ...led, members, stalled: "the disk of pg-east is full" };
   const { you, now, byMorning } = about({ ...whole, dataStores: [full] });
@@ -139,7 +141,7 @@ test("a problem that would affect customers overnight is not deferred until morn
     "connections/pg-east": primaryWith({
       connectionsTaken: 100,
       connectionsMax: 100,
-      connections: "all 100 connections are taken",
+      remarks: diagnosticsFrom({ connections: "all 100 connections are taken" }),
     }),
     "table-unpublished": { unpublished: "etcd: database space exceeded" },
     "messages-lost": { unsent: ["messages to on-call are not delivered: 404"], isMute: true },
@@ -266,13 +268,16 @@ test("advice names the standby instead of its host if the host is running", () =
 });
 
 test("manually paused replay needs action now, because reads become increasingly stale", () => {
-  const heldBy = (why: string) => {
-    const replayHeldBy = `replay is blocked by ${why}`;
-    const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, replayHeldBy } : one));
+  const heldBy = (why: string, code?: string) => {
+    const remarks = diagnosticsFrom(
+      { "replay-held": `replay is blocked by ${why}` },
+      { "replay-held": code },
+    );
+    const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, remarks } : one));
     const { customers, you } = about({ ...whole, dataStores: [{ ...led, members }] });
     return [customers.text, you];
   };
-  assert.deepEqual(heldBy("a manual pause"), [
+  assert.deepEqual(heldBy("a manual pause", "replay-paused"), [
     "Customers are served, but reads from pg-north are increasingly stale",
     "act",
   ]);
@@ -280,13 +285,14 @@ test("manually paused replay needs action now, because reads become increasingly
 });
 
 test("a member's problem is separated from its advice, and stale reads are mentioned", () => {
-  const todo = (more: Partial<MemberView>) => {
-    const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, ...more } : one));
+  const todo = (texts: Parameters<typeof diagnosticsFrom>[0]) => {
+    const remarks = diagnosticsFrom(texts, { "replay-held": "replay-paused" });
+    const members = led.members.map((one) => (one.name === "pg-north" ? { ...one, remarks } : one));
     const { now, byMorning } = about({ ...whole, dataStores: [{ ...led, members }] });
     const [first] = [...now, ...byMorning];
     return [first?.text, first?.advice];
   };
-  assert.deepEqual(todo({ replayHeldBy: "replay is blocked by a manual pause; to end it, run: resume" }), [
+  assert.deepEqual(todo({ "replay-held": "replay is blocked by a manual pause; to end it, run: resume" }), [
     "pg-north: reads from it return old data: replay is blocked by a manual pause",
     'act now if a service reads from this standby; a "conflict with recovery" error from the next command is harmless; to end it, run: resume',
   ]);

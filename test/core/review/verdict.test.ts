@@ -48,9 +48,16 @@ test("customers are not served while a data store has no primary, or a synthetic
     headOf({ ...calm, dataStores: [empty] }),
     "Not every data store has a primary: orders has none yet",
   );
-  const journey = { service: "shop", name: "checkout", at: 1, tookMs: 9, failed: 2, problem: "status 500" };
+  const journey = {
+    service: "shop",
+    name: "checkout",
+    region: "eu-west",
+    failingMs: 1,
+    problem: "status 500",
+  };
+  const checks = [journey, { ...journey, region: "eu-central", failingMs: 0 }];
   assert.equal(
-    headOf({ ...calm, journeys: [journey] }),
+    headOf({ ...calm, outcomes: { subjects: [], checks, unmeasured: [] } }),
     "The synthetic check checkout of shop fails in eu-west",
   );
   const stopped = ["a", "b", "c"].map((name) => ({

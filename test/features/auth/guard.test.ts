@@ -221,7 +221,7 @@ test("a scoped user can start a plan only if permitted to run each of its steps"
   }
 });
 
-test("every step of a maintenance is checked before it starts, so a confirmation of its drain cannot override a later guardrail", async () => {
+test("every step of a maintenance is checked before it starts, and the strictest guardrail decides who may confirm", async () => {
   const root = temporaryDirectory();
   const store = await openSharedStore(root);
   const guardrails: Guardrail[] = [
@@ -239,8 +239,11 @@ test("every step of a maintenance is checked before it starts, so a confirmation
     const operator = await west.add("olga", "operator");
     const start = async (token: string, plan: string) =>
       (await west.ask(token, "POST", "/v1/runs", { plan, maintenance: {}, by: "x", why: "a test" })).json;
-    assert.equal((await start(operator, "leave west")).code, "HOLDFAST_REQUEST_FORBIDDEN");
-    assert.deepEqual(west.people.record.proposals, []);
+    assert.equal((await start(operator, "leave west")).code, "HOLDFAST_REQUEST_NEEDS_SECOND");
+    assert.deepEqual(
+      west.people.record.proposals.map(({ needs }) => needs),
+      [["admin"]],
+    );
     assert.equal(
       (await start(operator, "leave east")).code,
       "HOLDFAST_REQUEST_CONFLICT",

@@ -36,7 +36,17 @@ function deployment() {
         reach(name);
         const counters =
           name === "edge-central"
-            ? [{ kind: "http", name: service, ...noOutcomes, ...edge, waiting: 0, slowerThan: [] }]
+            ? [
+                {
+                  kind: "http",
+                  name: service,
+                  ...noOutcomes,
+                  ...edge,
+                  waiting: 0,
+                  oneClientErrors: 0,
+                  slowerThan: [],
+                },
+              ]
             : [];
         return { edge: name, boot: String(edge.startedAt), uptimeMs: now - edge.startedAt, counters };
       },

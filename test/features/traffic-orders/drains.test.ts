@@ -30,7 +30,7 @@ const body: DrainBody = {
   maintenance: false,
 };
 const soon = () => AbortSignal.timeout(5000);
-const [first = ""] = threeRegions().regions.map(({ name }) => name);
+const [first = ""] = threeRegions().regions.map(({ name }): string => name);
 
 /** An agent that has read the store. */
 function stateWith(records: readonly DrainRecord[] = []): AgentState {

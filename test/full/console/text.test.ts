@@ -1,8 +1,10 @@
 /** Text from users, services and third parties is escaped on every console page and in every export. */
+
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import type { Browser } from "playwright-core";
 import { reviewPage } from "../../../src/cli/output/review-page.ts";
+import { diagnosticsFrom } from "../../../src/core/model/member-diagnostic.ts";
 import type { DrillRecord } from "../../../src/core/model/review/drill.ts";
 import type { RecentView } from "../../../src/core/model/review/recent.ts";
 import type { ReviewView } from "../../../src/core/model/review/review.ts";
@@ -140,13 +142,15 @@ function status(): StatusView {
           {
             ...member,
             name: "pg-a",
-            damaged: hostile("damaged"),
-            disk: hostile("disk"),
-            replayHeldBy: hostile("replay"),
-            refused: hostile("refused"),
-            slots: hostile("slots"),
-            adoption: hostile("adoption"),
-            pending: hostile("pending"),
+            remarks: diagnosticsFrom({
+              damaged: hostile("damaged"),
+              disk: hostile("disk"),
+              "replay-held": hostile("replay"),
+              refused: hostile("refused"),
+              slots: hostile("slots"),
+              adoption: hostile("adoption"),
+              pending: hostile("pending"),
+            }),
           },
         ],
       },

@@ -1,4 +1,5 @@
 /** Commands that submit requests, against agents that learn of them late or cannot report their outcome. */
+
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,6 +8,7 @@ import { systemClock } from "../../../src/adapters/system/clock.ts";
 import { createApi } from "../../../src/agent/api/api.ts";
 import type { ApiHandlers } from "../../../src/agent/api/handlers.ts";
 import { exit } from "../../../src/cli/exit.ts";
+import { diagnosticsFrom } from "../../../src/core/model/member-diagnostic.ts";
 import type { DataStoreView, MemberView } from "../../../src/core/model/status.ts";
 import { userName } from "../../../src/host/accounts.ts";
 import { problem } from "../../../src/runtime/problem.ts";
@@ -175,7 +177,7 @@ test("a switchover first lists the logical slots that it leaves behind", async (
     streaming: false,
     sealed: false,
     freePercent: null,
-    slots: "logical replication slot cdc: it stays",
+    remarks: diagnosticsFrom({ slots: "logical replication slot cdc: it stays" }),
   };
   const store: DataStoreView = {
     name: "orders-db",

@@ -120,7 +120,9 @@ spec:
 test("session continuity follows the project's topology, and is off without one", async () => {
   const settingWith = async (own: Topology | null) =>
     compile((await find("/home/a/shop", own)).layout.topologyText).dataStores[0]?.sessionContinuity;
-  const withContinuity = compile(exampleText("three-regions.yaml"));
+  const withContinuity = compile(
+    exampleText("three-regions.yaml").replace("  members:", "  sessionContinuity: true\n  members:"),
+  );
   const dataStores = withContinuity.dataStores.map((store) => ({
     ...store,
     sessionContinuity: false as const,

@@ -17,7 +17,7 @@ import { formatAddress } from "../../../core/config/decoding/units.ts";
 import { joinRefusal } from "../../../core/model/formats.ts";
 import type { RequirementsByStore } from "../../../core/model/host-requirements.ts";
 import { hostNamed } from "../../../core/model/hosts.ts";
-import type { RegionName } from "../../../core/model/id.ts";
+import type { HostName } from "../../../core/model/id.ts";
 import type { Address, Topology } from "../../../core/model/topology.ts";
 import { version } from "../../../core/model/version.ts";
 import type { Admission } from "../../../features/installation/decisions.ts";
@@ -65,7 +65,7 @@ export interface InvitingHost {
   readonly clusterVersion: () => string;
   readonly requirements?: () => RequirementsByStore;
   /** Estimates the resources that a host of that region needs, if they are known. */
-  readonly needs?: (region: RegionName) => Promise<HostNeeds | null>;
+  readonly needs?: (region: HostName) => Promise<HostNeeds | null>;
 }
 
 const pollEveryMs = 1000;

@@ -8,7 +8,7 @@
  * RIVAL-3. An agent that is resumed or cloned from a memory snapshot looks like the original to other agents. It restarts
  *   when it finds a record with its own `boot` that it has not written.
  */
-import type { RegionName } from "../../model/id.ts";
+import type { HostName } from "../../model/id.ts";
 import { type AgentRecord, recordKeys } from "../../model/record.ts";
 import type { AgentEventBody } from "../event.ts";
 
@@ -21,7 +21,7 @@ export type DuplicateAgent = "earlier" | "later" | "resumed" | null;
 /** `beat`: number of the last record that this agent has written. */
 export type DuplicateAgentWatch = (event: AgentEventBody, heartbeatNumber: number) => DuplicateAgent;
 
-export function createDuplicateAgentWatch(region: RegionName, boot: string): DuplicateAgentWatch {
+export function createDuplicateAgentWatch(region: HostName, boot: string): DuplicateAgentWatch {
   let previousBoot = "";
   let hasWritten = false;
   let newestRevision = 0;

@@ -1,5 +1,5 @@
 /** The audit log: actions of users and agents, in one hash chain for all regions. */
-import type { Epoch, RegionName } from "../id.ts";
+import type { Epoch, HostName } from "../id.ts";
 import type { WallMs } from "../time.ts";
 
 /** An audit entry before it is appended to the chain. */
@@ -8,7 +8,7 @@ export interface AuditDraft {
   readonly id: string;
   readonly at: WallMs;
   /** The region of the agent that writes the entry. */
-  readonly region: RegionName;
+  readonly region: HostName;
   /** A user, a service account, or `agent eu-west`. */
   readonly who: string;
   /** The authentication method (see `Actor`), or `rule` for an agent's automatic action. */

@@ -1,6 +1,6 @@
 /** Post-incident reviews: the evidence from all regions, and the notes and action items that operators add. */
 
-import type { RegionName } from "../id.ts";
+import type { HostName } from "../id.ts";
 import type { AlertRecord } from "../notification.ts";
 import type { SpanMs, WallMs } from "../time.ts";
 import type { Impact } from "./outcomes.ts";
@@ -9,7 +9,7 @@ import type { RecentView } from "./recent.ts";
 /** One region's observations during an alert, written to `evidence/ALARM/REGION` when the alert closes. */
 export interface EvidenceRecord {
   readonly schema: 1;
-  readonly region: RegionName;
+  readonly region: HostName;
   readonly alarm: AlertRecord;
   readonly changes: RecentView["changes"];
   /** The requests at the region's edges during this period, or null if they were not counted. */
@@ -100,10 +100,10 @@ export interface ReviewView extends Omit<ReviewRecord, "schema"> {
     readonly at: WallMs;
     readonly text: string;
     readonly kind: "began" | "ended" | "happened";
-    readonly seenBy: readonly RegionName[];
+    readonly seenBy: readonly HostName[];
   }[];
   /** Regions without evidence: they were down, or their agent is older. */
-  readonly silent: readonly RegionName[];
+  readonly silent: readonly HostName[];
 }
 
 /** Explains missing evidence from a review's `silent` regions. Failover steps that they recorded are still included. */

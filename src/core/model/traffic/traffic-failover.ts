@@ -1,6 +1,6 @@
 /** The types of traffic failover: its thresholds, what edges measure, and what agents conclude (ADR 0062). */
 
-import type { RegionName, ServiceName, StoreName } from "../id.ts";
+import type { HostName, RegionName, ServiceName, StoreName } from "../id.ts";
 import type { SpanMs } from "../time.ts";
 import { type OverloadRates, type OverloadReport, sumOverloads } from "./overload.ts";
 import { type Share, sumShares } from "./significance.ts";
@@ -112,7 +112,7 @@ export type EvacuationCause = "errors" | "latency" | "journey" | "dependency";
 /** Marks a drain that an agent ordered automatically. */
 export interface AutomaticDrain {
   /** The region whose agent gave the order, and brings the traffic back. */
-  readonly owner: RegionName;
+  readonly owner: HostName;
   /** An `EvacuationCause`, or a value that a newer version has added. */
   readonly cause: string;
   /** The number of failbacks that were rolled back. Each doubles the hold-down. */

@@ -1,14 +1,14 @@
 /** Predicates on the status that several diagnostics share. */
 
 import type { Severity } from "../../model/diagnostic.ts";
-import type { HostName, RegionName } from "../../model/id.ts";
+import type { HostName } from "../../model/id.ts";
 import { livenessOf } from "../../model/liveness.ts";
 import type { StatusView } from "../../model/status.ts";
 import { hostViews } from "../../model/status.ts";
 import { majorityOf } from "../../model/voters.ts";
 
 /** Planned work does not page: the hosts of a region in maintenance may be off. */
-export function unlessPlanned({ regions }: StatusView, region: RegionName, severity: Severity): Severity {
+export function unlessPlanned({ regions }: StatusView, region: string, severity: Severity): Severity {
   const drains = [...hostViews({ regions }), ...regions].find(({ name }) => name === region)?.drains ?? [];
   return drains.some(({ maintenance }) => maintenance !== undefined) ? "notice" : severity;
 }

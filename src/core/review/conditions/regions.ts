@@ -3,7 +3,7 @@
 import { hostIn } from "../../model/address.ts";
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import { hostOf } from "../../model/hosts.ts";
-import type { RegionName } from "../../model/id.ts";
+import type { HostName, RegionName } from "../../model/id.ts";
 import { livenessOf } from "../../model/liveness.ts";
 import { hasUnresponsiveGate } from "../../model/member-diagnostic.ts";
 import { recoverCommand } from "../../model/pending-decision.ts";
@@ -117,11 +117,7 @@ export function adviceOnSilent({ agent = "", isExcluded }: Pick<RegionView, "age
   return `check that its host${host && `, ${host},`} runs and reaches the other regions; on that host, run: systemctl status holdfast-agent`;
 }
 
-export function describePendingRestart(
-  region: RegionName,
-  process: string,
-  fields: readonly string[],
-): string {
+export function describePendingRestart(region: HostName, process: string, fields: readonly string[]): string {
   return `${process} needs a restart to apply the change to ${fields.join(", ")}: on the host of ${region} run "systemctl restart holdfast-edge"`;
 }
 

@@ -2,10 +2,11 @@
 
 import { type Diagnostic, diagnostic } from "../../model/diagnostic.ts";
 import type { RegionName } from "../../model/id.ts";
+import { livenessOf } from "../../model/liveness.ts";
 import { describeSpan } from "../../model/primitives/describe.ts";
 import { healthProblemOf, type ServiceView, type StatusView } from "../../model/status.ts";
 import { isTimeout, wrongStatusIn } from "../../model/synthetic-check.ts";
-import { isSilent, unlessPlanned } from "./condition.ts";
+import { unlessPlanned } from "./condition.ts";
 
 /** More regions are counted. */
 const namedMax = 3;
@@ -36,7 +37,7 @@ export function serviceConditions(view: StatusView): readonly Diagnostic[] {
           name,
           service.canWait ? "warning" : "error",
           `${name} ${failsEverywhere(1)}`,
-          down.length > 0 && down.every(({ region }) => isSilent(view, region))
+          down.length > 0 && down.every(({ region }) => isRegionSilent(view, region))
             ? "bring back its regions: their agents are silent too"
             : `check the service itself: ${healthProblemOf(service, view.region) ?? "its health check fails in every region"}`,
         ),
@@ -83,9 +84,12 @@ function isPaused({ services, dataStores }: StatusView, service: string): boolea
   );
 }
 
+const isRegionSilent = ({ regions }: StatusView, region: RegionName) =>
+  regions.some((one) => one.name === region && livenessOf(one) === "silent");
+
 /** Without the control store an agent cannot tell a region that has failed from its own link to it. */
 export function isUnobservable(view: StatusView, region: RegionName): boolean {
-  return view.isStoreLost === true && region !== view.region && !isSilent(view, region);
+  return view.isStoreLost === true && region !== view.region && !isRegionSilent(view, region);
 }
 
 /** Whether a service's failure in a region is no longer listed, although no agent has seen it recover. */

@@ -1,6 +1,6 @@
 /** The interface through which an edge's main process controls a gate, which runs in that process or in all workers. */
 import type { MemberPosition } from "../../../core/model/database/lsn.ts";
-import type { Epoch, RegionName } from "../../../core/model/id.ts";
+import type { Epoch, HostName, RegionName } from "../../../core/model/id.ts";
 import type { NextPrimary, SessionInfo } from "../../../core/model/session.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
@@ -57,8 +57,8 @@ export interface GateControl {
   /** Called with the epoch in which clients may now log in, or with null when they no longer may. */
   onLogin: ((epoch: Epoch | null) => void) | null;
   listen(): Promise<Address>;
-  /** Returns why the order was refused, or an empty string. `lostRegions`: those that the agents consider down. */
-  order(command: GateCommand, lostRegions: readonly RegionName[]): Promise<string> | string;
+  /** Returns why the order was refused, or an empty string. `lostHosts`: those that the agents consider down. */
+  order(command: GateCommand, lostHosts: readonly HostName[]): Promise<string> | string;
   /** READERS-1. Returns why the order was refused, or an empty string. */
   orderReaders(order: ReadersCommand): Promise<string>;
   /** Applies its data store's entry of a routing table. */

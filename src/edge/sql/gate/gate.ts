@@ -10,7 +10,7 @@
 
 import { createServer, type Server, type Socket } from "node:net";
 import type { MemberPosition } from "../../../core/model/database/lsn.ts";
-import type { Epoch, RegionName, StoreName } from "../../../core/model/id.ts";
+import type { Epoch, HostName, RegionName, StoreName } from "../../../core/model/id.ts";
 import type { NextPrimary, SessionInfo } from "../../../core/model/session.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
@@ -210,7 +210,7 @@ export class MemberGate implements GateControl {
     else for (const group of [this.writers, this.#readers]) group.catalogOf(update.database).invalidate();
   }
 
-  order(command: GateCommand, lostRegions: readonly RegionName[] = []): string {
+  order(command: GateCommand, lostHosts: readonly HostName[] = []): string {
     if (this.writers.state.epoch <= command.epoch) {
       if (command.mode === "closed" && this.#readers.fallback) void this.#readers.drain(0);
       else this.#closeReaders();
@@ -218,7 +218,7 @@ export class MemberGate implements GateControl {
     const outcome = this.writers.applyCommand(command);
     if (outcome.kind === "refused") return outcome.because;
     if (this.#isPrimary) this.#prePromotionLogins.transferTo(this.writers);
-    this.#closeSessionsOfLostRegions(lostRegions);
+    this.#closeSessionsOfLostHosts(lostHosts);
     return "";
   }
 
@@ -286,8 +286,8 @@ export class MemberGate implements GateControl {
    * Closes the sessions from lost regions, which would otherwise hold their locks for minutes. A region whose edges still send heartbeats
    * keeps its sessions, even if its agent is down.
    */
-  #closeSessionsOfLostRegions(regions: readonly RegionName[]): void {
-    const lost = regions.filter((region) => this.#edgeLiveness.isSilent(region));
+  #closeSessionsOfLostHosts(hosts: readonly HostName[]): void {
+    const lost = hosts.filter((host) => this.#edgeLiveness.isSilent(host));
     if (lost.length === 0) return;
     for (const session of this.writers.sessions)
       if (session.identity.hostName !== null && lost.includes(session.identity.hostName)) {

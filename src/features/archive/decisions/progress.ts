@@ -2,7 +2,7 @@
 import { damageId, damagesIn, describeDamage } from "../../../core/archive/damage.ts";
 import { timelineOf } from "../../../core/archive/layout.ts";
 import type { ArchiveRecord, KeyHistory, WalShipResult } from "../../../core/model/archive.ts";
-import { type Epoch, type RegionName, recoveriesBefore } from "../../../core/model/id.ts";
+import { type Epoch, type HostName, recoveriesBefore } from "../../../core/model/id.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import type { ArchivePolicy } from "../../../core/model/topology.ts";
 import { keylessUntil } from "./keys.ts";
@@ -91,7 +91,7 @@ function withLastRange(record: ArchiveRecord): ArchiveRecord["earlier"] {
 }
 
 interface UpkeepFacts {
-  readonly self: RegionName;
+  readonly self: HostName;
   readonly now: WallMs;
   /** Whether the agent that `backingUp` names is alive. */
   readonly isBackupAlive: boolean;

@@ -14,7 +14,7 @@ import {
 } from "../../../core/model/archive.ts";
 import type { Lsn } from "../../../core/model/database/lsn.ts";
 import { hostOf, hostOfMember } from "../../../core/model/hosts.ts";
-import type { RegionName } from "../../../core/model/id.ts";
+import type { HostName } from "../../../core/model/id.ts";
 import type { MemberInspection } from "../../../core/model/inspection.ts";
 import type { LeaseRecord, MemberReport } from "../../../core/model/record.ts";
 import type { InstantMs, SpanMs } from "../../../core/model/time.ts";
@@ -86,7 +86,7 @@ const failsMs: SpanMs = 30_000;
 const restsMs: SpanMs = 60_000;
 
 export interface Turn {
-  readonly self: RegionName;
+  readonly self: HostName;
   /** Null if no agent has written to the destination. */
   readonly record: ArchiveRecord | null;
   /** The time since the record last changed, by the clock of this agent. */
@@ -154,7 +154,7 @@ function isOnTimeline(upTo: ArchivedUpTo, { timeline }: Source): boolean {
 export function reportOn(
   { agents }: AgentState,
   { members }: DataStore,
-  host: RegionName,
+  host: HostName,
 ): MemberReport | undefined {
   const member = members.find((one) => hostOf(one) === host);
   return member && agents[host]?.record.members[member.name];
@@ -200,7 +200,7 @@ export function isAlive({ agents }: AgentState, name: string | undefined, now: I
 /** An agent that takes the turn writes that first, so that others need not try. Returns `record` itself if it has the turn. */
 export function claimOf(
   record: ArchiveRecord | null,
-  by: RegionName,
+  by: HostName,
   place: ArchiveDestination,
 ): ArchiveRecord {
   const of = locationOf(place);

@@ -65,7 +65,7 @@ export function afterCheck(last: Watch | null, subject: Subject, check: Check): 
     previous?.status.lagMs ?? null,
     check.status.received ?? previous?.received,
   ];
-  const checks = { ...before?.checks, [check.region]: { ...check, lagBeforeMs, received } };
+  const checks: Watch["checks"] = { ...before?.checks, [check.region]: { ...check, lagBeforeMs, received } };
   const primary = checks[writer ?? ""];
   const role = primary?.status.role ?? "unknown";
   const isFailing =

@@ -4,6 +4,7 @@
  */
 
 import { hostOf } from "../../../core/model/hosts.ts";
+import { soleHostOf } from "../../../core/model/id.ts";
 import type { Condition, DrainAction, StepAction } from "../../../core/model/plan.ts";
 import { isInScope, regionOfScope, type Scope, scopeView } from "../../../core/model/scope.ts";
 import { isUnserved, notReadyReason } from "../../../core/model/shutdown-blockers.ts";
@@ -125,7 +126,7 @@ function whyNotRouted(view: StatusView, drained: Drained): string {
   if (view.routing === null || drains[drainName({ region, service })] !== drainOf(view, drained)?.number)
     return "no routing table includes the change yet";
   // The drained region's own edges may be down, and then receive no requests.
-  const late = waitsFor.filter((name) => name !== regionOfScope(region));
+  const late = waitsFor.filter((name) => name !== soleHostOf(regionOfScope(region)));
   return late.length === 0 ? "" : `edges or routers in ${late.join(" and ")} have not applied the change yet`;
 }
 

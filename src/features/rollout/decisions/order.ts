@@ -4,7 +4,7 @@ import { regionsInMaintenance } from "../../../core/machine/drains.ts";
 import { isStoreLost } from "../../../core/machine/idle/heartbeat-pause.ts";
 import type { AgentState } from "../../../core/machine/state.ts";
 import { hostOf, hostOfMember } from "../../../core/model/hosts.ts";
-import type { MemberName, RegionName } from "../../../core/model/id.ts";
+import type { HostName, MemberName } from "../../../core/model/id.ts";
 import { isOpenRequest } from "../../../core/model/record.ts";
 import type { RolloutRecord } from "../../../core/model/rollout.ts";
 import { isInAnyScope } from "../../../core/model/scope.ts";
@@ -19,9 +19,9 @@ import { votersOf } from "../../../core/model/voters.ts";
  */
 export function inOrder(
   { dataStores }: Topology,
-  alive: readonly RegionName[],
+  alive: readonly HostName[],
   holders: readonly string[],
-): RegionName[] {
+): HostName[] {
   const primaryRegions = dataStores.flatMap((store) =>
     holders.flatMap((holder) => hostOfMember(store, holder) ?? []),
   );

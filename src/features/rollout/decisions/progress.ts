@@ -14,7 +14,7 @@
  */
 
 import type { Decision, Task } from "../../../core/model/decision.ts";
-import type { RegionName, Revision } from "../../../core/model/id.ts";
+import type { HostName, Revision } from "../../../core/model/id.ts";
 import type { AgentRecord } from "../../../core/model/record.ts";
 import { recordKeys } from "../../../core/model/record.ts";
 import type { RolloutEnd, RolloutRecord, StoredTopology } from "../../../core/model/rollout.ts";
@@ -61,7 +61,7 @@ export interface RunningTopology {
 /** ROLLOUT-4. Returns the topology that the agent of `region` must switch to, or null. */
 export function targetTopologyFor(
   { next, before, regions, reached, ended }: RolloutRecord,
-  region: RegionName,
+  region: HostName,
   running: RunningTopology,
 ): StoredTopology | null {
   if (ended?.how === "unknown") return null;
@@ -108,7 +108,7 @@ export function watchedIn({ services, dataStores }: Topology): ReadonlySet<strin
  * run it report on endpoints, because the others still probe the previous ones.
  */
 export function problemsOf(
-  agents: Readonly<Record<RegionName, ObservedAgent>>,
+  agents: Readonly<Record<HostName, ObservedAgent>>,
   { regions, silentMs }: Pick<RolloutRecord, "regions" | "silentMs">,
   watched: ReadonlySet<string>,
   next: StoredTopology | null,
@@ -150,7 +150,7 @@ export interface RolloutFacts {
   readonly now: InstantMs;
   readonly wall: WallMs;
   readonly problems: Problems;
-  readonly agents: Readonly<Record<RegionName, ObservedAgent>>;
+  readonly agents: Readonly<Record<HostName, ObservedAgent>>;
   /** Why this agent has not applied the topology although it is its region's turn. Otherwise empty. */
   readonly because: string;
 }

@@ -1,7 +1,7 @@
 /** Finds the settings of a topology that this host's PostgreSQL refuses, before any server is changed for it. */
 
 import { hostOf } from "../../../../core/model/hosts.ts";
-import type { RegionName } from "../../../../core/model/id.ts";
+import type { HostName } from "../../../../core/model/id.ts";
 import type { Topology } from "../../../../core/model/topology.ts";
 import { findOsUser } from "../os-user.ts";
 import { findBinaries, majorOf } from "../process/binaries.ts";
@@ -18,7 +18,7 @@ export interface HostOptions {
 
 export async function findRefusedSettings(
   topology: Topology,
-  region: RegionName,
+  region: HostName,
   { binDir, runAs, settings: hostSettings = {} }: HostOptions,
 ): Promise<readonly string[]> {
   const refused: string[] = [];
