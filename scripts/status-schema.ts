@@ -22,8 +22,7 @@ export function statusSchemaText(): string {
     if (type.isUnionType()) return unionOf(type.getTypes());
     // A tagged name, such as `RegionName`, is a string.
     const { flags } = type.isIntersectionType() ? (type.getTypes()[0] ?? type) : type;
-    if (type.isLiteralType())
-      return type.isStringLiteralType() ? { const: type.value } : { type: typeof type.value };
+    if (type.isLiteralType()) return { const: type.value };
     if (flags & TypeFlags.StringLike) return { type: "string" };
     if (flags & TypeFlags.Number) return { type: "number" };
     if (flags & TypeFlags.Null) return { type: "null" };
@@ -39,9 +38,14 @@ export function statusSchemaText(): string {
   /** A later release may add words, so their list also allows any string. */
   const unionOf = (types: readonly Type[]): Schema => {
     const schemas = types.filter(({ flags }) => !(flags & TypeFlags.Undefined)).map(schemaOf);
-    const words = schemas.flatMap((one) => ("const" in one ? [one.const] : []));
+    const isWord = (one: Schema) => typeof one.const === "string";
+    const words = schemas.filter(isWord).map((one) => one.const);
+    const isBoolean = schemas.filter((one) => typeof one.const === "boolean").length === 2;
     const others = new Map(
-      schemas.filter((one) => !("const" in one)).map((one) => [JSON.stringify(one), one]),
+      schemas
+        .filter((one) => !isWord(one))
+        .map((one) => (isBoolean && typeof one.const === "boolean" ? { type: "boolean" } : one))
+        .map((one) => [JSON.stringify(one), one]),
     );
     const anyOf = [...(words.length > 0 ? [{ enum: words }, { type: "string" }] : []), ...others.values()];
     return anyOf.length === 1 ? (anyOf[0] as Schema) : { anyOf };

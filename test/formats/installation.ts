@@ -38,7 +38,6 @@ export class Installation extends Hosts<Host> {
     await (this.#since("0.2.0") ? this.#initAndJoin() : this.#startByHand());
     await this.#eventuallySql("create table if not exists kept (n int primary key)");
     await this.sql(`insert into kept select generate_series(1, ${rowCount / 2})`);
-    await this.#shrink();
     if (this.#since("0.2.0")) await this.#applyChange();
     else await this.#retried("backup", "take", "--folder", "backups", "--secrets-dir", this.secretsDir);
     await this.#retried("switchover", "--to", "east", reason, "new kernel");
@@ -122,7 +121,7 @@ export class Installation extends Hosts<Host> {
     writeFileSync(this.topologyFile, text);
     const start = (host: Host, ...args: readonly string[]) => {
       const place = ["--topology", this.topologyFile, "--region", host, "--state-dir", this.stateDir(host)];
-      const child = spawn(node, [cli, ...args, ...place], { stdio: "inherit" });
+      const child = spawn(node, [cli, ...args, ...place], { stdio: "ignore" });
       this.#stops.push(() => child.kill());
     };
     for (const host of ["west", "east", "north"] as const) {
@@ -150,13 +149,14 @@ export class Installation extends Hosts<Host> {
       await client.connect();
       await client.query("update pg_database set datistemplate = false; delete from pg_description");
       for (const name of ["template0", "template1"]) await client.query(`drop database if exists ${name}`);
-      await client.query("vacuum full");
+      for (const sql of ["vacuum full", "select pg_switch_wal()", "checkpoint"]) await client.query(sql);
       await client.end();
     }
   }
 
   /** Stores a signed topology, which adds an encrypted archive. */
   async #applyChange(): Promise<void> {
+    if (this.#since("0.3.0")) await this.#shrink();
     let text = readFileSync(this.topologyFile, "utf8").replace("mode: auto", "mode: approve");
     if (this.#since("0.3.0")) {
       const [path, keyFile] = [join(this.home, "archive"), join(this.home, "archive.key")];

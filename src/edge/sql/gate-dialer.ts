@@ -12,7 +12,7 @@
 import { connect as connectPlain, type Socket } from "node:net";
 import { type Duplex, duplexPair } from "node:stream";
 import { TLSSocket } from "node:tls";
-import type { HostName } from "../../core/model/id.ts";
+import type { RegionName } from "../../core/model/id.ts";
 import type { SpanMs } from "../../core/model/time.ts";
 import type { Address } from "../../core/model/topology.ts";
 import { authorityOfAddress } from "../../core/traffic/distance/sites.ts";
@@ -50,16 +50,16 @@ export type LocalGates = (address: Address) => { admit(client: Socket): void } |
 export class GateDialer {
   readonly #localGates: LocalGates;
   readonly #trust: LiveTrust;
-  readonly #region: HostName;
+  readonly #region: RegionName;
   readonly #listeners = new Set<() => void>();
   readonly #gates: KnownServers;
   readonly #paths: Paths | null;
   /** The open connections to other regions. */
-  readonly #remote = new Map<Socket, { path: Path; authority: string; region: HostName }>();
+  readonly #remote = new Map<Socket, { path: Path; authority: string; region: RegionName }>();
 
   constructor(
     trust: LiveTrust,
-    region: HostName,
+    region: RegionName,
     localGates: LocalGates = () => undefined,
     paths: Paths | null = null,
   ) {
@@ -89,20 +89,20 @@ export class GateDialer {
   }
 
   /** Whether the gate may be on another host. A region can have several. */
-  isRemote(gate: Address, region: HostName): boolean {
+  isRemote(gate: Address, region: RegionName): boolean {
     return region !== this.#region || !(loopback.test(gate.host) || this.isInProcess(gate));
   }
 
-  isSilent(region: HostName, forMs?: SpanMs): boolean {
+  isSilent(region: RegionName, forMs?: SpanMs): boolean {
     return this.#paths?.isSilent(region, forMs) ?? false;
   }
 
-  isEncryptedTo(gate: Address, region: HostName): boolean {
+  isEncryptedTo(gate: Address, region: RegionName): boolean {
     return this.#trust.credentials !== null && this.#trust.isRequired && this.isRemote(gate, region);
   }
 
   /** Whether a session should move to a new connection once it is idle: for TLS (GATETLS-3), or for a better path. */
-  isOutdated(socket: Socket, gate: Address, region: HostName): boolean {
+  isOutdated(socket: Socket, gate: Address, region: RegionName): boolean {
     return (
       this.#pathStatus(socket) !== "current" ||
       (!(socket instanceof TLSSocket) && this.isEncryptedTo(gate, region))
@@ -121,7 +121,7 @@ export class GateDialer {
   }
 
   /** Connects to a gate in `region`. `onReady` is called once the socket accepts writes. */
-  connect(gate: Address, region: HostName, onBytes: OnBytes, onReady: () => void): Socket {
+  connect(gate: Address, region: RegionName, onBytes: OnBytes, onReady: () => void): Socket {
     const socket = this.#open(gate, region, onBytes, onReady);
     if (this.#paths === null || region === this.#region) return socket;
     const authority = authorityOfAddress(gate);
@@ -142,7 +142,7 @@ export class GateDialer {
     return relay ? this.#paths?.tunnel(relay, authority) : undefined;
   }
 
-  #open({ host, port }: Address, region: HostName, onBytes: OnBytes, onReady: () => void): Socket {
+  #open({ host, port }: Address, region: RegionName, onBytes: OnBytes, onReady: () => void): Socket {
     const isEncrypted = this.isEncryptedTo({ host, port }, region);
     const local = isEncrypted ? undefined : this.#localGates({ host, port });
     if (local !== undefined) {

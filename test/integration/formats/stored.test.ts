@@ -144,7 +144,8 @@ for (const name of readdirSync(fixtures)) {
       assert.deepEqual(kit.files, { [join(stored.home, "archive.key")]: read("archive.key") });
       const unpacked = temporaryDirectory();
       unpackKit({ secrets: kit.secrets, files: {} }, unpacked, null);
-      assert.deepEqual(adapters.loadOrMakeSecrets(unpacked), adapters.loadOrMakeSecrets(secretsDir));
+      for (const file of ["token", "postgres.json", "holdfast.key", "trust/authority.key"])
+        assert.equal(readFileSync(join(unpacked, file), "utf8"), read(`west/etc/secrets/${file}`));
     });
 
   const binDir = version === "0.9.0" ? incrementalBinDir : "/usr/lib/postgresql/15/bin";

@@ -74,7 +74,7 @@ export interface GateControl {
 
 /** An event that one process of a gate broadcasts to the others. `edge-heard` reports a heartbeat from an edge of `region`. */
 export type GateUpdate =
-  | { readonly kind: "edge-heard"; readonly region: RegionName }
+  | { readonly kind: "edge-heard"; readonly region: HostName }
   | { readonly kind: "dead-connection"; readonly address: string }
   | { readonly kind: "functions-changed"; readonly database: string };
 

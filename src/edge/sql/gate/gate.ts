@@ -10,7 +10,7 @@
 
 import { createServer, type Server, type Socket } from "node:net";
 import type { MemberPosition } from "../../../core/model/database/lsn.ts";
-import type { Epoch, HostName, RegionName, StoreName } from "../../../core/model/id.ts";
+import type { Epoch, HostName, StoreName } from "../../../core/model/id.ts";
 import type { NextPrimary, SessionInfo } from "../../../core/model/session.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
 import type { Address } from "../../../core/model/topology.ts";
@@ -104,7 +104,7 @@ export class MemberGate implements GateControl {
       },
     );
     const edges = {
-      recordHeartbeat: (region: RegionName) => this.#edgeLiveness.recordHeartbeat(region),
+      recordHeartbeat: (host: HostName) => this.#edgeLiveness.recordHeartbeat(host),
       tryAccept: (socket: Socket, firstBytes: Buffer, tcpSocket: Socket) =>
         edgeTls.tryAccept(socket, firstBytes) ||
         this.#probes.tryAccept(socket, firstBytes) ||

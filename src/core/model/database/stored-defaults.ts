@@ -4,7 +4,7 @@
  * Up to 0.9.0, a data store without `sessionContinuity` had it on. The text and the digest of such a topology are the same today, so
  * whatever stores the text also stores `defaults`. Without that field, the former default applies until a topology is applied again.
  */
-import type { Topology } from "./topology.ts";
+import type { Topology } from "../topology.ts";
 
 export interface StoredDefaults {
   /** The release whose defaults apply. Absent before 0.10.0, and if the topology omits no field whose default has changed. */
