@@ -306,10 +306,10 @@ export async function openStore(
   topology: Topology,
   secretsDir: string,
   callTimeoutMs: number | (() => number),
-  region?: HostName,
+  host?: HostName,
   recovery?: string,
 ): Promise<Store> {
-  const store = await openMarkedStore(topology, secretsDir, callTimeoutMs, region, recovery);
+  const store = await openMarkedStore(topology, secretsDir, callTimeoutMs, host, recovery);
   try {
     await refuseIfMoved(store, describeStore(topology.store), AbortSignal.timeout(openTimeoutMs));
     return store;
@@ -338,10 +338,10 @@ export async function openMarkedStore(
   { name, store, regions }: Topology,
   secretsDir: string,
   callTimeoutMs: number | (() => number),
-  region?: HostName,
+  host?: HostName,
   recovery?: string,
 ): Promise<Store> {
-  const index = regions.findIndex((each) => each.name === regionOfHost({ regions }, region ?? ""));
+  const index = regions.findIndex((each) => each.name === regionOfHost({ regions }, host ?? ""));
   switch (store.kind) {
     case "embedded":
       mkdirSync(join(store.path, ".."), { recursive: true });

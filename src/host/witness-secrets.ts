@@ -71,11 +71,11 @@ export const isRestricted = (directory: string) => existsSync(join(directory, ad
 
 export const hasPasswordsKey = (directory: string) => existsSync(join(directory, passwordsKeyFile));
 
-export function isWitness({ regions, dataStores }: Topology, region: HostName): boolean {
-  const hasMember = dataStores.some(({ members }) => members.some((member) => hostOf(member) === region));
+export function isWitness({ regions, dataStores }: Topology, host: HostName): boolean {
+  const hasMember = dataStores.some(({ members }) => members.some((member) => hostOf(member) === host));
   return (
     !hasMember &&
-    regions.some(({ name, role }) => name === regionOfHost({ regions }, region) && role === "witness")
+    regions.some(({ name, role }) => name === regionOfHost({ regions }, host) && role === "witness")
   );
 }
 

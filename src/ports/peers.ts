@@ -34,12 +34,12 @@ export interface WalRequest {
 }
 
 export interface Peers {
-  sendSeal(region: HostName, notice: SealNotice, signal: AbortSignal): Promise<void>;
+  sendSeal(host: HostName, notice: SealNotice, signal: AbortSignal): Promise<void>;
   /** Keeps a connection to each agent open, so that a message takes only half a round trip. Never rejects. */
   keepConnectionsWarm(signal: AbortSignal): Promise<void>;
-  requestPromise(region: HostName, request: PeerRequest, signal: AbortSignal): Promise<PeerResponse>;
+  requestPromise(host: HostName, request: PeerRequest, signal: AbortSignal): Promise<PeerResponse>;
   /** Reads WAL from the copy on the host of `region`. */
-  readWal(region: HostName, request: WalRequest, signal: AbortSignal): Promise<WalChunk>;
+  readWal(host: HostName, request: WalRequest, signal: AbortSignal): Promise<WalChunk>;
   /** See `MajorUpgrade.readPiece`. */
   readUpgradePiece(
     agent: string,
@@ -59,7 +59,7 @@ export interface Peers {
 
 /** Carries the direct heartbeats of lease holders, which may be lost, late or duplicated, and probes a holder that sends none. */
 export interface DirectHeartbeats {
-  send(regions: readonly HostName[], heartbeat: DirectHeartbeat): void;
+  send(hosts: readonly HostName[], heartbeat: DirectHeartbeat): void;
   /** Replaces the receiver. */
   onReceived(receive: (from: HostName, heartbeat: DirectHeartbeat) => void): void;
   /** EARLY-1. Resolves with false after a refusal, or when `signal` aborts. */

@@ -30,7 +30,7 @@ function tableOf(services: number, urlOf = (index: number) => `http://host-${ind
   return { table, keyId: "key", signature: "signature" };
 }
 
-test("a table that 0.1.0 agents can read is encoded exactly as they encode it", () => {
+test("a small table is plain JSON", () => {
   const signed = tableOf(300);
   assert.equal(encodeTable(signed), JSON.stringify(signed));
 });

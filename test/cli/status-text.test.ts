@@ -42,7 +42,7 @@ const situations: readonly (readonly [title: string, level: string, view: Status
 
 const textOf = (view: StatusView) => statusText({ ...view, servedBy: "" }, plain);
 
-test("the status begins with its severity, even if an older agent sends no summary", () => {
+test("the status begins with its severity, even without a summary", () => {
   for (const [title, level, view] of situations) {
     const { account: _, ...older } = view;
     for (const sent of [older, { ...view, account: about(view) }])

@@ -661,8 +661,8 @@ export const mutants: readonly Mutant[] = [
     name: "the last words of the dead are counted",
     trap: 0,
     file: "machine/observations.ts",
-    find: "const fresh = agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(context, region);",
-    replace: "const fresh = agent !== undefined && isAlive(context, region);",
+    find: "const fresh = agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(context, host);",
+    replace: "const fresh = agent !== undefined && isAlive(context, host);",
     plan: "verdict1-old-record.json",
     also: [
       {

@@ -1,8 +1,6 @@
 /** An agent's recording from a simulated world replays with identical results. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { gunzipSync } from "node:zlib";
 import type { AgentEvent } from "../../src/core/machine/event.ts";
 import { transition } from "../../src/core/machine/machine.ts";
 import {
@@ -118,13 +116,4 @@ test("a state round-trips through its line, including values that JSON lacks, su
   const { state: next } = transition(state, { kind: "woken", at: 11, wall: 12 }, hasher);
   const decoded = decodeEntry(encodeEntry(stateEntry(next)));
   assert.deepEqual(decoded, { kind: "entry", entry: { kind: "state", schema: 1, version, state: next } });
-});
-
-/** Excerpts of journals that version 0.5.0 wrote in its simulator: states during incidents, each with the steps after it. */
-const releasedLines = gunzipSync(readFileSync(new URL("released/journal-0.5.0.jsonl.gz", import.meta.url)))
-  .toString()
-  .split("\n");
-
-test("a journal of version 0.5.0 is still read", () => {
-  for (const line of releasedLines) assert.equal(decodeEntry(line).kind, "entry");
 });

@@ -68,9 +68,9 @@ export class PeersClient implements Peers {
     this.#wal = new Agent({ ...commonOptions, connections: 1, maxResponseSize: walBytesMax });
   }
 
-  async requestPromise(region: HostName, payload: PeerRequest, signal: AbortSignal): Promise<PeerResponse> {
-    const address = this.#options.agents[region];
-    const errorPrefix = `cannot query the agent of ${region}`;
+  async requestPromise(host: HostName, payload: PeerRequest, signal: AbortSignal): Promise<PeerResponse> {
+    const address = this.#options.agents[host];
+    const errorPrefix = `cannot query the agent of ${host}`;
     if (address === undefined) {
       throw new HoldfastError("HOLDFAST_PEER_UNREACHABLE", `${errorPrefix}: the topology has no such region`);
     }
@@ -102,40 +102,40 @@ export class PeersClient implements Peers {
     );
   }
 
-  readWal(region: HostName, payload: WalRequest, signal: AbortSignal): Promise<WalChunk> {
-    return this.#read(region, "wal", payload, signal) as Promise<WalChunk>;
+  readWal(host: HostName, payload: WalRequest, signal: AbortSignal): Promise<WalChunk> {
+    return this.#read(host, "wal", payload, signal) as Promise<WalChunk>;
   }
 
-  async readUpgradePiece(region: HostName, piece: object, signal: AbortSignal): Promise<Buffer> {
-    return (await this.#read(region, "upgrade-piece", piece, signal)).bytes;
+  async readUpgradePiece(host: HostName, piece: object, signal: AbortSignal): Promise<Buffer> {
+    return (await this.#read(host, "upgrade-piece", piece, signal)).bytes;
   }
 
-  readHotPages(region: HostName, member: string, signal: AbortSignal): Promise<readonly HotFile[]> {
-    return this.#call<readonly HotFile[]>(region, "hot-pages", { member }, signal);
+  readHotPages(host: HostName, member: string, signal: AbortSignal): Promise<readonly HotFile[]> {
+    return this.#call<readonly HotFile[]>(host, "hot-pages", { member }, signal);
   }
 
-  topUpCache(region: HostName, target: object, signal: AbortSignal): Promise<WarmingProgress> {
-    return this.#call(region, "top-up-cache", target, signal);
+  topUpCache(host: HostName, target: object, signal: AbortSignal): Promise<WarmingProgress> {
+    return this.#call(host, "top-up-cache", target, signal);
   }
 
   async #read(
-    region: HostName,
+    host: HostName,
     route: "wal" | "upgrade-piece",
     payload: object,
     signal: AbortSignal,
   ): Promise<{ readonly bytes: Buffer }> {
-    const piece = await this.#call<{ readonly bytes: string }>(region, route, payload, signal);
+    const piece = await this.#call<{ readonly bytes: string }>(host, route, payload, signal);
     return { ...piece, bytes: Buffer.from(piece.bytes, "base64") };
   }
 
   async #call<T>(
-    region: HostName,
+    host: HostName,
     route: keyof typeof subjects,
     payload: object,
     signal: AbortSignal,
   ): Promise<T> {
-    const address = this.#options.agents[region];
-    const errorPrefix = `cannot read ${subjects[route]} from the agent of ${region}`;
+    const address = this.#options.agents[host];
+    const errorPrefix = `cannot read ${subjects[route]} from the agent of ${host}`;
     if (address === undefined)
       throw new HoldfastError("HOLDFAST_PEER_UNREACHABLE", `${errorPrefix}: the topology has no such region`);
     const response = await request(`${urlOf(address)}/v1/peer/${route}`, {
@@ -160,8 +160,8 @@ export class PeersClient implements Peers {
     return JSON.parse(text) as T;
   }
 
-  async sendSeal(region: HostName, notice: SealNotice, signal: AbortSignal): Promise<void> {
-    await this.#sendOneWay(region, "POST", "/v1/peer/seal", JSON.stringify(notice), signal);
+  async sendSeal(host: HostName, notice: SealNotice, signal: AbortSignal): Promise<void> {
+    await this.#sendOneWay(host, "POST", "/v1/peer/seal", JSON.stringify(notice), signal);
   }
 
   async keepConnectionsWarm(signal: AbortSignal): Promise<void> {
@@ -173,13 +173,13 @@ export class PeersClient implements Peers {
   }
 
   async #sendOneWay(
-    region: HostName,
+    host: HostName,
     method: "GET" | "POST",
     path: string,
     body: string | null,
     signal: AbortSignal,
   ): Promise<void> {
-    const address = this.#options.agents[region];
+    const address = this.#options.agents[host];
     if (address === undefined) return;
     const response = await request(`${urlOf(address)}${path}`, {
       method,

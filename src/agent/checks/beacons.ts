@@ -45,7 +45,7 @@ export interface BeaconsOptions {
  * Returns the time since a region's last beacon. Returns null if none ever arrived (a firewall), or if its
  * agent announced a shutdown.
  */
-export type Silence = (region: HostName) => SpanMs | null;
+export type Silence = (host: HostName) => SpanMs | null;
 
 /** Older rows are stale. */
 const rowMaxAgeMs = 5000;
@@ -112,8 +112,8 @@ export class Beacons {
     socket.bind({ address: localHost(at.host), port: at.port }, sendSoon);
   }
 
-  sendHeartbeat(regions: readonly HostName[], heartbeat: DirectHeartbeat): void {
-    void this.#sendTo(regions, JSON.stringify({ from: this.#options.region, heartbeat }));
+  sendHeartbeat(hosts: readonly HostName[], heartbeat: DirectHeartbeat): void {
+    void this.#sendTo(hosts, JSON.stringify({ from: this.#options.region, heartbeat }));
   }
 
   /** Every known link, from the latest report of each listener. */
@@ -144,9 +144,9 @@ export class Beacons {
     return distances;
   }
 
-  readonly silence: Silence = (region) => {
-    const trace = this.#traces.get(region);
-    if (trace === undefined || this.#stopped.get(region) === trace.boot) return null;
+  readonly silence: Silence = (host) => {
+    const trace = this.#traces.get(host);
+    if (trace === undefined || this.#stopped.get(host) === trace.boot) return null;
     return this.#options.clock.now() - trace.lastAt;
   };
 
@@ -194,13 +194,13 @@ export class Beacons {
     return this.#sendTo(others, text);
   }
 
-  #sendTo(regions: readonly HostName[], text: string): Promise<unknown> {
+  #sendTo(hosts: readonly HostName[], text: string): Promise<unknown> {
     const { agents, tokens } = this.#options;
     const bytes = Buffer.concat([seal(text, tokens()[0] ?? ""), Buffer.from(text)]);
     // An unknown name or an absent agent shows up as loss, which is what this measures.
     const send = ({ host, port }: Address) =>
       new Promise((sent) => this.#socket?.send(bytes, port, host, sent));
-    return Promise.all(regions.flatMap((name) => agents[name] ?? []).map(send));
+    return Promise.all(hosts.flatMap((name) => agents[name] ?? []).map(send));
   }
 
   #hear(bytes: Buffer): void {

@@ -17,8 +17,8 @@ import { onSchedule } from "./schedule.ts";
 /** Default of `every`. */
 const everyDefaultMs: SpanMs = 5000;
 
-export function startSyntheticChecks(runtime: Runtime, topology: Topology, region: HostName, prober: Prober) {
-  const endpoint = httpEndpointOf(topology, region);
+export function startSyntheticChecks(runtime: Runtime, topology: Topology, host: HostName, prober: Prober) {
+  const endpoint = httpEndpointOf(topology, host);
   const planned = topology.services.flatMap((service) =>
     service.journeys
       .filter(isScheduled)

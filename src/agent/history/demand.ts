@@ -29,7 +29,7 @@ export interface Demand {
   /** Of all regions. */
   all(): Promise<readonly DemandRecord[]>;
   /** What copies in a region have to receive and to hold; null: not measured yet. */
-  replicationLoadIn(region: HostName): Promise<ReturnType<typeof replicationLoad>>;
+  replicationLoadIn(host: HostName): Promise<ReturnType<typeof replicationLoad>>;
   /** Counts once more. */
   collect(): Promise<void>;
 }
@@ -72,19 +72,19 @@ const sizeQuery = `SELECT sum(pg_database_size(oid)) FROM pg_database
 
 export function createDemand(
   topology: Topology,
-  region: HostName,
+  host: HostName,
   parts: Parts,
   view: () => Pick<StatusView, "dataStores" | "regions" | "traffic">,
 ): Demand {
   const { store, clock, planes, members } = parts;
-  const others = new Set(edgesLeftToFirstHost(topology, region).map(({ name }) => name));
+  const others = new Set(edgesLeftToFirstHost(topology, host).map(({ name }) => name));
   // Not when it is first written, a minute later: what was proven meanwhile was proven with this.
   const runs = { version, topology: topology.digest, since: clock.wall() };
   let last: Counted | null = null;
   let written: DemandHour | null = null;
   let counts: readonly DemandHour[] = [];
 
-  const ledHere = () => view().dataStores.filter(({ primary }) => primary && hostOf(primary) === region);
+  const ledHere = () => view().dataStores.filter(({ primary }) => primary && hostOf(primary) === host);
   const count = async (): Promise<Counted> => {
     const { planes: each } = await planes.view(clock.timeout(storeTimeoutMs));
     const wal = ledHere().map(({ name, primary, members: all }) => {
@@ -160,7 +160,7 @@ export function createDemand(
       if (written !== null && !isWorthRecording(hour, written)) return;
       const bytes = await sizes();
       const capacities = [...now.edges.values()].flatMap(({ holdCapacity }) => holdCapacity ?? []);
-      const outcome = await updateRecord(parts, recordKeys.demand(region), (found) => ({
+      const outcome = await updateRecord(parts, recordKeys.demand(host), (found) => ({
         ...withSample(readAs<DemandRecord>(demandRecord, found?.value ?? ""), runs, hour, bytes),
         ...(0 < capacities.length && { holdCapacity: Math.min(...capacities) }),
       }));

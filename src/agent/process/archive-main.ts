@@ -145,9 +145,9 @@ async function restore(
   return {};
 }
 
-function memberIn({ name, members }: DataStore, region: HostName): Member {
-  const member = members.find((one) => hostOf(one) === region);
-  if (!member) throw new Error(`${name} has no member in ${region}`);
+function memberIn({ name, members }: DataStore, host: HostName): Member {
+  const member = members.find((one) => hostOf(one) === host);
+  if (!member) throw new Error(`${name} has no member in ${host}`);
   return member;
 }
 

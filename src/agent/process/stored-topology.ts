@@ -11,11 +11,7 @@ import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { Worker } from "node:worker_threads";
 import { compileTopology } from "../../core/config/spec.ts";
-import {
-  defaultsOf,
-  type StoredDefaults,
-  withStoredDefaults,
-} from "../../core/model/database/stored-defaults.ts";
+import { defaultsOf, type StoredDefaults, withStoredDefaults } from "../../core/model/stored/defaults.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import type { ActiveTopology } from "../../features/rollout/record.ts";
 import { digest } from "../../host/digest.ts";

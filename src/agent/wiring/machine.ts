@@ -145,12 +145,12 @@ export function createPeerResponder({ parts }: Wiring, { controller, performer }
     });
 }
 
-function describeRival(rival: Exclude<DuplicateAgent, null>, region: HostName): string {
+function describeRival(rival: Exclude<DuplicateAgent, null>, host: HostName): string {
   switch (rival) {
     case "earlier":
-      return `another agent of ${region} was running already, so this one stops: if this host is a copy, switch it off, or give it a region of its own`;
+      return `another agent of ${host} was running already, so this one stops: if this host is a copy, switch it off, or give it a region of its own`;
     case "later":
-      return `another agent of ${region} has started, perhaps on a copy of this host: switch that host off, or give it a region of its own`;
+      return `another agent of ${host} has started, perhaps on a copy of this host: switch that host off, or give it a region of its own`;
     case "resumed":
       return "this host was resumed from a snapshot with its memory, or is a copy of one that runs: the agent starts again";
     default:

@@ -10,7 +10,7 @@ import {
   readStoredTopology,
   storedTopologyName,
 } from "../../agent/process/stored-topology.ts";
-import { withStoredDefaults } from "../../core/model/database/stored-defaults.ts";
+import { withStoredDefaults } from "../../core/model/stored/defaults.ts";
 import type { ActiveTopology } from "../../features/rollout/record.ts";
 import { recordedStateDir } from "./host-directories.ts";
 import {

@@ -79,10 +79,10 @@ function allObservations(
 /** The observations for the status: every target by name, unless there are thousands. */
 export function statusObservations(
   { topology, self, agents, healthByTarget, unlisted }: AgentState,
-  region: HostName,
+  host: HostName,
 ) {
   const reported =
-    region === self ? { sees: healthByTarget, unlisted, topology: topology.digest } : agents[region]?.record;
+    host === self ? { sees: healthByTarget, unlisted, topology: topology.digest } : agents[host]?.record;
   if (reported === undefined) return {};
   const omitsHealthy = isLargeTopology(topology) || reported.topology !== topology.digest;
   return omitsHealthy ? reported.sees : allObservations(topology, reported);
@@ -101,12 +101,17 @@ export function observationsDiffer(before: AgentRecord, now: AgentRecord): boole
  * Another agent's observations count only after two consecutive heartbeats, because the first record may be from an agent
  * that died long ago. This agent's own observations are always fresh.
  */
-export function vantagePointOf(context: TransitionContext, region: HostName): VantagePoint {
+export function vantagePointOf(context: TransitionContext, host: HostName): VantagePoint {
   const { self, topology, agents } = context.state;
-  if (region === self) return { region, fresh: true, ...localObservations(context) };
-  const agent = agents[region];
-  const fresh = agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(context, region);
+  if (host === self) return { region: host, fresh: true, ...localObservations(context) };
+  const agent = agents[host];
+  const fresh = agent !== undefined && agent.aliveSince < agent.seenAt && isAlive(context, host);
   const { sees: healthByTarget = {}, unlisted, topology: digest } = agent?.record ?? {};
   // `unlisted` has a meaning only if that agent has the same topology.
-  return { region, fresh, sees: healthByTarget, ...(unlisted && digest === topology.digest && { unlisted }) };
+  return {
+    region: host,
+    fresh,
+    sees: healthByTarget,
+    ...(unlisted && digest === topology.digest && { unlisted }),
+  };
 }

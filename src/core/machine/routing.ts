@@ -227,7 +227,7 @@ function isPublisher(context: TransitionContext): boolean {
     );
   }
   if (!publishesWithoutLease(topology)) return false;
-  return votersOf(topology).find((region) => isAlive(context, region)) === self;
+  return votersOf(topology).find((host) => isAlive(context, host)) === self;
 }
 
 /** Whether the data planes of every live agent use the table of `generation`, or a later one. `lost` hosts do not count. */
@@ -237,10 +237,10 @@ export function isAppliedByAll(
   lost: readonly HostName[] = [],
 ): boolean {
   const { agents, routing, self, topology } = context.state;
-  const appliedIn = (region: HostName) =>
-    region === self ? routing.applied : (agents[region]?.record.applied ?? 0);
-  const live = votersOf(topology).filter((region) => isAlive(context, region) && !lost.includes(region));
-  return live.every((region) => generation <= appliedIn(region));
+  const appliedIn = (host: HostName) =>
+    host === self ? routing.applied : (agents[host]?.record.applied ?? 0);
+  const live = votersOf(topology).filter((host) => isAlive(context, host) && !lost.includes(host));
+  return live.every((host) => generation <= appliedIn(host));
 }
 
 /**

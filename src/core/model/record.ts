@@ -546,7 +546,7 @@ export const recordKeys = {
   /** See `silence.ts`. Read only by `features/alerts/silences.ts`. */
   silences: "silences",
   /** A region's evidence about an alert, and its review: see `review.ts`. Read only by `agent/history/reviews.ts`. */
-  evidence: (alertId: string, region: HostName) => `evidence/${alertId}/${region}`,
+  evidence: (alertId: string, host: HostName) => `evidence/${alertId}/${host}`,
   review: (id: string) => `review/${id}`,
   /** Which losses of writes are settled: see `loss.ts`. Read by `agent/history/losses.ts` alone. */
   losses: "losses",
@@ -555,12 +555,12 @@ export const recordKeys = {
   /** The live drill, and those before it: see `fault.ts`. Read by `features/drills/live-drills.ts` alone. */
   fault: "fault",
   /** A region's load history: see `demand.ts`. Read only by `agent/history/demand.ts`. */
-  demand: (region: HostName) => `demand/${region}`,
+  demand: (host: HostName) => `demand/${host}`,
   /**
    * The request measurements of an agent's edges, and the evacuations of the last day. Read only by
    * `features/traffic-failover/`.
    */
-  traffic: (region: HostName) => `traffic/${region}`,
+  traffic: (host: HostName) => `traffic/${host}`,
   evacuations: "evacuations",
   /** The state of an archive destination: see `archive.ts`. Read only by `features/archive/`. */
   archive: (store: StoreName, destination: string) => `archive/${store}/${destination}`,
@@ -569,7 +569,7 @@ export const recordKeys = {
   /** A run of a plan: see `model/run.ts`. Read only by `features/plans/`. */
   run: (id: string) => `run/${id}`,
   /** A host's latest dry-run results for plans. Read only by `features/plans/diagnostics.ts`. */
-  planChecks: (region: HostName) => `plan-checks/${region}`,
+  planChecks: (host: HostName) => `plan-checks/${host}`,
   /** See `host-requirements.ts`. Only `features/host-checks/` reads these two. */
   requirements: (store: StoreName) => `requirements/${store}`,
   hostCheck: (host: HostName) => `host-check/${host}`,

@@ -15,7 +15,7 @@ export interface StoredTopology {
   readonly profile?: string | undefined;
   /** One digit per service for the hold limits that it omits: an explicit default has the same digest. Absent before 0.8.0. */
   readonly adaptiveHolds?: string | undefined;
-  /** See `database/stored-defaults.ts`. */
+  /** See `stored/defaults.ts`. */
   readonly defaults?: string | undefined;
   /** Text of the file, deflated, in base64. */
   readonly packed: string;
@@ -72,7 +72,7 @@ export interface TopologyView {
   /** The number of the `holdfast apply` that delivered it, or 0. */
   readonly number: number;
   readonly text: string;
-  /** See `database/stored-defaults.ts`. */
+  /** See `stored/defaults.ts`. */
   readonly defaults?: string | undefined;
   /** The last rollout, without its topology texts, or null. */
   readonly rollout: RolloutView | null;

@@ -32,7 +32,7 @@ export interface Topology {
   readonly name: string;
   /** The hexadecimal SHA-256 of the canonical text, which identifies the topology in data directories and records. */
   readonly digest: string;
-  /** The synchronous data stores whose `sessionContinuity` is off only by default: see `database/stored-defaults.ts`. */
+  /** The synchronous data stores whose `sessionContinuity` is off only by default: see `stored/defaults.ts`. */
   readonly omitsContinuity?: readonly StoreName[];
   readonly mode: PolicyMode;
   /** The default is true in mode `auto`, and false otherwise. */

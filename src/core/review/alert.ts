@@ -158,12 +158,12 @@ export function markedFailed(
   alert: AlertRecord,
   notifier: string,
   number: number,
-  region: HostName,
+  host: HostName,
 ): AlertRecord | null {
   const notification = alert.told[notifier];
-  if (notification?.number !== number || notification.isDone || notification.failedBy?.includes(region))
+  if (notification?.number !== number || notification.isDone || notification.failedBy?.includes(host))
     return null;
-  const failedBy = [...(notification.failedBy ?? []), region];
+  const failedBy = [...(notification.failedBy ?? []), host];
   // `at`: the next region need not wait.
   return { ...alert, told: { ...alert.told, [notifier]: { ...notification, at: 0, failedBy } } };
 }

@@ -131,7 +131,7 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
       ...(record?.roles ?? []).map(roleLine),
       ...runs.flatMap(runLines),
     ].sort((a, b) => a.at - b.at),
-    silent: isFiled ? regions.filter((region) => !reporting.has(region)) : [],
+    silent: isFiled ? regions.filter((host) => !reporting.has(host)) : [],
     notes: record?.notes ?? [],
     actions: record?.actions ?? [],
     roles: rolesNow(record?.roles ?? []),

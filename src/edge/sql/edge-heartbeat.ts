@@ -44,9 +44,9 @@ export class EdgeHeartbeat {
   #retryAt: InstantMs = 0;
 
   /** `gateOf`: returns the gate that needs heartbeats now, or null if none does. */
-  constructor(region: HostName, dialer: GateDialer, gateOf: () => Address | null) {
+  constructor(host: HostName, dialer: GateDialer, gateOf: () => Address | null) {
     this.#dialer = dialer;
-    this.#heartbeatLine = `${greeting} ${region}\n`;
+    this.#heartbeatLine = `${greeting} ${host}\n`;
     this.#gateOf = gateOf;
   }
 
@@ -114,8 +114,8 @@ export class GateProbe {
   #sentAt: InstantMs | null = null;
   reachability: Reachability | null = null;
 
-  constructor(region: HostName, dialer: GateDialer, gate: Address) {
-    this.#heartbeatLine = `${greeting} ${region}\n`;
+  constructor(host: HostName, dialer: GateDialer, gate: Address) {
+    this.#heartbeatLine = `${greeting} ${host}\n`;
     this.#dialer = dialer;
     this.#gate = gate;
   }
@@ -156,33 +156,33 @@ export class GateProbe {
 export class EdgeLiveness {
   readonly #lastHeartbeatAt = new Map<HostName, InstantMs>();
   readonly #sockets = new Set<Socket>();
-  readonly #broadcast: (region: HostName) => void;
+  readonly #broadcast: (host: HostName) => void;
   /** Called with the address of an edge that has found a dead connection. */
   onDeadConnection: (address: string) => void = () => undefined;
 
   /** `broadcast` notifies the gate's other processes, because a heartbeat reaches only one of them. */
-  constructor(broadcast: (region: HostName) => void = () => undefined) {
+  constructor(broadcast: (host: HostName) => void = () => undefined) {
     this.#broadcast = broadcast;
   }
 
-  recordHeartbeat(region: HostName): void {
+  recordHeartbeat(host: HostName): void {
     // Every new session counts as a heartbeat, and there can be thousands in a second.
     if (
       monotonicNow() <
-      (this.#lastHeartbeatAt.get(region) ?? Number.NEGATIVE_INFINITY) + heartbeatEveryMs / 10
+      (this.#lastHeartbeatAt.get(host) ?? Number.NEGATIVE_INFINITY) + heartbeatEveryMs / 10
     )
       return;
-    this.recordLocally(region);
-    this.#broadcast(region);
+    this.recordLocally(host);
+    this.#broadcast(host);
   }
 
-  recordLocally(region: HostName): void {
-    if (this.#lastHeartbeatAt.size < regionsMax || this.#lastHeartbeatAt.has(region))
-      this.#lastHeartbeatAt.set(region, monotonicNow());
+  recordLocally(host: HostName): void {
+    if (this.#lastHeartbeatAt.size < regionsMax || this.#lastHeartbeatAt.has(host))
+      this.#lastHeartbeatAt.set(host, monotonicNow());
   }
 
-  isSilent(region: HostName): boolean {
-    return (this.#lastHeartbeatAt.get(region) ?? Number.NEGATIVE_INFINITY) + silentMs <= monotonicNow();
+  isSilent(host: HostName): boolean {
+    return (this.#lastHeartbeatAt.get(host) ?? Number.NEGATIVE_INFINITY) + silentMs <= monotonicNow();
   }
 
   /** Takes over a connection whose first bytes are `firstBytes`. Returns false if they are not a heartbeat. */

@@ -49,7 +49,7 @@ export interface AlertParts {
   /** Creates the links with which receivers acknowledge an alert. */
   readonly alertLinks?: AlertLinks;
   /** Returns the time since a region's last beacon, or null if unknown. */
-  readonly silence?: (region: HostName) => SpanMs | null;
+  readonly silence?: (host: HostName) => SpanMs | null;
 }
 
 interface Options {

@@ -48,7 +48,7 @@ interface SenderFacts extends Contact {
   readonly alarm: AlertRecord | undefined;
   readonly now: InstantMs;
   /** Returns the time since a region's last beacon. */
-  readonly silenceMs: (region: HostName) => SpanMs;
+  readonly silenceMs: (host: HostName) => SpanMs;
 }
 
 export function isSender(self: HostName, facts: SenderFacts): boolean {

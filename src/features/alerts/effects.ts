@@ -25,7 +25,7 @@ const [restWithinMs, restEveryMs] = [3_600_000, 60_000];
 export function createDelivery(
   { clock, log, signal }: Runtime,
   topology: Topology,
-  region: HostName,
+  host: HostName,
   channels: ReadonlyMap<NotifierName, OpenChannel>,
   note: (alarm: string, change: (record: AlertRecord) => AlertRecord | null) => Promise<void>,
 ) {
@@ -75,7 +75,7 @@ export function createDelivery(
         }
         if (clock.now() + waitMs >= giveUpAt)
           return void (await note(notice.alarm, (record) =>
-            markedFailed(record, notifier.name, number, region),
+            markedFailed(record, notifier.name, number, host),
           ));
         await sleep(clock, waitMs, signal);
       }
@@ -124,7 +124,7 @@ export function createDelivery(
     const title = `${topology.name}: a test notification that ${by} asked for`;
     const alert: Alert = { key: "test", urgency: "note", text: title, advice: "", since: at, until: at + 1 };
     const lines = servedBy === "" ? [] : [servedBy];
-    const notice = { ...context, alarm: `try-${at}`, urgency: "note", title, lines, region } as const;
+    const notice = { ...context, alarm: `try-${at}`, urgency: "note", title, lines, region: host } as const;
     const kind = notifiers.find((notifier) => notifier.name === name)?.to.kind;
     // A pager opens an alert with the first notification, and must not keep it.
     const needsOne = channel.kind === "alerts" || kind === "mail" || kind === "slack";

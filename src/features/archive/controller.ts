@@ -51,7 +51,7 @@ interface Options {
   readonly region: HostName;
   readonly parts: ArchiveParts;
   /** Whether the agent of that region is alive. */
-  readonly isAgentAlive: (state: AgentState, region: HostName) => boolean;
+  readonly isAgentAlive: (state: AgentState, host: HostName) => boolean;
   readonly state: () => AgentState;
   readonly clocks: ClockFacts;
 }

@@ -18,7 +18,7 @@ interface ViewFacts {
   readonly epoch?: Epoch | undefined;
   /** WAL that the local member keeps for archives. */
   readonly keptBytes: number;
-  readonly isHeard: (region: HostName) => boolean;
+  readonly isHeard: (host: HostName) => boolean;
 }
 
 export function viewArchive(

@@ -5,7 +5,6 @@
 
 import { automaticRequester } from "../../core/machine/failback.ts";
 import type { AgentState } from "../../core/machine/state.ts";
-import { defaultsOf } from "../../core/model/database/stored-defaults.ts";
 import type { ObservedRecord } from "../../core/model/decision.ts";
 import type { HostName, Revision } from "../../core/model/id.ts";
 import { recordKeys } from "../../core/model/record.ts";
@@ -18,6 +17,7 @@ import type {
   UnmetRequirements,
 } from "../../core/model/rollout.ts";
 import type { RequestBody } from "../../core/model/status.ts";
+import { defaultsOf } from "../../core/model/stored/defaults.ts";
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";

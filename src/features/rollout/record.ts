@@ -2,8 +2,8 @@
 
 import { deflateRawSync, inflateRawSync } from "node:zlib";
 import { z } from "zod";
-import { withStoredDefaults } from "../../core/model/database/stored-defaults.ts";
 import type { RolloutRecord, StoredTopology } from "../../core/model/rollout.ts";
+import { withStoredDefaults } from "../../core/model/stored/defaults.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { RecordSigner } from "../../ports/secrets.ts";

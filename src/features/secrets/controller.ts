@@ -60,7 +60,7 @@ const callTimeoutMs = 1500;
 export function startSecrets(
   runtime: Runtime,
   topology: Topology,
-  region: HostName,
+  host: HostName,
   parts: SecretsParts,
 ): SecretsController {
   const { clock, store, log } = runtime;
@@ -133,13 +133,13 @@ export function startSecrets(
   };
 
   const waitsFor = (): readonly string[] => {
-    if (secrets.hasSurplusKeys) return [`the witness ${region} has not deleted its keys yet`];
+    if (secrets.hasSurplusKeys) return [`the witness ${host} has not deleted its keys yet`];
     const awaited = awaitedBy(latestChange, [...secrets.staged, ...secrets.alsoBefore]);
     if (awaited === "certificates") return parts.certificates?.lag() ?? [];
     if (awaited === null) return [];
     return distributed.number === secrets.number
       ? distributed.waitsFor
-      : [`the edges of ${region} have not received secrets change ${secrets.number} yet`];
+      : [`the edges of ${host} have not received secrets change ${secrets.number} yet`];
   };
 
   /**
@@ -153,10 +153,7 @@ export function startSecrets(
     const body = { act: "revoke", name: "authority", certificates: [...revoked.values()] } as const;
     // Signing a revocation list takes a second on a busy machine.
     const signal = clock.timeout(4 * callTimeoutMs);
-    const outcome = await controller.change(
-      { ...body, after: secrets.number, by: `agent ${region}` },
-      signal,
-    );
+    const outcome = await controller.change({ ...body, after: secrets.number, by: `agent ${host}` }, signal);
     if (outcome.kind === "answered" && ["", revokedAlready].includes(outcome.because)) revoked.clear();
   };
 
@@ -177,7 +174,7 @@ export function startSecrets(
   const controller: SecretsController = {
     async view() {
       return {
-        region,
+        region: host,
         number: secrets.number,
         last: latestChange,
         problem: syncError,
@@ -212,7 +209,7 @@ export function startSecrets(
       const conflict =
         syncError === ""
           ? whyOutdated(body.after, number, latestChange)
-          : `${region} does not have the latest secrets change: ${syncError}`;
+          : `${host} does not have the latest secrets change: ${syncError}`;
       if (conflict !== null) return refuse("HOLDFAST_REQUEST_CONFLICT", conflict);
       const isFirst = role !== null && lacksPassword(role, await collectLogins());
       let next: Awaited<ReturnType<typeof secrets.prepareChange>>;

@@ -66,7 +66,7 @@ const noMoves: Moves = { schema: 1, moves: [] };
 export const emptyReport: TrafficReport = { schema: 1, held: [], failing: [], dependencies: {} };
 
 export interface TrafficRecords {
-  reportOf(region: HostName): TrafficReport;
+  reportOf(host: HostName): TrafficReport;
   /** Writes this agent's report if more than its numbers has changed, or those are old. */
   publish(report: TrafficReport): Promise<void>;
   /** `heardAt` is when this agent learned of the newest move. */
@@ -83,7 +83,7 @@ const numbersEveryMs = 10_000;
 /** Some 400 kB. A region that fails more services than this has its oldest moves forgotten early. */
 const movesMax = 4000;
 
-export function createTrafficRecords(region: HostName, runtime: Runtime): TrafficRecords {
+export function createTrafficRecords(host: HostName, runtime: Runtime): TrafficRecords {
   const { clock } = runtime;
   const reports = watchRecords(
     runtime,
@@ -105,11 +105,11 @@ export function createTrafficRecords(region: HostName, runtime: Runtime): Traffi
   return {
     reportOf,
     async publish(report) {
-      const before = reportOf(region);
+      const before = reportOf(host);
       const isDue =
         publishedAt + numbersEveryMs <= clock.now() && JSON.stringify(report) !== JSON.stringify(before);
       if (!isDue && gistOf(report) === gistOf(before)) return;
-      const { kind } = await reports.update(recordKeys.traffic(region), () => report);
+      const { kind } = await reports.update(recordKeys.traffic(host), () => report);
       if (kind === "succeeded") publishedAt = clock.now();
     },
     moves,

@@ -28,7 +28,7 @@ const withListedHosts: Topology = {
 };
 
 /** No region has the capacity for another's requests. `knowsHostScope`: false for the agents of 0.6.0. */
-function cluster(topology: Topology, knowsHostScope = true) {
+function cluster(topology: Topology) {
   const agents = topology.regions.map(({ name }) => {
     const record = agentRecord(name);
     return [name, { record, revision: 1, seenAt: 0, aliveSince: 0 }] as const;
@@ -47,8 +47,7 @@ function cluster(topology: Topology, knowsHostScope = true) {
   const drain = (region: string, body: DrainBody) => {
     if (topology.regions.some(({ name }) => name === region))
       throw new HoldfastError("HOLDFAST_DRAIN_REFUSED", "no capacity");
-    if (!knowsHostScope || whyNoDrain(state, region, body))
-      throw new HoldfastError("HOLDFAST_REQUEST_INVALID", "no such host");
+    if (whyNoDrain(state, region, body)) throw new HoldfastError("HOLDFAST_REQUEST_INVALID", "no such host");
     const order = { ...body, number: 1, at: 0, ended: null, maintenance: { led: [] } };
     const record = { schema: 1, region, service: null, order, before: [] } as const;
     state = { ...state, drains: body.percent === 0 ? {} : { [region]: { record, revision: 1 } } };
@@ -73,10 +72,6 @@ describe("the upgrade of a region that cannot be drained", { concurrency: true }
       await resume(west, signal);
       assert.deepEqual(scopesInMaintenance(status()), []);
     });
-
-  test("proceeds if the agents are too old to record its maintenance", async () => {
-    assert.equal(await takeTurn(cluster(plain, false).west, 60_000, signal), null);
-  });
 });
 
 test("the upgrade job holds a maintenance as the host whose next pod ends it", (t) => {

@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { diagnosticsFrom } from "../../../src/core/model/member-diagnostic.ts";
 import type { DataStoreView, MemberView, RegionView, StatusView } from "../../../src/core/model/status.ts";
+import { isUnobservable } from "../../../src/core/review/conditions/services.ts";
 import {
   operatorActionText,
   operatorActionTexts,
@@ -390,4 +391,14 @@ test("held writes are never described as needing no action", () => {
   const view = { ...whole, dataStores: [{ ...store, frozen: true }] };
   assert.equal(about(view).you, "wait");
   assert.notEqual(operatorActionText(view, "wait"), operatorActionTexts.wait);
+});
+
+test("a silent region is recognised although its hosts have other names", () => {
+  const silent = region("east", { agentAlive: false });
+  const hosts = [{ ...silent, name: "east-a", region: "east", zone: "a" }];
+  const view = { ...whole, isStoreLost: true, regions: [{ ...silent, hosts }, region("north")] };
+  assert.deepEqual(
+    ["east", "north"].map((name) => isUnobservable(view, name)),
+    [false, true],
+  );
 });

@@ -37,7 +37,7 @@ test("a silence replaces that of the same scope, and stops at its end or on requ
   assert.equal(await isAccepted({ region: "west" }, 0), false);
 });
 
-test("a silence is refused for an unknown name, and while an older agent could send notifications", async () => {
+test("a silence is refused for an unknown name", async () => {
   for (const scope of [{ service: "ordres" }, { region: "wset" }, { dataStore: "db" }])
     assert.equal(await start().isAccepted(scope, 1000), false);
 });

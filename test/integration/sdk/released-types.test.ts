@@ -1,19 +1,22 @@
-/** Code that was typed against a released SDK compiles against this one. */
+/** Code that was typed against the last release's SDK compiles against this one. */
+
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
-import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { execFileSync, spawnSync } from "node:child_process";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { lastRelease } from "../../../scripts/release/stages.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
-const released = join(root, "test/sdk/released");
 
 /** Generic types are compared with these arguments. */
 const typeArguments: Readonly<Record<string, string>> = {
   Asked: "<Request>",
   Route: "<PoolClient, Request>",
+  AsyncRoute: "<PoolClient, Request>",
+  WebRoute: "<PoolClient>",
   Work: "<PoolClient>",
   Idempotency: "<PoolClient>",
   IdempotencyOptions: "<PoolClient>",
@@ -40,30 +43,22 @@ function checksOf(index: string): readonly string[] {
   });
 }
 
-test("the types of every released SDK still fit", (t) => {
+test("the types of the last release's SDK still fit", (t) => {
   const folder = temporaryDirectory(t);
   symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
-  const versions = readdirSync(released).map((file) => file.replace(/\.txt$/, ""));
-  assert.ok(versions.length > 0);
-  for (const version of versions) {
-    mkdirSync(join(folder, version));
-    const [, ...parts] = readFileSync(join(released, `${version}.txt`), "utf8").split(/^=== (\S+)\n/m);
-    for (let at = 0; at < parts.length; at += 2)
-      writeFileSync(join(folder, version, `${parts[at]}`), `${parts[at + 1]}`);
-    const lines = [
-      'import type { PoolClient } from "pg";',
-      'import type * as old from "./sdk.js";',
-      `import * as now from ${JSON.stringify(join(root, "src/sdk/sdk.ts"))};`,
-      ...checksOf(readFileSync(join(folder, version, "sdk.d.ts"), "utf8")),
-      "export const own = (connect: () => Promise<old.SqlSession>) => now.createIdempotency({ connect });",
-      'export const listen = (session: now.SqlSession) => session.on?.("end", () => undefined);',
-    ];
-    writeFileSync(join(folder, version, "check.ts"), lines.join("\n"));
-  }
+  const input = execFileSync("git", ["archive", lastRelease, "src/sdk"], { cwd: root, maxBuffer: 2 ** 26 });
+  execFileSync("tar", ["-x", "-C", folder], { input });
+  const lines = [
+    'import type { PoolClient } from "pg";',
+    'import type * as old from "./src/sdk/sdk.ts";',
+    `import * as now from ${JSON.stringify(join(root, "src/sdk/sdk.ts"))};`,
+    ...checksOf(readFileSync(join(folder, "src/sdk/sdk.ts"), "utf8")),
+  ];
+  writeFileSync(join(folder, "check.ts"), lines.join("\n"));
   writeFileSync(join(folder, "package.json"), JSON.stringify({ type: "module" }));
   const config = {
     extends: join(root, "tsconfig.json"),
-    include: ["*/check.ts"],
+    include: ["check.ts"],
     compilerOptions: { rootDir: "/" },
   };
   writeFileSync(join(folder, "tsconfig.json"), JSON.stringify(config));

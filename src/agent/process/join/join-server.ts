@@ -65,7 +65,7 @@ export interface InvitingHost {
   readonly clusterVersion: () => string;
   readonly requirements?: () => RequirementsByStore;
   /** Estimates the resources that a host of that region needs, if they are known. */
-  readonly needs?: (region: HostName) => Promise<HostNeeds | null>;
+  readonly needs?: (host: HostName) => Promise<HostNeeds | null>;
 }
 
 const pollEveryMs = 1000;

@@ -21,13 +21,12 @@ export type DuplicateAgent = "earlier" | "later" | "resumed" | null;
 /** `beat`: number of the last record that this agent has written. */
 export type DuplicateAgentWatch = (event: AgentEventBody, heartbeatNumber: number) => DuplicateAgent;
 
-export function createDuplicateAgentWatch(region: HostName, boot: string): DuplicateAgentWatch {
+export function createDuplicateAgentWatch(host: HostName, boot: string): DuplicateAgentWatch {
   let previousBoot = "";
   let hasWritten = false;
   let newestRevision = 0;
   return (event, heartbeatNumber) => {
-    if (event.kind !== "record-changed" || event.key !== recordKeys.agent(region) || !event.record)
-      return null;
+    if (event.kind !== "record-changed" || event.key !== recordKeys.agent(host) || !event.record) return null;
     // An older record comes from a control store that was restored from a backup.
     if (event.revision < newestRevision) return null;
     newestRevision = event.revision;

@@ -117,8 +117,8 @@ export function adviceOnSilent({ agent = "", isExcluded }: Pick<RegionView, "age
   return `check that its host${host && `, ${host},`} runs and reaches the other regions; on that host, run: systemctl status holdfast-agent`;
 }
 
-export function describePendingRestart(region: HostName, process: string, fields: readonly string[]): string {
-  return `${process} needs a restart to apply the change to ${fields.join(", ")}: on the host of ${region} run "systemctl restart holdfast-edge"`;
+export function describePendingRestart(host: HostName, process: string, fields: readonly string[]): string {
+  return `${process} needs a restart to apply the change to ${fields.join(", ")}: on the host of ${host} run "systemctl restart holdfast-edge"`;
 }
 
 /** No failover is possible without the control store, so its loss pages as late as a missing standby does. */

@@ -1,7 +1,7 @@
 /** The differences between topologies that their digests do not show, because a stored topology must keep its digest. */
 
-import { defaultsOf } from "../../../core/model/database/stored-defaults.ts";
 import type { StoredTopology } from "../../../core/model/rollout.ts";
+import { defaultsOf } from "../../../core/model/stored/defaults.ts";
 import type { Topology } from "../../../core/model/topology.ts";
 import { isAdaptive } from "../../../core/model/traffic/rules.ts";
 

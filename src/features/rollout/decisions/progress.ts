@@ -61,11 +61,11 @@ export interface RunningTopology {
 /** ROLLOUT-4. Returns the topology that the agent of `region` must switch to, or null. */
 export function targetTopologyFor(
   { next, before, regions, reached, ended }: RolloutRecord,
-  region: HostName,
+  host: HostName,
   running: RunningTopology,
 ): StoredTopology | null {
   if (ended?.how === "unknown") return null;
-  const isReached = ended === null ? regions.slice(0, reached).includes(region) : ended.how === "kept";
+  const isReached = ended === null ? regions.slice(0, reached).includes(host) : ended.how === "kept";
   const wanted = isReached ? next : before;
   const runs = ({
     digest,

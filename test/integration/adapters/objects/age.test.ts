@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { randomBytes } from "node:crypto";
-import { existsSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdtempSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { generateHybridIdentity, generateX25519Identity, identityToRecipient } from "age-encryption";
@@ -99,23 +99,6 @@ test("a host with only the public key archives, and cannot read", async () => {
   await assert.rejects(place.get(name, signal), { code: "HOLDFAST_ARCHIVE_KEY" });
   list(newKey);
   assert.equal(String(await place.get(name, signal)), "one");
-});
-
-test("objects written by 0.3.0 are read", async () => {
-  const fixture = readFileSync(
-    new URL("../../../adapters/objects/released/objects-0.3.0.json", import.meta.url),
-    "utf8",
-  );
-  const { keyFile, objects } = JSON.parse(fixture) as { keyFile: string; objects: Record<string, string> };
-  const { place, raw, list } = encryptedFolder();
-  list(newKey, keyFile);
-  const content = Buffer.from("row ".repeat(50_000));
-  assert.equal(Object.keys(objects).length, 2);
-  for (const [name, bytes] of Object.entries(objects)) {
-    await raw.put(name, Buffer.from(bytes, "base64"));
-    assert.deepEqual(await place.get(name, signal), content);
-  }
-  assert.equal(await place.put("wal/encrypted", content, signal), "there");
 });
 
 test("the program age opens an object with the same key, and we open what it makes", {

@@ -18,15 +18,15 @@ export interface HostOptions {
 
 export async function findRefusedSettings(
   topology: Topology,
-  region: HostName,
+  host: HostName,
   { binDir, runAs, settings: hostSettings = {} }: HostOptions,
 ): Promise<readonly string[]> {
   const refused: string[] = [];
   for (const store of topology.dataStores)
-    for (const member of store.members.filter((candidate) => hostOf(candidate) === region)) {
+    for (const member of store.members.filter((candidate) => hostOf(candidate) === host)) {
       const account = findOsUser(runAs);
       const settings = mergeUserSettings(store, hostSettings);
-      refused.push(...findSandboxConflicts(member.dataDir, settings).map((text) => `on ${region}, ${text}`));
+      refused.push(...findSandboxConflicts(member.dataDir, settings).map((text) => `on ${host}, ${text}`));
       try {
         const binaries = await findBinaries({ binDir, account, major: majorOf(member.dataDir) });
         const { messages } = await findRefused({ member, settings, store }, { binaries, account });
