@@ -27,7 +27,7 @@ const withListedHosts: Topology = {
   }),
 };
 
-/** No region has the capacity for another's requests. `knowsHostScope`: false for the agents of 0.6.0. */
+/** No region has the capacity for another's requests. */
 function cluster(topology: Topology) {
   const agents = topology.regions.map(({ name }) => {
     const record = agentRecord(name);
