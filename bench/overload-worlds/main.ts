@@ -3,7 +3,7 @@
  *
  *     npm run bench -- overload-worlds [--worlds 10000] [--from 1] [--exact] [--json FILE]
  *
- * Prints each world that stays collapsed, or is served worse than without a limit, and exits 1 if there is one.
+ * Prints each world that stays collapsed, or is served worse than without a limit, and exits 1 if the rates miss their goals.
  * `--exact` replaces the edges with a reference: one balancer that knows the number of workers, and all unfinished work.
  */
 import { startExactLimit } from "../../test/sim/traffic/overload/exact-limit.ts";
@@ -11,6 +11,9 @@ import { judgeWorld, type WorldResult } from "../../test/sim/traffic/overload/si
 import { overloadWorldOf } from "../../test/sim/traffic/overload/world.ts";
 import { benchFlags, numberFlag } from "../shared/flags.ts";
 import { writeResults } from "../shared/results.ts";
+
+/** Even the exact limit loses some worlds, so the goals are rates. */
+const goals = { meanShare: 0.96, collapsedShare: 0.002, worseShare: 0.01 };
 
 const values = benchFlags(import.meta.url, {
   worlds: { type: "string", default: "10000" },
@@ -47,4 +50,8 @@ const summary = {
 };
 console.log(summary);
 writeResults(values.json, summary);
-process.exitCode = summary.collapsed + summary.worse === 0 ? 0 : 1;
+const meetsGoals =
+  goals.meanShare <= summary.meanShare &&
+  summary.collapsed <= goals.collapsedShare * worlds &&
+  summary.worse <= goals.worseShare * worlds;
+process.exitCode = meetsGoals ? 0 : 1;

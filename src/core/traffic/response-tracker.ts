@@ -12,6 +12,8 @@
  * - PACE-4. Many requests may also wait for a newly started service, or for slow work. Their responses then
  *   arrive one by one, in order. They then occupy slots again, since work piles up at a service without a
  *   limit.
+ * - PACE-5. Slow work, such as a report, is overtaken too, but it occupies a worker. So while requests queue, a
+ *   kind stays outside the limit only if its requests often last longer than users wait, and their clients stay.
  */
 import type { InstantMs, SpanMs } from "../model/time.ts";
 
@@ -20,8 +22,8 @@ import type { InstantMs, SpanMs } from "../model/time.ts";
  * one event completes also finish within it.
  */
 const marginMs: SpanMs = 500;
-/** Most idle long polls last longer than this, and few clients wait in a queue for as long. */
-const longPollMinMs: SpanMs = 10_000;
+/** Above the common client timeout of 10 s, and below the 20 to 60 s of an idle long poll. */
+export const longPollMinMs: SpanMs = 12_000;
 /**
  * The weight of each new response in the shares. If higher, the newest responses dominate. If lower, a new
  * pattern is noticed late.
@@ -34,6 +36,11 @@ const concurrentMin = 8;
  */
 const samplesMin = 100;
 const slowShareMax = 0.1;
+/**
+ * PACE-5. The mean score over about `over` requests from which a kind uses no worker. The first long polls to finish are the
+ * shortest, so fewer than `samplesMin` responses do not show that it does.
+ */
+const score = { over: 16, min: 0.15, samplesMin: 8 };
 
 export interface TrackedResponse {
   /** When the upstream had the whole request, and when it responded. */
@@ -63,6 +70,9 @@ export class ResponseTracker {
   #slowShare = 0;
   #longPollShare = 0;
   #isHung = false;
+  /** PACE-5. A request scores 1 if it lasts as long as an idle long poll, 0 if it responds sooner, and -1 if its client leaves sooner. */
+  #score = 0;
+  #scored = 0;
 
   record({ since, now, isSlow, isPassive }: TrackedResponse): void {
     if (this.#respondedAt + marginMs < now) {
@@ -78,6 +88,19 @@ export class ResponseTracker {
     this.#responses++;
     this.#slowShare += ((isSlow ? 1 : 0) - this.#slowShare) * newestWeight;
     this.#longPollShare += ((isSlow && isPassive && !isInQueue ? 1 : 0) - this.#longPollShare) * newestWeight;
+  }
+
+  /** PACE-5. Records each request once. */
+  recordWait(outcome: "lasted" | "responded" | "abandoned"): void {
+    const points = Number(outcome === "lasted") - Number(outcome === "abandoned");
+    this.#score += (points - this.#score) / Math.min(++this.#scored, score.over);
+  }
+
+  /** PACE-5 */
+  get usesNoWorker(): boolean {
+    return (
+      score.min <= this.#score || (this.#scored < score.samplesMin && 0 <= this.#score && this.isLongPoll)
+    );
   }
 
   /**

@@ -1,7 +1,7 @@
 /** Decides what happens to a request that has no try in flight: it is sent to a target, held, or responded to by the edge. */
 
 import type { DegradationAction } from "../../core/model/traffic/degradation.ts";
-import { refusesAfterMs } from "../../core/traffic/admission/overload.ts";
+import { parameters } from "../../core/traffic/admission/parameters.ts";
 import { degradationActionOf, isRefusedByOrder } from "../../core/traffic/degrade.ts";
 import { admitByMode } from "../../core/traffic/mode.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
@@ -65,7 +65,7 @@ export class Dispatch {
   needsPrimary: boolean;
   /** When the request first found all targets full. */
   #overloadedAt: number | null = null;
-  /** OVERLOAD-3. Null until the request finds the service overloaded. */
+  /** OVERLOAD-4. Null until the request finds the service overloaded. */
   #refuseAt: number | null = null;
 
   constructor(parts: ExchangeParts, delivery: Delivery) {
@@ -224,6 +224,7 @@ export class Dispatch {
     const now = monotonicNow();
     this.#overloadedAt ??= now;
     this.#accounting.wasQueued = true;
+    if (preferred.concurrency.isEnforced(now)) this.#backend.benefit.withheld(now);
     const { priority, latencyTargetMs = Number.POSITIVE_INFINITY } = this.#scope.class;
     if (priority === "sheddable" && degradationAction !== "queue") {
       this.#delivery.fail(atCapacity);
@@ -249,17 +250,20 @@ export class Dispatch {
     this.hold(hold, [preferred.region, isNewestFirst, ...regions].join());
   }
 
-  /** OVERLOAD-3. A client that has already waited for longer is a patient one, and so is a class that is declared to queue. */
+  /** OVERLOAD-4. A client that has already waited for longer is a patient one, and so is a class that is declared to queue. */
   #refusalTime({ concurrency }: Upstream, degradationAction: DegradationAction, now: number): number {
     const { arrivedAt, route } = this.#accounting;
-    const { overload, demand } = this.#backend;
+    const { overload } = this.#backend;
     const expectedMs = concurrency.expectedMs(concurrency.routes.of(route));
-    const at = arrivedAt + overload.waitMaxMs(expectedMs, demand.hasRisen(now));
+    const at = arrivedAt + overload.waitMaxMs(expectedMs);
     const isPatient = at <= now || degradationAction === "queue" || this.#scope.class.isLongRunning;
-    // OVERLOAD-6
     const mayClear =
-      overload.mayClear(now) ||
-      this.#context.outages.sawOutageSince(this.#backend.neededStores, now, refusesAfterMs);
+      overload.stateAt(now) !== "refusing" ||
+      this.#context.outages.sawOutageSince(
+        this.#backend.neededStores,
+        now,
+        parameters.overload.refusesAfterMs,
+      );
     return isPatient || mayClear ? Number.POSITIVE_INFINITY : at;
   }
 

@@ -3,7 +3,7 @@
  * cost of an event does not depend on the length of the queue.
  *
  * - QUEUE-1. Requests leave by priority, and then by arrival. A request that is held again keeps its position. Under overload the
- *   newest leaves first (OVERLOAD-2).
+ *   newest leaves first (OVERLOAD-4).
  */
 import type { InstantMs } from "../../core/model/time.ts";
 import type { Priority } from "../../core/model/traffic/degradation.ts";

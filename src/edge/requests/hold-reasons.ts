@@ -27,7 +27,7 @@ export interface Hold {
   readonly until?: InstantMs;
   /** The request is examined again at this time. */
   readonly reviewAt?: InstantMs;
-  /** OVERLOAD-2 */
+  /** OVERLOAD-4 */
   readonly isNewestFirst?: boolean;
 }
 

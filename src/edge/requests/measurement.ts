@@ -175,7 +175,7 @@ export class Measurement {
   /** An ejection would only lengthen the other queues. */
   #mayHaveQueued(upstream: Upstream, hasHung: boolean, now: number): boolean {
     const { concurrency, tracker } = upstream;
-    if (upstream.isOverloaded || concurrency.region?.watch.isSuspicious) return true;
+    if (upstream.isOverloaded) return true;
     const hasResponded = this.#startedAt < tracker.respondedAt;
     return hasHung && hasResponded && !concurrency.abandoned.wasOvertaken(this.#startedAt, now);
   }

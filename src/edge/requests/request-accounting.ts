@@ -58,7 +58,6 @@ export class RequestAccounting implements PendingRequest {
     if (this.#isCheck) return;
     this.#pending = scope.context.counters.pendingOf(scope.backend.name);
     this.#pending.arrived(this);
-    scope.backend.countDemand(this.arrivedAt);
   }
 
   get callerDeadlineMs(): SpanMs {
@@ -133,7 +132,6 @@ export class RequestAccounting implements PendingRequest {
     if (status < 500) backend.successes++;
     if (code === "HOLDFAST_SHED") backend.overload.refused(now);
     else if (region !== "none") backend.overload.served(region, now);
-    if (this.#pending !== null) backend.demand.ended(status < 500 ? "served" : "failed");
     this.#pending?.responded(this, status < 500, now);
     this.#pending = null;
     const response = { region, status, code, tookMs };
@@ -141,7 +139,7 @@ export class RequestAccounting implements PendingRequest {
     else this.#addToCounters(response, now);
   }
 
-  /** OVERLOAD-1. The client has left, or its time is up. `isQueued`: its try was in the queue of an instance. */
+  /** OVERLOAD-4. The client has left, or its time is up. `isQueued`: its try was in the queue of an instance. */
   gaveUp(isQueued: boolean, hasHoldEnded = false): void {
     const { context, backend, request } = this.#scope;
     if (!(isQueued || this.wasQueued) || !backend.isProtected || hasStreamedBody(request)) return;
@@ -191,7 +189,6 @@ export class RequestAccounting implements PendingRequest {
 
   finish(): void {
     const { context, request, backend } = this.#scope;
-    if (this.#pending !== null) backend.demand.ended("failed");
     if (this.#pending?.left(this, monotonicNow()))
       context.counters.clientErrorsOf(backend.name).record(request.client, true, monotonicNow());
     if (this.#uncounted !== null) this.#addToCounters(this.#uncounted, monotonicNow());

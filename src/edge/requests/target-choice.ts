@@ -68,8 +68,7 @@ export function targetWithCapacity(
   const { priority } = scope.class;
   const { method, path } = scope.request.upstream;
   if (preferred.hasCapacity(priority)) return preferred;
-  const kind = requestKindOf(method, path);
-  if (preferred.acceptsBeyondLimit(kind, scope.backend.longPolls.of(kind).nature)) return preferred;
+  if (preferred.acceptsBeyondLimit(requestKindOf(method, path))) return preferred;
   // HOLD-6
   if (scope.request.caller?.callerBackends.some(({ upstreams }) => upstreams.includes(preferred)))
     return preferred;
@@ -83,7 +82,8 @@ export function targetWithCapacity(
     shedsLoad(scope) ||
     isOverloaded(scope) ||
     (!skipsPacing && isInBacklog(facts));
-  if (skipsPacing && !isBinding && !scope.request.caller?.isOptional) preferred.concurrency.outwaited(now);
+  if (skipsPacing && !isBinding && !scope.request.caller?.isOptional)
+    preferred.concurrency.onHoldExpired(now);
   const mustWait = isBinding || (!skipsPacing && preferred.concurrency.isEnforced(now));
   if (!isBinding && key !== null) return mustWait ? null : preferred;
   const sibling = key === null ? picker.chooseIn(preferred.region, tried, priority) : null;
@@ -125,7 +125,7 @@ export function shedsLoad({ context, backend: { route } }: ExchangeScope): boole
   return route.classes?.some(asksForShedding) || route.levels !== undefined || context.hasConcurrencySetting;
 }
 
-/** OVERLOAD-1. Without a primary, requests wait as always. */
+/** OVERLOAD-4. Without a primary, requests wait as always. */
 export function isOverloaded({ context, backend }: ExchangeScope): boolean {
   return (
     backend.overload.isActive(monotonicNow()) &&

@@ -4,10 +4,9 @@ import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { healthTimeoutMs } from "../../core/model/traffic/health.ts";
 import type { Lingering } from "../../core/traffic/admission/abandoned-tries.ts";
 import type { Sample } from "../../core/traffic/admission/concurrency.ts";
-import { pollAfterMs, type RouteWaits } from "../../core/traffic/admission/long-polls.ts";
-import { gaveUpAfterMs } from "../../core/traffic/admission/patience.ts";
+import { parameters } from "../../core/traffic/admission/parameters.ts";
 import type { RouteLatency } from "../../core/traffic/admission/route-latency.ts";
-import { type ResponseTracker, requestKindOf } from "../../core/traffic/response-tracker.ts";
+import { longPollMinMs, type ResponseTracker, requestKindOf } from "../../core/traffic/response-tracker.ts";
 import {
   busyMaxMs,
   decideWait,
@@ -57,7 +56,6 @@ export class Try extends Attempt {
   readonly #arrivedAt: InstantMs;
   #isUploading = false;
   readonly #route: RouteLatency;
-  readonly #waits: RouteWaits;
   #isWaitRecorded = false;
   /** Whether the try counts in `overtakenTries` of its target. */
   #isOvertaken = false;
@@ -110,7 +108,6 @@ export class Try extends Attempt {
       : backend.upstreams.find((peer) => peer.concurrency.routes.isKnown);
     if (known) routes.copy(known.concurrency.routes);
     this.#route = routes.of(this.kind);
-    this.#waits = backend.longPolls.of(this.kind);
     this.#isExempt = routes.isExempt(this.#route, this.since);
     if (this.#isExempt) upstream.exemptTries++;
     else upstream.concurrency.sent(this.since);
@@ -129,7 +126,7 @@ export class Try extends Attempt {
   override sent(connection: UpstreamChannel): void {
     super.sent(connection);
     const { body, call } = this.request;
-    const isLongPoll = this.#kindTracker.isLongPoll || this.#waits.nature === "long-poll";
+    const isLongPoll = this.#kindTracker.isLongPoll || this.#isPolling;
     if (isLongPoll && !this.#isDelayed) this.#markWaiting();
     const isBodyPending = call ? call.completeAt === null : body !== null && !Buffer.isBuffer(body);
     if (!isBodyPending) return;
@@ -204,31 +201,18 @@ export class Try extends Attempt {
     this.#isOvertaken = isOvertaken;
   }
 
-  #recordWait(outcome: "polls" | "responded" | "abandoned"): void {
-    if (!this.#isWaitRecorded) this.#waits.record(outcome);
+  #recordWait(outcome: "lasted" | "responded" | "abandoned"): void {
+    if (!this.#isWaitRecorded) this.#kindTracker.recordWait(outcome);
     this.#isWaitRecorded = true;
   }
 
-  /** POLL-1. While requests queue, slow work may last as long. */
+  /** PACE-5. Work may last as long in a queue, so the try must be passive, or have been overtaken by a prompt one. */
   #checkPolling(now: InstantMs): void {
-    if (this.waitedMs < pollAfterMs || this.#hasResponse || this.#isUploading || this.#wasInOutage) return;
-    const { concurrency, tracker, pendingSlowTries } = this.target;
-    const wasOvertaken = concurrency.abandoned.wasOvertaken(this.#requestSentAt, now);
-    const isCalm = !concurrency.mayHaveQueue(now);
-    // An enforced limit is no sign of a queue if long polls fill it, and the other requests are prompt.
-    // On a shared processor, though, a few prompt ones overtake the requests of a route that is usually quick.
-    const { usualMs } = this.#route;
-    const isSlowedDown = 0 < usualMs && usualMs < gaveUpAfterMs && concurrency.isSaturated(now);
-    const isOutsideQueue =
-      isCalm || (!isSlowedDown && concurrency.abandoned.wasOvertakenPromptly(this.#requestSentAt, now));
-    // Nothing overtakes the long polls of a service that gets no other requests. If quick ones wait too, slow work has taken the workers.
-    const isAlone = isCalm && tracker.inFlight <= pendingSlowTries;
-    const polls = {
-      "long-poll": true,
-      unknown: wasOvertaken || isAlone,
-      work: wasOvertaken && isOutsideQueue,
-    };
-    if (polls[this.#waits.nature]) this.#recordWait("polls");
+    if (this.waitedMs < longPollMinMs || this.#hasResponse || this.#isUploading || this.#wasInOutage) return;
+    const { concurrency } = this.target;
+    const isOvertaken =
+      !concurrency.isSaturated(now) && concurrency.abandoned.wasOvertakenPromptly(this.#requestSentAt, now);
+    if (this.#isPassive || isOvertaken) this.#recordWait("lasted");
   }
 
   #endExemption(): void {
@@ -263,9 +247,7 @@ export class Try extends Attempt {
     const { concurrency } = target;
     // A long poll says nothing about the target's capacity.
     if (!dropped) this.#recordWait("responded");
-    // A service with a path for each page has only unknown routes, but those rarely have two requests at once.
-    const mayPoll = isPassive && this.#waits.nature === "unknown" && 0 < this.#kindTracker.inFlight;
-    if (!dropped && (this.#isPolling || mayPoll)) {
+    if (!dropped && this.#isPolling) {
       concurrency.routes.learnLongPoll(this.#route, tookMs, now);
       return;
     }
@@ -273,7 +255,8 @@ export class Try extends Attempt {
     if (dropped) return;
     const isInBacklog = this.#backend.release.isRunning(now);
     concurrency.responded(this.#sampleAt(now), this.#lingering === null, isInBacklog);
-    if (this.#lingering === null && !this.#isExempt) this.#backend.checkOverload(tookMs, now);
+    if (!this.#isExempt)
+      this.#backend.checkBenefit(this.target, this.#lingering === null ? "served" : "unwanted", tookMs, now);
     // Health checks wait in the same queue.
     if (healthTimeoutMs / 2 < tookMs && (isInBacklog || concurrency.mayHaveQueue(now))) target.reportBusy();
   }
@@ -285,14 +268,12 @@ export class Try extends Attempt {
       tookMs: now - this.#requestSentAt,
       load: this.#concurrency,
       inFlight: this.target.workload,
-      demand: this.#backend.demand,
     };
   }
 
-  /** POLL-1, PACE-2 */
+  /** PACE-5 */
   get #isPolling(): boolean {
-    const { nature } = this.#waits;
-    return nature === "long-poll" || (nature === "unknown" && this.#kindTracker.isLongPoll);
+    return this.#kindTracker.usesNoWorker;
   }
 
   /** The time without a primary says nothing about the capacity that the backlog will need. */
@@ -300,25 +281,26 @@ export class Try extends Attempt {
     return this.#context.outages.sawOutageSince(this.#backend.neededStores, this.since, 0);
   }
 
-  /** Whether the try waits in a proven queue of its target. */
+  /** Whether the try waits in a detected queue of its target. */
   get isQueued(): boolean {
     return !this.#isPassive && !this.#isExempt && this.target.concurrency.isEnforced(monotonicNow());
   }
 
-  /** LINGER-1. A gRPC service cancels a call that the edge resets. */
+  /** OVERLOAD-3. A gRPC service cancels a call that the edge resets. */
   protected override beginLingering(hasTimedOut: boolean): Lingering | null {
     const { concurrency, pool } = this.target;
-    if (this.#isUploading || !this.#holdsSlots || this.request.webSocketKey || !concurrency.protects)
+    if (this.#isUploading || !this.#holdsSlots || this.request.webSocketKey || !concurrency.isEnabled)
       return null;
     const now = monotonicNow();
     const wasInOutage = this.#wasInOutage;
     this.#checkPolling(now);
-    if (!this.isSuperseded && !wasInOutage && gaveUpAfterMs <= now - this.#arrivedAt)
+    if (!this.isSuperseded && !wasInOutage && parameters.terms.timeoutMinMs <= now - this.#arrivedAt)
       this.#recordWait("abandoned");
     if (this.#isPolling) return null;
     // It hangs on the lost primary, and closing it may make the service cancel its query.
     if (wasInOutage && hasTimedOut) return null;
-    if (!wasInOutage && !this.isSuperseded) concurrency.gaveUp(this.#sampleAt(now), now - this.#arrivedAt);
+    if (!wasInOutage && !this.isSuperseded && concurrency.gaveUp(this.#sampleAt(now), now - this.#arrivedAt))
+      this.#backend.checkBenefit(this.target, "abandoned", this.waitedMs, now);
     if (this.request.isGrpc || this.#isExempt) return null;
     if (!(concurrency.mayHaveQueue(now) || wasInOutage || this.#backend.overload.isActive(now))) return null;
     if (this.#isPassive) this.#markActive();
@@ -380,7 +362,7 @@ export class Try extends Attempt {
     if (isDelayed && this.isLongPoll && !this.#isUploading) this.#markActive();
     const isWaiting = isDelayed || (facts.failover && this.#backend.habits.isQuick(this.kind));
     const mayBeLongPoll = !this.#isPassive && !isWaiting;
-    const polls = mayBeLongPoll && this.#waits.nature === "long-poll";
+    const polls = mayBeLongPoll && this.#isPolling;
     if (
       polls ||
       (mayBeLongPoll && this.#kindTracker.detectLongPoll(this.#requestSentAt, target.tracker, isAlive))

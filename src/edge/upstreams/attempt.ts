@@ -4,7 +4,7 @@
  * - A small response is buffered until complete, so that a region that fails in mid-response costs only latency.
  * - An HTML page without Content-Length, which template engines send while rendering, is buffered too. It is streamed once it
  *   proves large, or slow at a target that is alive.
- * - An abandoned attempt may linger: it has no further events, but lasts until the service has finished it (LINGER-1).
+ * - An abandoned attempt may linger: it has no further events, but lasts until the service has finished it (OVERLOAD-3).
  */
 import type { EdgeFault } from "../../core/model/review/fault.ts";
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";

@@ -5,12 +5,9 @@ import type { RoutingTable, ServiceRoute, Target } from "../../core/model/routin
 import type { InstantMs, SpanMs } from "../../core/model/time.ts";
 import { busyTimeoutMs } from "../../core/model/traffic/health.ts";
 import { rulesOf, type ServiceTraffic } from "../../core/model/traffic/traffic-failover.ts";
+import { BenefitCheck, type RequestOutcome } from "../../core/traffic/admission/benefit-check.ts";
 import { type ConcurrencyRules, concurrencyRules } from "../../core/traffic/admission/concurrency.ts";
-import { Demand } from "../../core/traffic/admission/demand.ts";
-import { LongPolls } from "../../core/traffic/admission/long-polls.ts";
 import { Overload } from "../../core/traffic/admission/overload.ts";
-import { RegionWatch } from "../../core/traffic/admission/region-watch.ts";
-import { SlowdownCheck } from "../../core/traffic/admission/slowdown-check.ts";
 import { BusyInstances } from "../../core/traffic/busy-instances.ts";
 import { OptionalBreaker } from "../../core/traffic/calls/optional-breaker.ts";
 import { canonicalJson } from "../../core/traffic/canonical.ts";
@@ -76,9 +73,7 @@ export class ServiceBackend {
   readonly writes = new WriteLimiter();
   readonly release = new Release();
   readonly overload = new Overload();
-  readonly demand = new Demand();
-  readonly #slowdown = new SlowdownCheck(this.demand);
-  readonly longPolls = new LongPolls();
+  readonly benefit = new BenefitCheck();
   /** Null until a request has reached no instance. */
   downTargets: DownTargets | null = null;
   /** Address -> version, while a region runs two versions; otherwise null. */
@@ -222,12 +217,7 @@ export class ServiceBackend {
 
   /** False if this service, or one that shares its instances, has turned the overload protection off. */
   get isProtected(): boolean {
-    return this.upstreams.some(({ concurrency }) => concurrency.protects);
-  }
-
-  countDemand(now: InstantMs): void {
-    if (this.demand.arrived(now))
-      this.demand.review(this.picker.healthy.length, this.overload.isActive(now), now);
+    return this.upstreams.some(({ concurrency }) => concurrency.isEnabled);
   }
 
   /** While the service is overloaded, no instance may get more than its limit. */
@@ -238,10 +228,14 @@ export class ServiceBackend {
       concurrency.enforce(workload, now, this.overload.patienceMs);
   }
 
-  /** OVERLOAD-5. A client has got a response that took `tookMs` in its instance. */
-  checkOverload(tookMs: SpanMs, now: InstantMs): void {
-    const latencyMs = this.overload.checkBenefit(tookMs, this.demand.hasRisen(now), now);
-    if (latencyMs !== null) for (const { concurrency } of this.upstreams) concurrency.suspend(latencyMs, now);
+  /** OVERLOAD-5. Records a request that was at `target` for `tookMs`. */
+  checkBenefit(target: Upstream, outcome: RequestOutcome, tookMs: SpanMs, now: InstantMs): void {
+    const verdict = this.benefit.record(outcome, tookMs, target.concurrency.fit, now);
+    if (verdict === null) return;
+    this.overload.end(now);
+    for (const { concurrency } of this.upstreams)
+      if (verdict === "resume") concurrency.open();
+      else concurrency.pause(verdict.until, verdict.latencyMs);
   }
 
   /** The regions in which a health check may have waited behind a slow request. */
@@ -305,14 +299,6 @@ export class ServiceBackend {
   /** To be called once the upstreams of a new route exist. The setting `outliers` replaces the comparison of instances. */
   refreshUpstreams(): void {
     this.#upstreams = null;
-    for (const instances of Map.groupBy(this.upstreams, ({ region }) => region).values()) {
-      const known = instances.find(({ concurrency }) => concurrency.region !== null)?.concurrency.region;
-      const region = 1 < instances.length ? Object.assign(known ?? new RegionWatch(), { instances }) : null;
-      for (const { concurrency } of instances) {
-        concurrency.region = region;
-        concurrency.slowdown = this.#slowdown;
-      }
-    }
     const instances = this.route.traffic?.outliers
       ? []
       : this.route.targets.filter(({ priority }: InstanceTarget) => priority !== undefined);

@@ -14,7 +14,6 @@ import type { InstantMs } from "../../core/model/time.ts";
 import type { Priority } from "../../core/model/traffic/degradation.ts";
 import { busyTimeoutMs, healthTimeoutMs } from "../../core/model/traffic/health.ts";
 import { ConcurrencyLimit, type ConcurrencyRules } from "../../core/traffic/admission/concurrency.ts";
-import type { RouteNature } from "../../core/traffic/admission/long-polls.ts";
 import {
   afterFailure,
   afterProbeFailure,
@@ -87,7 +86,7 @@ export class Upstream implements AttemptTarget {
   inFlight = 0;
   /** The number of tries of routes that overtake the queue of the upstream (ROUTE-1). */
   exemptTries = 0;
-  /** The number of passive tries that are slow work (POLL-2). They count towards the limit again when requests queue. */
+  /** The number of passive tries that are slow work (PACE-5). They count towards the limit again when requests queue. */
   overtakenTries = 0;
   /** The number of tries that await a response and whose request kind may legitimately be slow. */
   pendingSlowTries = 0;
@@ -143,7 +142,7 @@ export class Upstream implements AttemptTarget {
     if (previousRules === rules) return;
     this.#rules = rules;
     this.pool.bounds = rules.bulkhead;
-    this.concurrency.protects = !rules.allowsOverload;
+    this.concurrency.isEnabled = !rules.allowsOverload;
     if (JSON.stringify(previousRules.checks) === JSON.stringify(rules.checks)) return;
     if (rules.checks === null) this.#setCheckState(unchecked);
     const onResult = (observed: CheckResult) => {
@@ -185,10 +184,10 @@ export class Upstream implements AttemptTarget {
     this.#busy.report(this.hash, monotonicNow());
   }
 
-  /** Tells the other edges of a proven queue, or follows their proof. An edge that limits alone would find that its limit does not help. */
+  /** Tells the other edges of a queue that this one has detected, or follows their detection. An edge that limits alone would find that its limit does not help. */
   shareEnforcement(now: InstantMs): void {
     const key = this.#keyOf("queue");
-    if (this.concurrency.hasProvenQueue(now)) this.#busy.report(key, now);
+    if (this.concurrency.hasDetectedQueue(now)) this.#busy.report(key, now);
     else if (this.#busy.isBusy(key, now)) this.concurrency.enforce(this.workload, now);
   }
 
@@ -268,13 +267,13 @@ export class Upstream implements AttemptTarget {
   }
 
   /** PACE-2, ROUTE-1. Whether a request of this kind is admitted outside the adaptive concurrency limit. */
-  acceptsBeyondLimit(kind: string, nature: RouteNature): boolean {
+  acceptsBeyondLimit(kind: string): boolean {
     if (!this.isBelowBulkhead) return false;
     const { routes } = this.concurrency;
     const [route, now] = [routes.of(kind), monotonicNow()];
-    if (nature === "long-poll" || routes.isExempt(route, now)) return true;
-    if (this.#trackers.get(kind)?.isLongPoll !== true) return false;
-    return nature === "unknown" || !this.concurrency.isQueued(route, now);
+    const tracker = this.#trackers.get(kind);
+    if (tracker?.usesNoWorker || routes.isExempt(route, now)) return true;
+    return tracker?.isLongPoll === true && !this.concurrency.isQueued(route, now);
   }
 
   /** The requests that count towards the concurrency limit. The pool counts open, abandoned tries as passive, so that they take no connection from others. */

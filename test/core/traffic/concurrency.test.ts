@@ -58,7 +58,7 @@ test("an edge that starts during an overload does not take the queue for the usu
   assert.ok(after.longestMs <= 80, `${after.longestMs} ms, usual ${usualMsOf(after.limit)}`);
 });
 
-test("LIMIT-4: a usual latency that includes a queue is corrected once clients give up", () => {
+test("a usual latency that includes a queue is corrected once clients give up", () => {
   const jammed = newLimit();
   for (let n = 0; n < 200; n++) respond(jammed, n * 10, 3000, 8);
   const slow = { workers: 2, serviceMs: () => 100 };

@@ -2,7 +2,6 @@
 
 import type { Priority } from "../../../src/core/model/traffic/degradation.ts";
 import { ConcurrencyLimit, concurrencyRules } from "../../../src/core/traffic/admission/concurrency.ts";
-import { Demand } from "../../../src/core/traffic/admission/demand.ts";
 
 export const newLimit = () => new ConcurrencyLimit(concurrencyRules);
 
@@ -14,11 +13,7 @@ export function respond(
   load: number,
   isInBacklog = false,
 ): void {
-  limit.responded(
-    { route: limit.routes.of("GET /"), now, tookMs, load, inFlight: load, demand: new Demand() },
-    true,
-    isInBacklog,
-  );
+  limit.responded({ route: limit.routes.of("GET /"), now, tookMs, load, inFlight: load }, true, isInBacklog);
 }
 
 export const usualMsOf = ({ routes }: ConcurrencyLimit) => routes.usualMs(routes.of("GET /"));
@@ -77,7 +72,6 @@ export function serve(
         tookMs: ends - began,
         load: among,
         inFlight: under.length + 1,
-        demand: new Demand(),
       };
       if (dropped) limit.gaveUp(sample, sample.tookMs);
       else limit.responded(sample, true, false);

@@ -129,6 +129,21 @@ test("PACE-3: a service that has always responded slowly does not count as hung"
   assert.equal(all.isStuck(303_000, 8), false);
 });
 
+for (const [history, usesNoWorker] of [
+  ["rrrrrrrr", false],
+  ["rrrl", true],
+  [`${"r".repeat(100)}l`, false],
+  [`${"r".repeat(100)}lll`, true],
+  ["llllllla", true],
+  ["lala", false],
+] as const)
+  test(`PACE-5: ${history.length} requests that end in "${history.slice(-4)}" are ${usesNoWorker ? "long polls" : "work"}`, () => {
+    const outcomes = { l: "lasted", r: "responded", a: "abandoned" } as const;
+    const kind = new ResponseTracker();
+    for (const letter of history) kind.recordWait(outcomes[letter as keyof typeof outcomes]);
+    assert.equal(kind.usesNoWorker, usesNoWorker);
+  });
+
 test("PACE-4: requests that waited for a service to start count towards the limit again, and long polls do not", () => {
   const answer = (step: number) => {
     const pace = new ResponseTracker();

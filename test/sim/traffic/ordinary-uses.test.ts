@@ -1,23 +1,21 @@
 /** Overload protection must not harm ordinary clients. This file replaces the timers: @own-process */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { ConcurrencyLimit } from "../../../src/core/traffic/admission/concurrency.ts";
 import { type Result, Stage } from "./overload/stage.ts";
 
 const failuresSince = (results: readonly Result[], ms: number) =>
   results.filter(({ sentAt, status }) => ms <= sentAt && status !== 200).length;
 
-test("the slower try of a hedged pair is no client that gave up", async () => {
+test("the slower try of a hedged pair is no client that gave up", async (t) => {
+  const gaveUp = t.mock.method(ConcurrencyLimit.prototype, "gaveUp");
   using stage = new Stage({ instances: 2, server: "unbounded" }, { traffic: { hedge: { after: 0.9 } } });
-  stage.users(50, 0, 80_000, () => ({
+  const results = stage.users(50, 0, 80_000, () => ({
     patienceMs: 30_000,
     workMs: (stage.time.now < 40_000 ? 100 : 1500) * -Math.log(1 - stage.random.fraction()),
   }));
-  let heldMax = 0;
-  for (let ms = 1000; ms <= 80_000; ms += 1000) {
-    await stage.runUntil(ms);
-    heldMax = Math.max(heldMax, stage.edge.context.holdQueues.held);
-  }
-  assert.equal(heldMax, 0);
+  await stage.runUntil(80_000);
+  assert.deepEqual([gaveUp.mock.callCount(), failuresSince(results, 0)], [0, 0]);
 });
 
 for (const [name, userOf] of Object.entries({
@@ -37,7 +35,7 @@ for (const [name, userOf] of Object.entries({
     assert.equal(results.filter(({ status }) => status === 503).length, 0);
   });
 
-test("LIMIT-3: if chance makes a slower service look like a queue, the refusals end within seconds", async () => {
+test("OVERLOAD-5: if chance makes a slower service look like a queue, the refusals end within seconds", async () => {
   using stage = new Stage({ server: "unbounded" });
   const results = stage.users(40, 0, 90_000, () => ({
     patienceMs: stage.random.chance(0.3) ? 1000 : 30_000,

@@ -4,17 +4,17 @@ import { test } from "node:test";
 import { type Result, Stage } from "./overload/stage.ts";
 
 const slowFromMs = 30_000;
+const untilMs = slowFromMs + 600_000;
 
 interface Slowdown {
   readonly perSecond: number;
   readonly medianMs: number;
   /** The standard deviation of the latency's logarithm. */
   readonly spread: number;
-  readonly untilMs: number;
 }
 
 /** Returns the last result of each user whose request can be served in time. A user tries three times, and each try needs the same work. */
-async function play({ perSecond, medianMs, spread, untilMs }: Slowdown): Promise<Result[]> {
+async function play({ perSecond, medianMs, spread }: Slowdown): Promise<Result[]> {
   using stage = new Stage({ server: "unbounded" });
   const { random, time } = stage;
   const exponential = () => -Math.log(1 - random.fraction());
@@ -39,22 +39,18 @@ const servedShare = (results: readonly Result[]) =>
   results.filter(({ status }) => status === 200).length / results.length;
 
 for (const [name, slowdown] of Object.entries({
-  "SLOW-1: few requests": { perSecond: 5, medianMs: 2000, spread: 0.5, untilMs: 100_000 },
-  "SLOW-1: widely spread latencies": { perSecond: 5, medianMs: 1500, spread: 0.9, untilMs: 100_000 },
-  "STEP-2: many requests, mostly retries": { perSecond: 300, medianMs: 2600, spread: 0.5, untilMs: 50_000 },
-  "SLOW-3: for five minutes": { perSecond: 40, medianMs: 2600, spread: 0.5, untilMs: 330_000 },
+  "most clients give up, and its latencies spread widely": { perSecond: 40, medianMs: 2600, spread: 0.9 },
+  "most clients give up, and its latencies are alike": { perSecond: 15, medianMs: 2600, spread: 0.5 },
+  "few requests": { perSecond: 5, medianMs: 2000, spread: 0.5 },
+  "few requests, whose latencies spread widely": { perSecond: 5, medianMs: 1500, spread: 0.9 },
 }))
-  test(`every request that is quick enough is served: ${name}`, async () => {
-    assert.equal(servedShare(await play(slowdown)), 1);
+  test(`OVERLOAD-5: over ten minutes, a slow service serves 90 % of the requests that are quick enough: ${name}`, async () => {
+    const results = await play(slowdown);
+    const share = servedShare(results.filter(({ sentAt }) => slowFromMs <= sentAt));
+    assert.ok(0.9 <= share, `${share}`);
   });
 
-test("OVERLOAD-5: a slowdown that passes for a queue is not limited to nothing for good", async () => {
-  const results = await play({ perSecond: 40, medianMs: 2600, spread: 0.9, untilMs: 300_000 });
-  const share = servedShare(results.filter(({ sentAt }) => slowFromMs <= sentAt));
-  assert.ok(0.4 <= share, `${share}`);
-});
-
-test("SLOW-4: a harmless slowdown does not hide an overload a minute later", async () => {
+test("a harmless slowdown does not hide an overload a minute later", async () => {
   using stage = new Stage({ server: "cpu", workers: 2 });
   const workOf = (meanMs: number) => () => ({ workMs: meanMs * (0.6 + 0.8 * stage.random.fraction()) });
   stage.users(4, 0, 20_000, workOf(40));

@@ -1,22 +1,17 @@
 /**
- * The requests that an instance may still work on, although their client or the edge has given up.
+ * OVERLOAD-3. The requests that an instance may still work on, although their client or the edge has given up.
  *
- * - LINGER-1. Most services execute a request even if its connection has closed. So while requests queue, an abandoned one counts
- *   towards the limit until the service has finished it.
- * - LINGER-2. Most lose their connection, so that a service that cancels can drop them. A queue is served in order, so those have
- *   finished when a later request gets its response. While no client gets one, every fourth stays open to provide that response.
- * - LINGER-3. A request that prompt ones have overtaken is slow or hangs, but is in no queue. It stops counting, and so do all after a
- *   long silence.
+ * Most services execute a request even if its connection has closed, so while requests queue, an abandoned one keeps its place. Most lose
+ * their connection, so that a service that cancels can drop them. A queue is served in order, so those have finished when a later request
+ * gets its response. While no client gets one, some stay open to provide that response. A request that prompt ones have overtaken is
+ * slow or hangs, but is in no queue. It stops counting, and so do all after a long silence.
  */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
+import { parameters } from "./parameters.ts";
+
+const { openEvery, openMax, backoff, silenceMaxMs } = parameters.abandoned;
 
 export type Lingering = "open" | "closed";
-
-const openEvery = 4;
-const openMax = 512;
-const backoff = { minMs: 500, maxMs: 10_000 };
-/** LINGER-3. A longer time covers longer stalls, and keeps the places of requests that hang for as long. */
-const silenceMaxMs: SpanMs = 30_000;
 
 export class AbandonedTries {
   open = 0;
@@ -37,7 +32,6 @@ export class AbandonedTries {
     return this.open === 0 ? 0 : Math.min(backoff.maxMs, backoff.minMs * 2 ** this.#inRow);
   }
 
-  /** LINGER-2 */
   add(sentAt: InstantMs): Lingering {
     const isBlind = 0 < this.#inRow++ && this.#wantedAt < sentAt;
     const isDue = isBlind && (this.#total++ % openEvery === 0 || this.open === 0);

@@ -1,74 +1,102 @@
 /**
- * Checks whether the refusals of an overload do harm (OVERLOAD-5). Its first responses are to requests from before it, so they show
- * what the service does without refusals. All instances contribute, because an edge may get only a few responses from each.
+ * OVERLOAD-5. Ends the limits of a service if they do not raise its timely responses. All instances contribute, because an edge may
+ * get only a few responses from each.
+ *
+ * The requests in flight when a limit first holds one back show what the service does without it. Say 21 of them are served, on average
+ * 0.7 s later. They then spread over 1.4 s, which is 15 a second. Behind a queue, a limit keeps that rate and meets its target. If it
+ * admits only 6 and then 2 a second, and still misses its target, the service is merely slow. The limits then pause for a minute.
  */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
+import type { TargetFit } from "./concurrency.ts";
+import { parameters } from "./parameters.ts";
 
-/** The first period lasts this share of the time that clients wait, so that it has hardly any request from after the start. */
-const firstShare = 0.8;
-const periodMin = { ms: 3000, responses: 3 };
-const rateShareMin = 0.6;
-/** A queue would change the latency by more, and would serve fewer than this many clients for each one that leaves. */
-const same = { latencyMin: 0.85, latencyMax: 1.2, servedPerLeft: 0.25 };
-/**
- * A limit is futile if few are served, and most of the admitted clients give up all the same. Behind a queue, that ends when the
- * service has finished its abandoned requests.
- */
-const futile = { rateShare: 0.3, margin: 3, forMs: 25_000, patienceFactor: 5 };
+const { benefit, terms } = parameters;
+
+/** `unwanted` is a response whose client had left. */
+export type RequestOutcome = "served" | "abandoned" | "unwanted";
+
+/** `latencyMs` is what the service takes without a queue. */
+export type BenefitVerdict = { readonly until: InstantMs; readonly latencyMs: SpanMs } | "resume" | null;
 
 export class BenefitCheck {
-  #first: { readonly perMs: number; readonly meanMs: SpanMs } | null = null;
-  #beganAt: InstantMs;
-  #responses = 0;
-  #sumMs: SpanMs = 0;
-  #left = 0;
-  /** The end of the first futile period in a row. A stall spoils only one. */
-  #futileSince: InstantMs = Number.POSITIVE_INFINITY;
+  /** The state is `idle` from `#until` on. */
+  #state: "idle" | "comparing" | "paused" = "idle";
+  #until: InstantMs = Number.NEGATIVE_INFINITY;
+  /** When the limits first held a request back, and the requests from before then that were served. */
+  #before = newPeriod(0);
+  /** The rate of timely responses without a limit. */
+  #unlimitedPerMs = 0;
+  #period = newPeriod(0);
+  #evidence = { missing: 0, futileMs: 0 };
+  #pause = { ms: 0, until: Number.NEGATIVE_INFINITY };
 
-  constructor(now: InstantMs) {
-    this.#beganAt = now;
-  }
-
-  gaveUp(): void {
-    this.#left++;
-  }
-
-  /** Records a response that its client waited for. Returns the service's own latency if the refusals do harm. */
-  responded(tookMs: SpanMs, patienceMs: SpanMs, now: InstantMs): SpanMs | null {
-    const [first, spanMs] = [this.#first, now - this.#beganAt];
-    const isFutile =
-      first !== null &&
-      this.#responses < this.#left &&
-      this.#responses + futile.margin < futile.rateShare * first.perMs * spanMs;
-    if (isFutile && this.#futileSince + Math.max(futile.forMs, futile.patienceFactor * patienceMs) < now)
-      return first.meanMs;
-    const isComplete =
-      first === null
-        ? firstShare * patienceMs <= spanMs
-        : Math.max(periodMin.ms, patienceMs) <= spanMs && periodMin.responses <= this.#responses;
-    if (!isComplete) {
-      this.#responses++;
-      this.#sumMs += tookMs;
-      return null;
+  /** An enforced limit has held a request back. */
+  withheld(now: InstantMs): void {
+    if (this.#until <= now) {
+      // A rate that a recent pause has measured is better than that of a few requests in flight.
+      if (this.#state !== "paused" || this.#until + this.#pause.ms < now) {
+        this.#unlimitedPerMs = 0;
+        this.#before = newPeriod(now);
+      }
+      this.#state = "comparing";
+      this.#period = newPeriod(now);
+      this.#evidence = { missing: 0, futileMs: 0 };
     }
-    const [responses, left, meanMs] = [
-      this.#responses,
-      this.#left,
-      this.#sumMs / Math.max(1, this.#responses),
-    ];
-    this.#beganAt = now;
-    this.#responses = this.#sumMs = this.#left = 0;
-    this.#futileSince = isFutile ? Math.min(this.#futileSince, now) : Number.POSITIVE_INFINITY;
-    if (first === null) {
-      this.#first = { perMs: responses / spanMs, meanMs };
-      return null;
-    }
-    const expected = first.perMs * spanMs;
-    const isHarm =
-      responses + Math.sqrt(expected) < rateShareMin * expected &&
-      same.latencyMin * first.meanMs < meanMs &&
-      meanMs < same.latencyMax * first.meanMs &&
-      same.servedPerLeft * left <= responses;
-    return isHarm ? meanMs : null;
+    if (this.#state === "comparing") this.#until = now + terms.lastsMs;
   }
+
+  /** Records a request that was in its instance for `tookMs`. `fit` is that of the instance. */
+  record(outcome: RequestOutcome, tookMs: SpanMs, fit: TargetFit, now: InstantMs): BenefitVerdict {
+    if (this.#until <= now) return null;
+    const before = this.#before;
+    const isFromBefore = now - tookMs < before.beganAt;
+    this.#period[outcome]++;
+    if (outcome === "served") this.#period.sumMs += tookMs;
+    if (outcome === "served" && isFromBefore) {
+      before.sumMs += now - before.beganAt + 1;
+      this.#unlimitedPerMs = (before.served * ++before.served) / (2 * before.sumMs);
+    }
+    const spanMs = now - this.#period.beganAt;
+    if (spanMs < Math.max(benefit.periodMs, tookMs)) return null;
+    if (this.#state === "paused") return this.#checkPause(spanMs, now);
+    // Only a response to an admitted request completes a period, so that a stall or an earlier backlog falls into a single one.
+    return isFromBefore || outcome === "abandoned" ? null : this.#checkLimit(spanMs, fit, now);
+  }
+
+  #checkLimit(spanMs: SpanMs, fit: TargetFit, now: InstantMs): BenefitVerdict {
+    const [{ served, abandoned, sumMs }, evidence] = [this.#period, this.#evidence];
+    this.#period = newPeriod(now);
+    const missing = benefit.rateShare * this.#unlimitedPerMs * spanMs - served - abandoned;
+    evidence.missing = Math.max(0, evidence.missing + Math.min(benefit.missingPerPeriod, missing));
+    evidence.futileMs = fit === "unreachable" ? evidence.futileMs + Math.min(spanMs, terms.lastsMs) : 0;
+    // A limit that meets its target has shortened a queue. The edge's share of the service may then drift, so only a steep fall counts.
+    if (fit === "met") {
+      this.#unlimitedPerMs = Math.min(this.#unlimitedPerMs, (benefit.keptShare * served) / spanMs);
+      evidence.missing = 0;
+    }
+    if (evidence.missing < benefit.missingMin && evidence.futileMs < benefit.futileMs) return null;
+    const { minMs, maxMs } = benefit.pause;
+    const ms = now < this.#pause.until + maxMs ? Math.min(maxMs, 2 * this.#pause.ms) : minMs;
+    this.#state = "paused";
+    this.#until = now + ms;
+    this.#pause = { ms, until: this.#until };
+    return { until: this.#until, latencyMs: sumMs / Math.max(1, served) };
+  }
+
+  /** A pause rests on the rate that the service had without a limit. If that rate collapses, there is a queue after all. */
+  #checkPause(spanMs: SpanMs, now: InstantMs): BenefitVerdict {
+    const { served } = this.#period;
+    const expected = Math.max(1, this.#unlimitedPerMs * spanMs);
+    if (expected < benefit.collapseOver && spanMs < terms.lastsMs) return null;
+    this.#period = newPeriod(now);
+    this.#unlimitedPerMs += (served / spanMs - this.#unlimitedPerMs) / 4;
+    if (benefit.collapseShare * expected <= served) return null;
+    this.#state = "idle";
+    this.#until = now;
+    return "resume";
+  }
+}
+
+function newPeriod(beganAt: InstantMs) {
+  return { beganAt, served: 0, abandoned: 0, unwanted: 0, sumMs: 0 };
 }

@@ -1,38 +1,20 @@
-/** How many of an instance's requests are abandoned, how long their clients wait, and the target latency that follows. */
+/** How long the clients of an instance wait, and the target latency of an enforced limit that follows from it (OVERLOAD-1). */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
+import { parameters } from "./parameters.ts";
 
-/** Just under the common client timeout of 1 s. A client that leaves earlier has usually navigated away, or typed another letter. */
-export const gaveUpAfterMs: SpanMs = 900;
+const { target, terms } = parameters;
 
-/** Whether a measured patience is that of users. The keystrokes of a type-ahead search must not shorten it then. */
-export function isOfUsers(patienceMs: SpanMs): boolean {
-  return gaveUpAfterMs <= patienceMs && Number.isFinite(patienceMs);
+/** Whether a measured patience can be a timeout. The keystrokes of a type-ahead search must not shorten such a one. */
+export function isPlausibleClientTimeout(patienceMs: SpanMs): boolean {
+  return terms.timeoutMinMs <= patienceMs && Number.isFinite(patienceMs);
 }
 
-/** The share is a moving average over about this many requests. */
-const shareOver = 20;
-const oftenShare = 0.1;
-/** An older measurement may be of other clients. */
-const keptMs: SpanMs = 10_000;
-
-/**
- * The target's share of the patience (LIMIT-4) falls from `most` to `least` as requests time out, since their latencies then spread
- * widely. A lower target would leave the workers idle of an instance that has become slower, and a higher one delays the users.
- */
-const targetShare = { most: 0.62, least: 0.4, perTimeoutShare: 2 };
-/** The same as a multiple of the usual latency, for clients that wait much longer. */
-const targetMax = { ofShare: 1, factor: 5, plusMs: 500 };
-/** DEMAND-4. A shorter queue wastes less work on slow requests whose clients leave. */
-const closeTarget = { ofShare: 0.7, factor: 2.5, plusMs: 100 };
-
 export class Patience {
-  abandonedShare = 0;
-  /** DEMAND-4 */
-  trustsUsualLatency = false;
-  /** Counts only the requests that were sent within the limit, and not the backlog from before it. */
-  #timeoutShare = 0;
   /** Infinite while no client gives up. */
   ms: SpanMs = Number.POSITIVE_INFINITY;
+  abandonedShare = 0;
+  /** Counts only the requests that were sent within the limit, and not the backlog from before it. */
+  #timeoutShare = 0;
   #abandonedAt: InstantMs = Number.NEGATIVE_INFINITY;
 
   /** Whether the instance mostly works for clients that have left. */
@@ -41,60 +23,38 @@ export class Patience {
   }
 
   get isOftenExceeded(): boolean {
-    return this.isExhausted || oftenShare < this.#timeoutShare;
+    return this.isExhausted || target.timeoutsMax < this.#timeoutShare;
   }
 
-  /** From 1 while no request within the limit times out, to 0 once that happens often. */
-  get slack(): number {
-    return Math.max(0, 1 - this.#timeoutShare / oftenShare);
-  }
-
-  get targetMinMs(): SpanMs {
-    return targetShare.least * this.ms;
-  }
-
-  /** LIMIT-4. The target for a route with the latency `usualMs`, in an instance whose routes have `meanUsualMs`. */
-  targetMs(usualMs: SpanMs, meanUsualMs: SpanMs, timeoutShare = this.#timeoutShare): SpanMs {
-    const { most, least, perTimeoutShare } = targetShare;
-    const share = Math.max(least, most - perTimeoutShare * timeoutShare);
-    const leastMs = (3 * meanUsualMs < this.ms ? 1.5 : 1.25) * usualMs + 5;
-    const { ofShare, factor, plusMs } = this.trustsUsualLatency ? closeTarget : targetMax;
-    return Math.max(leastMs, Math.min(factor * meanUsualMs + plusMs, ofShare * share * this.ms));
-  }
-
-  /** The same for the mean route, as if no request timed out. */
-  targetMaxMs(meanUsualMs: SpanMs): SpanMs {
-    return this.targetMs(meanUsualMs, meanUsualMs, 0);
-  }
-
-  /** Whether more than this share of the clients give up, and a typical latency of `ms` may be the reason. */
-  isExceededBy(ms: SpanMs, share: number): boolean {
-    return share < this.abandonedShare && 1.03 * this.targetMinMs < ms;
-  }
-
-  timedOutWithinLimit(): void {
-    this.#timeoutShare += (1 - this.#timeoutShare) / shareOver;
+  /** The target for a route with the latency `usualMs`, in an instance whose routes have `meanUsualMs`. */
+  targetMs(usualMs: SpanMs, meanUsualMs: SpanMs): SpanMs {
+    const { shareMax, shareMin, timeoutsMax, enforcedFactor, enforcedPlusMs } = target;
+    const share = shareMax - (shareMax - shareMin) * Math.min(1, this.#timeoutShare / timeoutsMax);
+    const wantedMs = Math.min(enforcedFactor * meanUsualMs + enforcedPlusMs, share * this.ms);
+    return Math.max(target.factorMin * usualMs + target.openPlusMs, wantedMs);
   }
 
   served(): void {
-    this.#timeoutShare -= this.#timeoutShare / shareOver;
-    this.abandonedShare -= this.abandonedShare / shareOver;
+    this.#timeoutShare -= this.#timeoutShare / terms.abandonedOver;
+    this.abandonedShare -= this.abandonedShare / terms.abandonedOver;
   }
 
-  abandoned(afterMs: SpanMs, now: InstantMs): void {
-    this.abandonedShare += (1 - this.abandonedShare) / shareOver;
+  abandoned(afterMs: SpanMs, wasWithinLimit: boolean, now: InstantMs): void {
+    this.abandonedShare += (1 - this.abandonedShare) / terms.abandonedOver;
+    if (wasWithinLimit) this.#timeoutShare += (1 - this.#timeoutShare) / terms.abandonedOver;
     this.#abandonedAt = now;
-    if (afterMs < gaveUpAfterMs && (!this.isExhausted || isOfUsers(this.ms))) return;
+    if (afterMs < terms.timeoutMinMs && (!this.isExhausted || isPlausibleClientTimeout(this.ms))) return;
     // A geometric average, because the timeouts of clients differ a hundredfold.
     this.ms = Number.isFinite(this.ms) ? this.ms * (afterMs / this.ms) ** (1 / 8) : afterMs;
   }
 
   /** An instance with few requests may have seen no client give up yet, unlike its service. */
   assume(ms: SpanMs): void {
-    if (!Number.isFinite(this.ms) && gaveUpAfterMs <= ms) this.ms = ms;
+    if (!Number.isFinite(this.ms) && isPlausibleClientTimeout(ms)) this.ms = ms;
   }
 
+  /** An older measurement may be of other clients. */
   forgetIfOld(now: InstantMs): void {
-    if (this.#abandonedAt + keptMs < now) this.ms = Number.POSITIVE_INFINITY;
+    if (this.#abandonedAt + terms.lastsMs < now) this.ms = Number.POSITIVE_INFINITY;
   }
 }

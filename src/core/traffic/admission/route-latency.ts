@@ -6,6 +6,9 @@
  *   sessions. Limiting it would refuse requests that the service can serve.
  */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
+import { parameters } from "./parameters.ts";
+
+const { routesMax, samplesMin, rareSamplesMin, learnsOverMs, lateOver, delayedShare } = parameters.routes;
 
 export class RouteLatency {
   /** The mean latency without a queue, or 0 before the first response. */
@@ -23,22 +26,6 @@ export class RouteLatency {
   /** Whether any client has waited for its response. */
   hasResponded = false;
 }
-
-/** Most services have a few dozen kinds of request. */
-const routesMax = 500;
-/** With fewer responses, a route is judged together with the other rare ones. Some services have a path for each page. */
-const samplesMin = 4;
-/** The first responses are the fastest, such as static files, so the rare routes need more before their mean is kept steady. */
-const rareSamplesMin = 16;
-/** A queue that grows over minutes must not become the usual latency. */
-const learnsOverMs: SpanMs = 60_000;
-/** Five late responses in a row exceed `delayedShare`. */
-const newestWeight = 1 / 4;
-const delayedShare = 0.75;
-/** ROUTE-1. A slower route may overtake by chance, and then flood the instance. */
-const exemptBelowMs: SpanMs = 500;
-/** Exemptions last this long after the last sign of a queue. */
-const exemptForMs: SpanMs = 10_000;
 
 export class RouteLatencies {
   readonly #routes = new Map<string, RouteLatency>();
@@ -91,13 +78,13 @@ export class RouteLatencies {
 
   /** A route keeps its exemption for as long as the limit keeps the queue of the others short. */
   extendExemptions(now: InstantMs): void {
-    this.#exemptUntil = now + exemptForMs;
+    this.#exemptUntil = now + parameters.terms.lastsMs;
   }
 
   /** Records a late response, or a client that left, after `tookMs`. */
   recordLate(route: RouteLatency, tookMs: SpanMs, now: InstantMs): void {
     const standard = this.#standardOf(route);
-    standard.lateShare += (1 - standard.lateShare) * newestWeight;
+    standard.lateShare += (1 - standard.lateShare) / lateOver;
     // That takes two in a row.
     if (0.4 < standard.lateShare) standard.isExempt = false;
     if (standard.lateShare < delayedShare) return;
@@ -108,13 +95,14 @@ export class RouteLatencies {
   /** `mayBypass`: the response is too prompt to have passed the queue. */
   recordPrompt(route: RouteLatency, tookMs: SpanMs, now: InstantMs, mayBypass: boolean): void {
     const standard = this.#standardOf(route);
-    standard.lateShare -= standard.lateShare * newestWeight;
+    standard.lateShare -= standard.lateShare / lateOver;
     const { promptSentAt, promptAt, lateShare, usualMs } = standard;
     standard.promptSentAt = now - tookMs;
     standard.promptAt = now;
     const hasOvertaken = this.#delayedSentAt < promptSentAt && promptAt <= this.#delayedAt;
     if (!mayBypass || !hasOvertaken || 0.05 <= lateShare) return;
-    if (Math.min(exemptBelowMs, (this.#delayedAt - this.#delayedSentAt) / 4) <= usualMs) return;
+    if (parameters.routes.exemptBelowMs <= usualMs || this.#delayedAt - this.#delayedSentAt <= 4 * usualMs)
+      return;
     standard.isExempt = true;
     this.extendExemptions(now);
   }
