@@ -46,14 +46,17 @@ export interface StepProgress {
   readonly state: "ready" | "begun" | "ordered" | "asks" | "done" | "skipped" | "unknown";
   /** The agent process that performs or performed the step, as `REGION/BOOT`. */
   readonly by: string;
-  /** The attempt number, from 1. A retry after an unknown outcome keeps its number, and so its idempotency key. */
+  /** The attempt number, from 1. A retry after an unknown outcome keeps its number. */
   readonly tries: number;
   readonly at: WallMs;
   /** When the step finished. The field is absent until then. */
   readonly endedAt?: WallMs | undefined;
   /** The step's result, or the question for the operator. */
   readonly because: string;
-  /** `already-done`: the step changed nothing, so a rollback skips it. Agents before 0.4.0 write no code. */
+  /**
+   * `already-done`: the step changed nothing, so a rollback skips it. A skipped step has `failed`, `outcome-unknown`,
+   * `not-needed` if a rollback skipped it, or no code. Agents before 0.4.0 write no code.
+   */
   readonly code?: string | undefined;
   /** Why an `ordered` step is not done yet, and when that was recorded. */
   readonly waitsFor?: { readonly because: string; readonly at: WallMs } | undefined;
@@ -71,6 +74,8 @@ export interface OperatorResponse {
   readonly by: string;
   readonly why: string;
   readonly at: WallMs;
+  /** Identifies retries of the request that gave the response. */
+  readonly request?: string | undefined;
 }
 
 /** A request to start a run. */
@@ -90,6 +95,8 @@ export interface RunResponseBody {
   readonly answer: RunResponse;
   readonly by: string;
   readonly why: string;
+  /** Derived from the idempotency key. */
+  readonly request?: string | undefined;
 }
 
 export interface RunView extends Omit<Run, "schema" | "request" | "writes" | "steps" | "progress"> {

@@ -131,8 +131,21 @@ export function performTask(
   return Promise.race([audited(), once(stopping, "abort").then(() => Promise.reject(stopping.reason))]);
 }
 
-/** `key` is the same in each retry. Never rejects. */
-export async function perform(parts: EffectParts, run: Run, step: PlanStep, key: string): Promise<Effect> {
+/**
+ * The idempotency key of a command or request. It stays the same when an operator retries the step, because a receiver that
+ * responded with an error may still have acted. Its format is that of the first attempt in 0.9.0, whose agents share runs.
+ */
+function stepKeyOf(run: Run, step: PlanStep): string {
+  return `${run.id}/${step.id}/1`;
+}
+
+/** `attempt` changes only when an operator retries a failed step. Never rejects. */
+export async function perform(
+  parts: EffectParts,
+  run: Run,
+  step: PlanStep,
+  attempt: string,
+): Promise<Effect> {
   const { act } = step;
   const { clock, ordering } = parts;
   const isChange = ["switchover", "failback", "approve"].includes(act.kind);
@@ -166,15 +179,16 @@ export async function perform(parts: EffectParts, run: Run, step: PlanStep, key:
       case "switchover":
       case "failback":
       case "approve":
-        return await change(parts, run, act, { by, why }, key, signal, isMaintenance);
+        return await change(parts, run, act, { by, why }, attempt, signal, isMaintenance);
       case "command": {
+        const key = stepKeyOf(run, step);
         const region = act.about ?? run.region ?? "";
         const variables = { run: run.id, plan: run.plan, step: step.id, key, region };
         return await parts.commands.run(act.run, variables, signal);
       }
       case "request":
         if (!isDeclared(parts.state().topology, act)) return { kind: "failed", because: undeclaredReason };
-        return await send(retries, act, key, signal);
+        return await send(retries, act, stepKeyOf(run, step), signal);
       default:
         return { kind: "done", because: "" };
     }

@@ -128,7 +128,7 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
       const outcome = await withStartLock(request, signal, () => start(request, body, signal));
       return outcome ?? refuse("HOLDFAST_REQUEST_CONFLICT", "another plan is being started: try again");
     },
-    async answer(id, { step, answer, by, why }, whyNotOther, signal) {
+    async answer(id, { step, answer, by, why, request }, whyNotOther, signal) {
       for (let tries = 0; tries < 5; tries++) {
         const found = records.get(id);
         if (!found) return refuse("HOLDFAST_REQUEST_UNKNOWN", `there is no run ${id}`);
@@ -138,6 +138,9 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
             "HOLDFAST_REQUEST_CONFLICT",
             "a newer version of Holdfast is running this plan: ask an agent of that version",
           );
+        // Without this, the retry of "again" could start a step a second time after its next failure.
+        if (request !== undefined && run.answers.some((given) => given.request === request))
+          return { kind: "taken", view: viewRun(run) };
         const waitingSteps = run.steps
           .filter((one) => allowedResponses(run, one.id).length > 0)
           .map((one) => one.id);
@@ -154,7 +157,14 @@ export function createRunRequests(runtime: Runtime, records: RunRecords, parts: 
         const isApproval = run.steps.some(({ id: one, act }) => one === stepId && act.kind === "approval");
         const forbidden = isApproval && (answer === "approve" || answer === "skip") ? whyNotOther(run) : "";
         if (forbidden !== "") return refuse("HOLDFAST_REQUEST_FORBIDDEN", forbidden);
-        const next = applyResponse(run, { step: stepId, answer, by, why, at: clock.wall() });
+        const next = applyResponse(run, {
+          step: stepId,
+          answer,
+          by,
+          why,
+          at: clock.wall(),
+          ...(request && { request }),
+        });
         if (typeof next === "string") return refuse("HOLDFAST_REQUEST_CONFLICT", next);
         const outcome = outcomeOf(await records.write(next, found.revision, signal), next);
         if (outcome) return outcome;

@@ -112,7 +112,7 @@ const runResponse = z.looseObject({
     })
     .nullable(),
   answers: z
-    .array(z.looseObject({ step: text, answer: text, by: text, why: text, at: millis }))
+    .array(z.looseObject({ step: text, answer: text, by: text, why: text, at: millis, request: text.optional() }))
     .describe("operators' decisions"),
   steps: z.array(
     z.looseObject({
@@ -193,6 +193,7 @@ export const planRoutes = {
     summary: "Decide on a step that waits for an operator, roll back all steps, or stop the run",
     needs: ["run-plan", "approve-step"],
     requestSchema: runResponseBodySchema,
+    reads: [idempotencyKey("the decision is applied")],
     answers: {
       200: "a RunView",
       404: "no record has this id",

@@ -1,6 +1,7 @@
 /** The responses that an operator may give to a run, and their effects (RUN-3). */
 import type { OperatorResponse, Run, RunResponse, StepProgress } from "../../../core/model/run.ts";
-import { rolledBack, withProgress } from "./run.ts";
+import { failureCodeOf } from "./omissions.ts";
+import { rolledBack, stopped, withProgress } from "./run.ts";
 
 /**
  * Whether no agent is performing the step and it asks no question. An operator may skip it before its
@@ -29,8 +30,7 @@ export function applyResponse(run: Run, given: OperatorResponse): Run | string {
   if (run.ended !== null) return `the run has finished: ${run.ended.because}`;
   const updated = { ...run, answers: [...run.answers, given].slice(-responsesMax) };
   const attribution = `${by}${why && `: ${why}`}`;
-  if (answer === "stop")
-    return { ...updated, ended: { how: "stopped", at, because: `stopped by ${attribution}` } };
+  if (answer === "stop") return stopped(updated, `stopped by ${attribution}`, at);
   if (answer === "undo")
     return run.isBack ? "its steps are being rolled back already" : rolledBack(updated, attribution, at);
   const may = isWaiting(run.progress[id]) ? ["skip"] : allowedResponses(run, id);
@@ -39,8 +39,11 @@ export function applyResponse(run: Run, given: OperatorResponse): Run | string {
   const before = run.progress[id] as StepProgress;
   const facts = { self: before.by, wall: at };
   const isOrder = run.steps.some((step) => step.id === id && step.act.kind === "approve");
-  if (answer === "skip")
-    return withProgress(updated, id, { state: "skipped", because: `skipped by ${attribution}` }, facts);
+  if (answer === "skip") {
+    const code = failureCodeOf(before);
+    const because = `${code ? `${before.because}; ` : ""}skipped by ${attribution}`;
+    return withProgress(updated, id, { state: "skipped", because, ...(code && { code }) }, facts);
+  }
   if (answer === "done" || (answer === "approve" && !isOrder)) {
     const step = run.steps.find((one) => one.id === id);
     const state = step?.until === undefined ? "done" : "ordered";

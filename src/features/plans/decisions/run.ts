@@ -15,6 +15,7 @@
  *     starts finds its record taken.
  * RUN-7. While a version's trial is paused (TRIAL-1), its bake neither passes nor times out, and the version
  *     gets no larger share. The bake restarts afterwards.
+ * RUN-8. A run's verdict names every step that was skipped or failed, and what a rollback has not undone.
  */
 import type { Condition, ExternalAction, PlanStep, StepAction } from "../../../core/model/plan.ts";
 import type { Run, RunEnd, StepProgress } from "../../../core/model/run.ts";
@@ -22,6 +23,7 @@ import { regionOfScope } from "../../../core/model/scope.ts";
 import type { StatusView } from "../../../core/model/status.ts";
 import type { SpanMs, WallMs } from "../../../core/model/time.ts";
 import { whyNotDone, whyPaused } from "./measure.ts";
+import { describeOmissions, failureCodeOf, isUndoStep, nameOf, notNeeded } from "./omissions.ts";
 
 export interface RunFacts {
   /** `REGION/BOOT` of this agent. */
@@ -91,18 +93,41 @@ export function nextRunDecision(run: Run, facts: RunFacts): RunDecision {
   return { kind: "write", run: { ...run, ended: endOf(run, facts.wall) } };
 }
 
-/** RUN-4 */
-function endOf({ steps, progress, isBack }: Run, at: WallMs): RunEnd {
+/** RUN-4, RUN-8 */
+function endOf(run: Run, at: WallMs): RunEnd {
+  const { steps, progress, isBack } = run;
   const judge = steps.findLast(({ act }) => act.kind === "wait" && act.for.kind === "served");
   const isServed = judge !== undefined && progress[judge.id]?.state === "done";
-  const skipped = steps.filter(({ id }) => progress[id]?.state === "skipped").length;
   const served = isServed ? "customers are served" : "it was not measured whether customers are served";
-  if (isBack) return { how: "taken-back", at, because: `its steps were rolled back, and ${served}` };
-  if (skipped === 0) return { how: "done", at, because: served };
+  const omissions = describeOmissions(run);
+  if (!isBack)
+    return {
+      how: omissions.length === 0 ? "done" : "with-exceptions",
+      at,
+      because: [served, ...omissions].join("; "),
+    };
+  const kept = steps
+    .filter((step) => !isUndoStep(step) && hasLastingEffect(step, run) && undoOf(step, run) === null)
+    .map((step) => `${nameOf(step, run)} has no undo`);
+  const isWhole =
+    kept.length === 0 && steps.every((step) => !isUndoStep(step) || progress[step.id]?.state === "done");
+  const summary = `${isWhole ? "its steps were rolled back" : "the rollback is incomplete"}, and ${served}`;
+  return { how: "taken-back", at, because: [summary, ...omissions, ...kept].join("; ") };
+}
+
+/** Whether the run has completed a step that changes something. */
+function hasLastingEffect({ id, act }: PlanStep, run: Run): boolean {
+  const progress = run.progress[id];
+  if (progress?.state !== "done" || wasAlreadyDone(progress)) return false;
+  return act.kind !== "wait" && act.kind !== "approval";
+}
+
+/** RUN-8. `because` says who or what has stopped the run. */
+export function stopped(run: Run, because: string, at: WallMs): Run {
+  const rollback = run.isBack ? ["the rollback is incomplete"] : [];
   return {
-    how: "with-exceptions",
-    at,
-    because: `${served}; ${skipped} of ${steps.length} steps were skipped`,
+    ...run,
+    ended: { how: "stopped", at, because: [because, ...rollback, ...describeOmissions(run)].join("; ") },
   };
 }
 
@@ -253,8 +278,7 @@ export function withEffect(run: Run, step: PlanStep, by: string, effect: Effect,
 /** RUN-3, unless its author wants the run rolled back or stopped. */
 function failed(run: Run, step: PlanStep, because: string, facts: Pick<RunFacts, "self" | "wall">): Run {
   const awaitingOperator = withProgress(run, step.id, { state: "asks", question: "failed", because }, facts);
-  if (step.otherwise === "stop" && !run.isBack)
-    return { ...awaitingOperator, ended: { how: "stopped", at: facts.wall, because } };
+  if (step.otherwise === "stop" && !run.isBack) return stopped(awaitingOperator, because, facts.wall);
   return step.otherwise === "undo" && !run.isBack
     ? rolledBack(
         awaitingOperator,
@@ -330,7 +354,11 @@ export function rolledBack(run: Run, message: string, wall: WallMs): Run {
         withProgress(
           next,
           id,
-          { state: "skipped", because: `the run was rolled back by ${message}` },
+          {
+            state: "skipped",
+            because: `the run was rolled back by ${message}`,
+            code: failureCodeOf(run.progress[id]) ?? notNeeded,
+          },
           { self: "", wall },
         ),
       run,

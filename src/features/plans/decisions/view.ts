@@ -67,6 +67,8 @@ function isStepDone({ act, until }: PlanStep, view: StatusView): boolean {
 /** Returns why Holdfast would refuse the action now, or an empty string if no refusal is foreseeable. */
 export function whyImpossible({ view, whyNoDrain }: PlanFacts, act: StepAction): string {
   if (act.kind === "drain" && act.service === undefined) return whyNoDrain(act.region);
+  if (act.kind === "wait" && act.for.kind === "back" && !isAlive(view, act.for.region))
+    return unmetReason(act.for, view) ?? "";
   const moved =
     act.kind === "switchover"
       ? act

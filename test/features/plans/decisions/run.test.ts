@@ -370,3 +370,44 @@ test("a rollback skips a step that changed nothing, by its code or by the text t
   assert.equal(undone({ because: "any other wording", code: "already-done" }), false);
   assert.equal(undone({ because: "the condition was already met" }), false);
 });
+
+test("a verdict names each step that failed, was skipped or has no undo, also in a rollback", () => {
+  const verdictOf = (failing: readonly string[], ...answers: readonly RunResponse[]) => {
+    const world = new World();
+    const undo = { kind: "command", run: "start", region: null, repeatable: false } as const;
+    world.run = runOf(
+      inSequence([
+        { id: "stop", act: command("stop", false), undo },
+        { id: "mail", act: command("mail", false) },
+        { id: "scale", act: command("scale", false) },
+        { id: "served", act: served },
+      ]),
+    );
+    for (const id of failing) world.failing.add(id);
+    for (const answer of answers) {
+      world.settle(["east"]);
+      assert.ok(world.answer((may) => may.find((one) => one === answer)));
+    }
+    world.settle(["east"]);
+    return world.run.ended?.because.replace(/"Run the command (\w+) on a host"/g, "$1").split("; ");
+  };
+  assert.deepEqual(verdictOf(["mail"], "skip"), [
+    "customers are served",
+    "the step mail failed, and was skipped",
+  ]);
+  assert.deepEqual(verdictOf(["mail"], "stop"), ["stopped by lead", "the step mail failed"]);
+  assert.deepEqual(verdictOf(["mail"], "undo"), [
+    "its steps were rolled back, and customers are served",
+    "the step mail failed, and was skipped",
+  ]);
+  assert.deepEqual(verdictOf(["mail", "undo/stop"], "undo", "skip"), [
+    "the rollback is incomplete, and customers are served",
+    "the step mail failed, and was skipped",
+    "the rollback step start failed, and was skipped",
+  ]);
+  assert.deepEqual(verdictOf(["scale"], "undo"), [
+    "the rollback is incomplete, and customers are served",
+    "the step scale failed, and was skipped",
+    "the step mail has no undo",
+  ]);
+});
