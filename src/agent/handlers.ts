@@ -9,7 +9,7 @@ import { firstConditionAt } from "../core/review/alert.ts";
 import { headlineOf } from "../core/review/alert-text.ts";
 import { titleOf } from "../core/review/incident.ts";
 import { type ReadinessFacts, readinessOf } from "../core/review/readiness.ts";
-import { trendsOf } from "../core/review/trends.ts";
+import { alertsOfChanges, trendsOf } from "../core/review/trends.ts";
 import { planNames } from "../features/plans/decisions/expand.ts";
 import { viewRun } from "../features/plans/decisions/run-view.ts";
 import { renewalOverdueMs } from "../host/trust/credentials.ts";
@@ -125,15 +125,21 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
     queue: (body, signal) => agent.planning.queue(body, signal),
     cancelOperation: (...order) => agent.planning.cancel(...order),
     request: (id) => agent.state().requests[id]?.record ?? null,
-    incidents: async () =>
-      [
-        ...(await agent.reviews.incidents()).map((one) => ({
-          id: one.id,
-          title: titleOf(one),
-          beganAt: new Date(one.impactAt).toISOString(),
-          status: one.status,
-        })),
-        ...(await agent.reviews.alerts()).map((alert) => ({
+    async incidents() {
+      const [changes, alerts] = [await agent.reviews.incidents(), await agent.reviews.alerts()];
+      const alertOf = alertsOfChanges(alerts, changes, clock.wall());
+      return [
+        // The first primary of a new data store is not an incident.
+        ...changes
+          .filter(({ kind }) => kind !== "bootstrap")
+          .map((one) => ({
+            id: one.id,
+            title: titleOf(one),
+            beganAt: new Date(one.impactAt).toISOString(),
+            status: one.status,
+            partOf: alertOf.get(one.id),
+          })),
+        ...alerts.map((alert) => ({
           id: alert.id,
           title: headlineOf(alert),
           beganAt: new Date(firstConditionAt(alert)).toISOString(),
@@ -151,7 +157,8 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
           beganAt: new Date(at).toISOString(),
           status: ended === null ? "stands" : "ended",
         })),
-      ].sort((a, b) => (a.beganAt < b.beganAt ? 1 : -1)),
+      ].sort((a, b) => (a.beganAt < b.beganAt ? 1 : -1));
+    },
     incident: async (id) =>
       degradations().find((degradation) => degradation.id === id) ??
       runs()
@@ -193,6 +200,7 @@ export function createHandlers(agent: AskedAgent, parts: AgentParts): ApiHandler
       trendsOf({
         incidents: await agent.reviews.incidents(),
         evidence: await agent.reviews.evidence(),
+        impacts: await agent.reviews.impacts(),
         drills: await agent.drillRecords.all(),
         availabilities: agent.state().topology.services.map(({ objectives }) => objectives.availability),
         now: clock.wall(),

@@ -199,7 +199,9 @@ export function createApi(options: ApiOptions): Api {
   serve("acknowledge", async (c, { body }) => done(c, await handlers.acknowledge(body.by, within(c))));
   serve("silence", async (c, { body }) => done(c, await handlers.silence(body, within(c))));
   serve("review", async (c) => found(c, "review", await handlers.review(id(c))));
-  serve("changeReview", async (c, { body }) => done(c, await handlers.changeReview(id(c), body, within(c))));
+  serve("changeReview", async (c, { body }) =>
+    done(c, await handlers.changeReview(id(c), withRequestId(c, body), within(c))),
+  );
   serve("settle", async (c, { body }) => done(c, await handlers.settle(id(c), body, within(c))));
   serve("lostVersions", async (c) => c.json(await handlers.lostVersions()));
   serve("settleVersion", async (c, { body }) => done(c, await handlers.settleVersion(id(c), body)));
@@ -232,7 +234,7 @@ export function createApi(options: ApiOptions): Api {
   });
   serve("answerRun", async (c, { body, actor }) => {
     const whyNot = ({ by }: { readonly by: string }) => approvalRefusal(actor, by, access.people);
-    return reply(c, "view", await handlers.answerRun(id(c), body, whyNot, within(c)));
+    return reply(c, "view", await handlers.answerRun(id(c), withRequestId(c, body), whyNot, within(c)));
   });
   serve("tryNotifier", async (c, { body }) => {
     const because = await handlers.tryNotifier(id(c), body.by, c.req.raw.signal);
@@ -379,6 +381,12 @@ function reply<K extends string>(c: Context, field: K, outcome: Refused | Record
 function requestId(key: string | undefined): string {
   if (key === undefined) return randomBytes(8).toString("hex");
   return createHash("sha256").update(key).digest("hex").slice(0, 16);
+}
+
+/** The body is part of the ID, so a key that is reused for another change does not hide that change. */
+function withRequestId<B extends object>(c: Context, body: B): B & { readonly request?: string } {
+  const key = c.req.header("idempotency-key");
+  return key === undefined ? body : { ...body, request: requestId(`${key} ${JSON.stringify(body)}`) };
 }
 
 function isRetryOf(record: RequestRecord, body: RequestBody): boolean {

@@ -7,6 +7,7 @@ import type { RequestRecord } from "../../core/model/record.ts";
 import type { ChecksView } from "../../core/model/review/checks.ts";
 import type { DrillBody, DrillRecord } from "../../core/model/review/drill.ts";
 import type { FaultBody, FaultOrder } from "../../core/model/review/fault.ts";
+import type { IncidentSummary } from "../../core/model/review/incident-list.ts";
 import type { ReadinessView } from "../../core/model/review/readiness.ts";
 import type { OutlookView, RecentView } from "../../core/model/review/recent.ts";
 import type { OpenAction, ReviewBody, ReviewView } from "../../core/model/review/review.ts";
@@ -140,14 +141,6 @@ export type SubmitOutcome =
 export type DegradeOutcome = { readonly kind: "ordered"; readonly record: LevelRecord } | Refused;
 
 export type DrainOutcome = { readonly kind: "ordered"; readonly record: DrainRecord } | Refused;
-
-export interface IncidentSummary {
-  readonly id: string;
-  readonly title: string;
-  /** ISO 8601. */
-  readonly beganAt: string;
-  readonly status: string;
-}
 
 export interface ApiEvent {
   readonly id: string;

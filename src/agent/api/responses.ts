@@ -233,7 +233,13 @@ export const routersResponse = z.looseObject({
 });
 
 export const incidentsResponse = z.array(
-  z.looseObject({ id: text, title: text, beganAt: z.iso.datetime(), status: text }),
+  z.looseObject({
+    id: text,
+    title: text,
+    beganAt: z.iso.datetime(),
+    status: text,
+    partOf: text.optional().describe("for a change of primary: the alert whose review includes it"),
+  }),
 );
 
 const change = z.looseObject({

@@ -4,7 +4,15 @@
 
 import { z } from "zod";
 import { drillRecord } from "../../features/drills/record.ts";
-import { millis, openEnum, readRoute, text, wholeNumber, writeRoute } from "../../runtime/routes.ts";
+import {
+  idempotencyKey,
+  millis,
+  openEnum,
+  readRoute,
+  text,
+  wholeNumber,
+  writeRoute,
+} from "../../runtime/routes.ts";
 import { reviewRecord } from "../history/reviews.ts";
 import { drillBodySchema, reviewBodySchema, settleBodySchema, settleVersionBodySchema } from "./schema.ts";
 
@@ -83,7 +91,13 @@ const reviewResponse = z.looseObject({
   ),
   silent: z.array(text).describe("regions that have filed no report"),
   notes: reviewRecord.shape.notes,
-  actions: reviewRecord.shape.actions,
+  actions: z.array(
+    reviewRecord.shape.actions.element.extend({
+      incident: text
+        .optional()
+        .describe("the ID under which the action is stored, if it is not the review's"),
+    }),
+  ),
   roles: reviewRecord.shape.roles.describe("the current holder of each incident role"),
 });
 
@@ -275,6 +289,7 @@ export const reviewRoutes = {
     summary: "Add a note or an action to a review, mark an action as done, or assign a role",
     needs: ["review"],
     requestSchema: reviewBodySchema,
+    reads: [idempotencyKey("the entry is added")],
     answers: {
       204: "accepted",
       409: "the change was refused; the response gives the reason",

@@ -6,6 +6,7 @@ import type { AlertRecord } from "../../core/model/notification.ts";
 import { type RequestRecord, recordKeys } from "../../core/model/record.ts";
 import type {
   EvidenceRecord,
+  ImpactsRecord,
   OpenAction,
   RequestCounts,
   ReviewBody,
@@ -17,10 +18,12 @@ import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { openActionsOf } from "../../core/review/actions.ts";
 import { firstConditionAt, impactPeriodOf } from "../../core/review/alert.ts";
+import { changedReview, emptyReview, entriesOf } from "../../core/review/entries.ts";
+import { impactIn } from "../../core/review/impacts.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
 import { countsOf, difference } from "../../core/review/request-counts.ts";
-import { changedReview, reviewOf } from "../../core/review/review.ts";
-import { changesDuring } from "../../core/review/trends.ts";
+import { reviewOf } from "../../core/review/review.ts";
+import { alertsOfChanges } from "../../core/review/trends.ts";
 import { createDrillRecords } from "../../features/drills/record.ts";
 import type { Outcomes } from "../../features/outcomes/controller.ts";
 import { readAs } from "../../host/files/read-as.ts";
@@ -31,6 +34,7 @@ import type { AgentParts } from "../parts.ts";
 import { recordIn } from "../store/decode.ts";
 import { listPast, readPast } from "./past-records.ts";
 import type { RecentHistory } from "./recent-history.ts";
+import { readImpacts } from "./shared-impacts.ts";
 
 export interface Reviews {
   /** All known changes of primary, the newest first. Old ones have no steps. */
@@ -40,7 +44,8 @@ export interface Reviews {
   alerts(): Promise<readonly AlertRecord[]>;
   /** All regions' evidence of closed alerts, and this agent's evidence of the open one. Old evidence has no changes. */
   evidence(): Promise<readonly EvidenceRecord[]>;
-  /** Resolves with null if no incident has this ID. */
+  impacts(): Promise<ImpactsRecord>;
+  /** A change of primary during an alert has that alert's review. Resolves with null if no incident has this ID. */
   review(id: string, runs?: readonly Run[]): Promise<ReviewView | null>;
   /** The open actions of all reviews. */
   actions(): Promise<readonly OpenAction[]>;
@@ -89,6 +94,7 @@ export const reviewRecord = z.looseObject({
   roles: z
     .array(z.looseObject({ role: z.string(), person: z.string(), by: z.string(), at: millis }))
     .optional(),
+  requests: z.array(z.string()).optional(),
 });
 
 export function createReviews({ topology, region, parts, recentHistory, measure, alarm }: Options): Reviews {
@@ -101,14 +107,12 @@ export function createReviews({ topology, region, parts, recentHistory, measure,
   let written = "";
 
   const ownEvidence = (of: AlertRecord): EvidenceRecord => {
-    const impact = measure(impactPeriodOf(of, clock.wall()));
     return {
       schema: 1,
       region,
       alarm: of,
       changes: changesOf(recentHistory, of),
       requests: null,
-      ...(impact && { impact }),
     };
   };
 
@@ -131,44 +135,60 @@ export function createReviews({ topology, region, parts, recentHistory, measure,
     return recordIn<IncidentRecord>(found);
   };
 
+  const alerts = async () => {
+    const last = alarm();
+    const all = [
+      ...(await evidence("evidence/", "outline")).map((one) => one.alarm),
+      ...(last ? [last] : []),
+    ];
+    return [...new Map(all.map((one) => [one.id, one])).values()].sort((a, b) => b.openedAt - a.openedAt);
+  };
+
+  /** The IDs of the outage to which `id` belongs: first that of its review, then those of its changes of primary. */
+  const idsOf = async (id: string): Promise<readonly [string, ...string[]]> => {
+    const alertOf = alertsOfChanges(await alerts(), await incidents(), clock.wall());
+    const reviewId = alertOf.get(id) ?? id;
+    return [reviewId, ...[...alertOf].flatMap(([change, alert]) => (alert === reviewId ? [change] : []))];
+  };
+
+  const readRecords = async (ids: readonly string[]) => {
+    const stored = await Promise.all(ids.map((id) => readPast(parts, recordKeys.review(id))));
+    return ids.map((id, index) => {
+      const found = stored[index] ?? null;
+      return { id, found, record: readAs<ReviewRecord>(reviewRecord, found?.value ?? "") ?? emptyReview };
+    });
+  };
+
   return {
     incidents,
     incident,
-    async alerts() {
-      const last = alarm();
-      const all = [
-        ...(await evidence("evidence/", "outline")).map((one) => one.alarm),
-        ...(last ? [last] : []),
-      ];
-      return [...new Map(all.map((one) => [one.id, one])).values()].sort((a, b) => b.openedAt - a.openedAt);
-    },
+    alerts,
+    impacts: () => readImpacts(parts),
     async evidence() {
       const known = await evidence("evidence/", "outline");
       const last = alarm();
       if (last === null || known.some((one) => one.alarm.id === last.id)) return known;
       return [...known, ownEvidence(last)];
     },
-    async review(id, runs = []) {
+    async review(requested, runs = []) {
+      const ids = await idsOf(requested);
+      const [id] = ids;
       const filed = await evidence(recordKeys.evidence(id, ""), "whole");
       const last = alarm();
-      // Each region files its evidence some seconds after the alert closes.
-      const seen: readonly EvidenceRecord[] =
-        last?.id === id && !filed.some((one) => one.region === region)
-          ? [...filed, ownEvidence(last)]
-          : filed;
-      const during = seen[0]?.alarm;
-      const found = await readPast(parts, recordKeys.review(id));
-      const ids = during ? changesDuring(during, await incidents(), clock.wall()).map((one) => one.id) : [id];
       const requests = await listPast(parts, recordKeys.request(""), "outline");
+      const records = await readRecords(ids);
       return reviewOf({
         id,
-        evidence: seen,
+        evidence: filed,
+        // Each region files its evidence some seconds after the alert closes.
+        unfiled: last?.id === id && filed.length === 0 ? ownEvidence(last) : undefined,
+        impact: impactIn(await readImpacts(parts), id),
         requests: requests.flatMap((stored) => recordIn<RequestRecord>(stored) ?? []),
         runs,
         measure,
         availabilities: topology.services.map(({ objectives }) => objectives.availability),
         incidents: (await Promise.all(ids.map(incident))).filter((one) => one !== null),
-        record: readAs<ReviewRecord>(reviewRecord, found?.value ?? ""),
+        record: entriesOf(id, new Map(records.map((one) => [one.id, one.record]))),
         regions: votersOf(topology),
         now: clock.wall(),
       });
@@ -187,20 +207,24 @@ export function createReviews({ topology, region, parts, recentHistory, measure,
     },
     async change(id, body, by, signal) {
       const drills = body.add === "done" ? await createDrillRecords(parts).all() : [];
-      const key = recordKeys.review(id);
       // The notes of a review that has left the store must not be replaced.
-      const old = await readPast(parts, key).catch((error: Error) => error);
-      if (old instanceof Error) return `the review's notes cannot be read: ${old.message}`;
+      const records = await idsOf(id)
+        .then(readRecords)
+        .catch((error: Error) => error);
+      if (records instanceof Error) return `the review's notes cannot be read: ${records.message}`;
+      const numbersIn = ({ record }: (typeof records)[number]) => record.actions.map(({ number }) => number);
+      // Reviews that 0.9.0 kept apart may use the same number. The requested ID then decides.
+      const holders = records.filter((one) => body.add === "done" && numbersIn(one).includes(body.number));
+      const target = holders.find((one) => one.id === id) ?? holders[0] ?? records[0];
+      const lastNumber = Math.max(0, ...records.flatMap(numbersIn));
       const change = (stored: StoredRecord | null) => {
-        const found = stored ?? old;
-        const known = readAs<ReviewRecord>(reviewRecord, found?.value ?? "");
-        if (found && known === null)
+        const found = stored ?? target?.found;
+        const known = found ? readAs<ReviewRecord>(reviewRecord, found.value) : emptyReview;
+        if (known === null)
           return "the review's notes cannot be read, and were not changed: a newer version may have written them";
-        return (
-          changedReview(known, body, by, clock.wall(), drills) ?? "there is no open action with this number"
-        );
+        return changedReview(known, body, { by, at: clock.wall(), drills, lastNumber });
       };
-      return failureOf(await updateRecord(parts, key, change, signal));
+      return failureOf(await updateRecord(parts, recordKeys.review(target?.id ?? id), change, signal));
     },
     async collect() {
       const now = alarm();
@@ -219,8 +243,10 @@ export function createReviews({ topology, region, parts, recentHistory, measure,
         written = now.id;
         return;
       }
+      const impact = measure(impactPeriodOf(now, clock.wall()));
       const record: EvidenceRecord = {
         ...ownEvidence(now),
+        ...(impact && { impact }),
         changes: [...counting.changes],
         requests:
           counting.counts &&

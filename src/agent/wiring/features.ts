@@ -26,6 +26,7 @@ import { createLosses } from "../history/losses.ts";
 import { startRecentHistory } from "../history/recent-history.ts";
 import { startRetention } from "../history/retention.ts";
 import { createReviews } from "../history/reviews.ts";
+import { createImpactSharing } from "../history/shared-impacts.ts";
 import { reportFailbackBlockers } from "../operations/failback.ts";
 import { startPlanning } from "../planning.ts";
 import { wasSeenAlive } from "../status/served-by.ts";
@@ -207,6 +208,11 @@ export function startOperations(wiring: Wiring, { controller }: Machine, feature
     alarm: notifying.last,
   });
   every("recording the evidence of an alert", evidenceEveryMs, reviews.collect);
+  every(
+    "sharing the figures of incidents",
+    evidenceEveryMs,
+    createImpactSharing(runtime, outcomes.impact, notifying.last),
+  );
   if (parts.kept) startRetention(runtime, controller.state, parts.kept);
   const demand = createDemand(topology, region, parts, view);
   every("recording the request rate", countEveryMs, demand.collect);

@@ -2,6 +2,7 @@
 
 import type { Command } from "commander";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
+import { groupIncidents, type IncidentSummary } from "../../core/model/review/incident-list.ts";
 import type { RunView } from "../../core/model/run.ts";
 import type { Degradation } from "../../core/model/traffic/degradation.ts";
 import type { IncidentRecord } from "../../core/review/incident.ts";
@@ -11,13 +12,6 @@ import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { iso } from "../plans/show.ts";
 import { printReview } from "./review.ts";
-
-interface Summary {
-  readonly id: string;
-  readonly title: string;
-  readonly beganAt: string;
-  readonly status: string;
-}
 
 export function register(program: Command): void {
   agentCommand(program, "list")
@@ -37,20 +31,22 @@ export function register(program: Command): void {
       if (options.json) return void process.stdout.write(`${JSON.stringify(response, null, 2)}\n`);
       process.stdout.write(
         id === undefined
-          ? list(response as readonly Summary[])
+          ? list(response as readonly IncidentSummary[])
           : formatIncident(response as IncidentRecord | Degradation | RunView),
       );
     });
 }
 
-function list(incidents: readonly Summary[]): string {
+function list(incidents: readonly IncidentSummary[]): string {
   if (incidents.length === 0) return "no incidents\n";
-  const lines = incidents.map(({ id, title, beganAt, status }) => {
+  const line = ({ id, title, beganAt, status, partOf }: IncidentSummary) => {
     const until =
       id.startsWith("alarm-") && status === "stands" ? " until two minutes pass without a problem" : "";
-    return `${beganAt}  ${id.padEnd(20)} ${title} (${statusText(status)}${until})\n`;
-  });
-  return lines.join("");
+    return `${beganAt}  ${id.padEnd(20)} ${title} (${statusText(status)}${until})${partOf ? `, part of ${partOf}` : ""}\n`;
+  };
+  return groupIncidents(incidents)
+    .flatMap((one) => [one, ...one.changes].map(line))
+    .join("");
 }
 
 /** The label of a change's first span. A planned change has no detection phase. */

@@ -44,8 +44,8 @@ ${notes.length === 0 ? html`<p class="small">None yet.</p>` : notes.map(({ at, b
 ${
   actions.length === 0
     ? html`<p class="small">None yet.</p>`
-    : html`<table><thead><tr><th>Action</th><th>Owner</th><th>Until</th><th>Done</th></tr></thead><tbody>
-${actions.map(({ text, owner, due, done }) => html`<tr><td>${text}</td><td>${owner}</td><td>${due}</td><td>${done ? `${iso(done.at)}: ${completionText(done)}` : "open"}</td></tr>`)}
+    : html`<table><thead><tr><th>Action</th><th>Owner</th><th>Added by</th><th>Until</th><th>Done</th></tr></thead><tbody>
+${actions.map(({ text, owner, by, due, done }) => html`<tr><td>${text}</td><td>${owner}</td><td>${by}</td><td>${due}</td><td>${done ? `${iso(done.at)}: ${completionText(done)}, says ${done.by}` : "open"}</td></tr>`)}
 </tbody></table>`
 }
 </main></body></html>

@@ -530,6 +530,8 @@ export const recordKeys = {
   /** The drain orders of `REGION` or `REGION/SERVICE`: see `drain.ts`. */
   drain: (name: string) => `drain/${name}`,
   topology: "topology",
+  /** The figures of the latest reviews: see `review/review.ts`. Read only by `agent/history/`. */
+  impacts: "impacts",
   /** The open operations. Read by `features/operations/` alone. */
   operations: "operations",
   featureLevel: "feature-level",

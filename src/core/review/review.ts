@@ -10,25 +10,23 @@ import {
   type EvidenceRecord,
   missingEvidenceText,
   type RequestCounts,
-  type ReviewBody,
-  type ReviewRecord,
   type ReviewRole,
   type ReviewView,
 } from "../model/review/review.ts";
 import type { Run } from "../model/run.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
-import { type DrillResult, verifyingDrill } from "./actions.ts";
 import { acknowledgementsOf, firstConditionAt, timesOf } from "./alert.ts";
 import { headlineOf } from "./alert-text.ts";
 import { groupChanges } from "./causes.ts";
+import type { Entries } from "./entries.ts";
+import { mostComplete } from "./impacts.ts";
 import { type IncidentRecord, significantSteps, stepText, titleOf } from "./incident.ts";
 import type { Period } from "./outcomes/ledger.ts";
 import { summaryOf } from "./summary.ts";
-import { budgetUsed, impactMsOf, recordedImpact } from "./trends.ts";
+import { budgetUsed, impactMsOf } from "./trends.ts";
 
 /** Clocks of hosts differ a little, and agents look once a second. */
 const sameWithinMs = 5_000;
-const textsMax = 200;
 /** Each region files its evidence within this time after an alert closes. */
 const filedWithinMs = 20_000;
 /** A plan for a lost region that starts within this time after a failover is part of the response. */
@@ -36,7 +34,12 @@ const answeredWithinMs = 900_000;
 
 export interface ReviewFacts {
   readonly id: string;
+  /** What the regions have filed. */
   readonly evidence: readonly EvidenceRecord[];
+  /** This agent's observations, until a region files its own. They fill the timeline, but no figure depends on them. */
+  readonly unfiled?: EvidenceRecord | undefined;
+  /** The measurement that the agents share. */
+  readonly impact?: Impact | undefined;
   /** Changes of primary during the alert, or the one that is reviewed. */
   readonly incidents: readonly IncidentRecord[];
   /** All operators' requests, if known. */
@@ -45,17 +48,17 @@ export interface ReviewFacts {
   readonly runs?: readonly Run[];
   /** Of all services. */
   readonly availabilities?: readonly number[];
-  /** Reads this agent's own measurements, for an incident whose impact no region has filed. */
+  /** Reads this agent's own measurements, for an incident whose impact no region has stored. */
   readonly measure?: (period: Period) => Impact | null;
-  readonly record: ReviewRecord | null;
+  readonly record: Entries | null;
   readonly regions: readonly HostName[];
   readonly now: WallMs;
 }
 
 /** Returns null if no incident has this ID. */
 export function reviewOf(facts: ReviewFacts): ReviewView | null {
-  const { id, evidence, record, regions, now } = facts;
-  const alert = evidence[0]?.alarm;
+  const { id, evidence, unfiled, record, regions, now } = facts;
+  const alert = (evidence[0] ?? unfiled)?.alarm;
   // The first primary of a new data store is not an incident.
   const incidents = facts.incidents
     .filter((one) => one.kind !== "bootstrap" || one.id === id)
@@ -73,9 +76,9 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
   const reporting = new Set(evidence.map(({ region }) => region));
   const isFiled = typeof alert?.closedAt === "number" && now - alert.closedAt >= filedWithinMs;
   const resolvedAt = alert ? endOf(alert) : beganAt;
-  const seen = observationsIn(evidence);
+  const seen = observationsIn(unfiled ? [...evidence, unfiled] : evidence);
   // A condition that was too brief to join the alert may be resolved after the alert's last one.
-  const related = seen.filter(
+  const related = observationsIn(evidence).filter(
     ({ since = 0 }) => beganAt - sameWithinMs < since && since <= (resolvedAt ?? 0),
   );
   // An alert also includes the changes of primary in its quiet period.
@@ -91,7 +94,10 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
       beganAt <= (run.ended?.at ?? now),
   );
   const [acknowledged] = alert ? acknowledgementsOf(alert) : [];
-  const impact = recordedImpact(evidence) ?? facts.measure?.({ from: beganAt, to: until + recentMs }) ?? null;
+  const impact =
+    mostComplete([...evidence.map((one) => one.impact), facts.impact]) ??
+    facts.measure?.({ from: beganAt, to: until + recentMs }) ??
+    null;
   const responses = counted.length === 0 ? null : counted.reduce(sum);
   const impactFigures = {
     acknowledgedAfterMs: acknowledged ? acknowledged.at - beganAt : null,
@@ -263,44 +269,7 @@ function stepLines({ impactAt, steps, writtenBy, dataStore }: IncidentRecord): r
   }));
 }
 
-/** Returns null if the action does not exist, or is already done. */
-export function changedReview(
-  before: ReviewRecord | null,
-  body: ReviewBody,
-  by: string,
-  at: WallMs,
-  drills: readonly DrillResult[] = [],
-): ReviewRecord | null {
-  const record = before ?? { schema: 1, notes: [], actions: [] };
-  switch (body.add) {
-    case "note":
-      return { ...record, notes: [...record.notes, { at, by, text: body.text }].slice(-textsMax) };
-    case "action": {
-      const { text, owner, due } = body;
-      const number = (record.actions.at(-1)?.number ?? 0) + 1;
-      const action = { number, text, owner, due, by, at, done: null };
-      return { ...record, actions: [...record.actions, action].slice(-textsMax) };
-    }
-    case "done": {
-      const open = record.actions.find(({ number, done }) => number === body.number && done === null);
-      if (!open) return null;
-      const verifiedBy = verifyingDrill(open, body.how, drills);
-      const done = { at, by, how: body.how, ...(verifiedBy !== undefined && { verifiedBy }) };
-      return {
-        ...record,
-        actions: record.actions.map((action) => (action === open ? { ...action, done } : action)),
-      };
-    }
-    case "role": {
-      const { role, person = by } = body;
-      return { ...record, roles: [...(record.roles ?? []), { role, person, by, at }].slice(-textsMax) };
-    }
-    default:
-      return body satisfies never;
-  }
-}
-
-/** Only alerts are acknowledged. A change of primary has a review of its own, beside that of the alert around it. */
+/** Only alerts are acknowledged. A change of primary has a review of its own only if it raised no alert. */
 export function unacknowledgedText(review: Pick<ReviewView, "id">): string {
   return isAlert(review) ? "never" : "not applicable";
 }
@@ -359,9 +328,9 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
     ),
     ...section(
       "Actions",
-      actions.map(({ text, owner, due, done }) => {
-        const what = `- [${done ? "x" : " "}] ${escaped(text)} (${escaped(owner)}${due && `, until ${escaped(due)}`})`;
-        return done ? `${what}: ${escaped(completionText(done))}` : what;
+      actions.map(({ text, owner, due, by, done }) => {
+        const what = `- [${done ? "x" : " "}] ${escaped(text)} (${escaped(owner)}${due && `, until ${escaped(due)}`}; added by ${escaped(by)})`;
+        return done ? `${what}: ${escaped(completionText(done))}, says ${escaped(done.by)}` : what;
       }),
       "None yet. What would have shortened or prevented this incident?",
     ),

@@ -7,11 +7,12 @@
 import { describeSpan } from "../model/primitives/describe.ts";
 import { percentile } from "../model/primitives/percentile.ts";
 import type { DrillRecord } from "../model/review/drill.ts";
-import { errorsIn, type Impact, recentMs } from "../model/review/outcomes.ts";
-import type { EvidenceRecord } from "../model/review/review.ts";
+import { errorsIn, type Impact } from "../model/review/outcomes.ts";
+import type { EvidenceRecord, ImpactsRecord } from "../model/review/review.ts";
 import type { DurationStats, TrendMonth, TrendsView } from "../model/review/trends.ts";
 import type { SpanMs, WallMs } from "../model/time.ts";
 import { acknowledgementsOf, firstConditionAt, timesOf } from "./alert.ts";
+import { changePeriodOf, impactIn, mostComplete, noImpacts } from "./impacts.ts";
 import { type IncidentRecord, incidentDurations } from "./incident.ts";
 import type { Period } from "./outcomes/ledger.ts";
 import { affectsCustomers } from "./verdict.ts";
@@ -28,6 +29,7 @@ export interface TrendFacts {
   readonly drills: readonly DrillRecord[];
   /** Of all services. */
   readonly availabilities: readonly number[];
+  readonly impacts?: ImpactsRecord;
   readonly measure?: (period: Period) => Impact | null;
   /** The share of the error budget that failed requests used. Where none were measured, the duration of outages counts. */
   readonly measureBudget?: (isSelected: (day: WallMs) => boolean) => number | null;
@@ -85,10 +87,9 @@ export function budgetUsed(impactMs: SpanMs, availabilities: readonly number[]):
   return availabilities.length === 0 || strictest >= 1 ? null : impactMs / ((1 - strictest) * monthMs);
 }
 
-/** Every agent measures all regions, so their figures are not added. The one with the most errors has missed the fewest. */
+/** Every agent has filed its own measurement. */
 export function recordedImpact(evidence: readonly EvidenceRecord[]): Impact | undefined {
-  const errors = ({ http, sql }: Impact) => errorsIn(http) + errorsIn(sql);
-  return evidence.flatMap(({ impact }) => impact ?? []).toSorted((a, b) => errors(b) - errors(a))[0];
+  return mostComplete(evidence.map(({ impact }) => impact));
 }
 
 /** The total time for which users were affected. Overlapping outages count once. */
@@ -131,6 +132,18 @@ export function changesDuring(
   });
 }
 
+/** Returns, by the ID of each change of primary, the alert whose review includes it. `alerts` are sorted newest first. */
+export function alertsOfChanges(
+  alerts: readonly EvidenceRecord["alarm"][],
+  incidents: readonly IncidentRecord[],
+  now: WallMs,
+): ReadonlyMap<string, string> {
+  const changes = incidents.filter(({ kind }) => kind !== "bootstrap");
+  return new Map(
+    alerts.flatMap((alert) => changesDuring(alert, changes, now).map(({ id }) => [id, alert.id])),
+  );
+}
+
 /** The longest time until the fault behind a failover was noticed. Where the agent that took over does not know it, the alert does. */
 export function detectionMsOf(
   alert: EvidenceRecord["alarm"] | undefined,
@@ -151,7 +164,13 @@ export function detectionMsOf(
   );
 }
 
-function incidentsOf({ incidents, evidence, measure, now }: TrendFacts): readonly Incident[] {
+function incidentsOf({
+  incidents,
+  evidence,
+  impacts = noImpacts,
+  measure,
+  now,
+}: TrendFacts): readonly Incident[] {
   const failovers = incidents.filter(({ kind }) => kind === "failover");
   const alerts = new Map(evidence.map(({ alarm }) => [alarm.id, alarm]));
   const during = (alert: EvidenceRecord["alarm"]) =>
@@ -163,7 +182,7 @@ function incidentsOf({ incidents, evidence, measure, now }: TrendFacts): readonl
     const ends = impacting.flatMap(([, one]) => timesOf(one, now)).map(([from, to]) => to - from);
     const times = changes.map(({ chronicle }) => incidentDurations(chronicle));
     const failed = evidence.filter((one) => one.alarm.id === alert.id);
-    const impact = recordedImpact(failed);
+    const impact = mostComplete([recordedImpact(failed), impactIn(impacts, alert.id)]);
     const [acknowledged] = acknowledgementsOf(alert);
     return {
       at,
@@ -179,10 +198,11 @@ function incidentsOf({ incidents, evidence, measure, now }: TrendFacts): readonl
   const known = new Set([...alerts.values()].flatMap((alert) => during(alert).map(({ id }) => id)));
   const unalerted = failovers
     .filter(({ id }) => !known.has(id))
-    .map(({ impactAt, chronicle }): Incident => {
+    .map((failover): Incident => {
+      const { id, impactAt, chronicle } = failover;
       const { ttdMs, writableMs } = incidentDurations(chronicle);
       const impactMs = writableMs ?? 0;
-      const impact = measure?.({ from: impactAt, to: impactAt + impactMs + recentMs });
+      const impact = impactIn(impacts, id) ?? measure?.(changePeriodOf(failover));
       const failedRequests = impact ? errorsIn(impact.http) : 0;
       return {
         at: impactAt,

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { openActionsOf } from "../../../src/core/review/actions.ts";
-import { changedReview } from "../../../src/core/review/review.ts";
+import { changedReview, emptyReview } from "../../../src/core/review/entries.ts";
 
 const action = { number: 1, text: "add an alert", owner: "dba", due: "", by: "dba", at: 10, done: null };
 
@@ -28,14 +28,11 @@ test("only a later drill that met its objectives verifies an action", () => {
     { id: "drill-2", failure: "region-kill", at: 20, outcome: "missed" },
     { id: "drill-3", failure: "primary-crash", at: 30, outcome: "met" },
   ] as const;
-  const verifiedBy = (how: string) =>
-    changedReview(
-      { schema: 1, notes: [], actions: [action] },
-      { add: "done", number: 1, how },
-      "dba",
-      40,
-      drills,
-    )?.actions[0]?.done?.verifiedBy;
+  const verifiedBy = (how: string) => {
+    const record = { ...emptyReview, actions: [action] };
+    const changed = changedReview(record, { add: "done", number: 1, how }, { by: "dba", at: 40, drills });
+    return typeof changed === "string" ? assert.fail(changed) : changed.actions[0]?.done?.verifiedBy;
+  };
   assert.deepEqual(["trust me", "drill-1", "region-kill", "see primary-crash."].map(verifiedBy), [
     undefined,
     undefined,

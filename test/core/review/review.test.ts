@@ -3,10 +3,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { AlertRecord } from "../../../src/core/model/notification.ts";
 import type { RequestRecord } from "../../../src/core/model/record.ts";
-import type { EvidenceRecord } from "../../../src/core/model/review/review.ts";
+import type { EvidenceRecord, ReviewBody, ReviewRecord } from "../../../src/core/model/review/review.ts";
 import type { Run } from "../../../src/core/model/run.ts";
+import { changedReview, emptyReview, entriesMax } from "../../../src/core/review/entries.ts";
 import { emptyTimeline, type IncidentRecord } from "../../../src/core/review/incident.ts";
-import { changedReview, reviewMarkdown, reviewOf } from "../../../src/core/review/review.ts";
+import { reviewMarkdown, reviewOf } from "../../../src/core/review/review.ts";
 
 const alarm: AlertRecord = {
   schema: 1,
@@ -307,22 +308,43 @@ test("repeated failures of test requests are one timeline entry", () => {
   );
 });
 
+function added(record: ReviewRecord, body: ReviewBody, by: string, at: number): ReviewRecord {
+  const next = changedReview(record, body, { by, at });
+  return typeof next === "string" ? assert.fail(next) : next;
+}
+
+test("a full review refuses the next entry, and drops none", () => {
+  const entries: readonly ReviewBody[] = [
+    { add: "action", text: "a", owner: "dba", due: "" },
+    { add: "note", text: "a" },
+    { add: "role", role: "lead" },
+  ];
+  for (const body of entries) {
+    let record = emptyReview;
+    for (let at = 0; at < entriesMax; at++) record = added(record, body, "lead", at);
+    assert.match(String(changedReview(record, body, { by: "lead", at: 0 })), /at most 200/);
+  }
+});
+
 test("notes and actions are escaped in Markdown, and an action can be completed only once", () => {
-  const noted = changedReview(null, { add: "note", text: "<img src=x> [a](http://b)\n# no" }, "lead", 1);
-  const planned = changedReview(noted, { add: "action", text: "a | b", owner: "deputy", due: "" }, "lead", 2);
-  const done = changedReview(planned, { add: "done", number: 1, how: "a drill" }, "deputy", 3);
-  assert.equal(changedReview(done, { add: "done", number: 1, how: "again" }, "deputy", 4), null);
+  const noted = added(emptyReview, { add: "note", text: "<img src=x> [a](http://b)\n# no" }, "lead", 1);
+  const planned = added(noted, { add: "action", text: "a | b", owner: "deputy", due: "" }, "lead", 2);
+  const done = added(planned, { add: "done", number: 1, how: "a drill" }, "deputy", 3);
+  assert.equal(
+    typeof changedReview(done, { add: "done", number: 1, how: "again" }, { by: "deputy", at: 4 }),
+    "string",
+  );
   const review = reviewOf({ ...facts, record: done });
   assert.ok(review);
   const text = reviewMarkdown(review, String);
   assert.match(text, /\\<img src=x\\> \\\[a\\\]\(http:\/\/b\) \\# no/);
-  assert.match(text, /- \[x\] a \\\| b \(deputy\): a drill/);
+  assert.match(text, /- \[x\] a \\\| b \(deputy; added by lead\): a drill.*, says deputy/);
 });
 
 test("a role shows its latest assignee, and the timeline shows each assignment", () => {
-  const led = changedReview(null, { add: "role", role: "Lead" }, "first", 80_000);
-  const handed = changedReview(led, { add: "role", role: "lead", person: "a | b" }, "first", 90_000);
-  const both = changedReview(handed, { add: "role", role: "scribe" }, "third", 95_000);
+  const led = added(emptyReview, { add: "role", role: "Lead" }, "first", 80_000);
+  const handed = added(led, { add: "role", role: "lead", person: "a | b" }, "first", 90_000);
+  const both = added(handed, { add: "role", role: "scribe" }, "third", 95_000);
   const review = reviewOf({ ...facts, record: both });
   assert.deepEqual(
     review?.roles?.map(({ role, person }) => [role, person]),

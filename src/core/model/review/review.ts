@@ -34,6 +34,18 @@ export interface ReviewRecord {
   readonly actions: readonly ReviewAction[];
   /** Role assignments, oldest first. */
   readonly roles?: readonly ReviewRole[];
+  /** The IDs of the latest requests that changed this record, so that a retry adds nothing. */
+  readonly requests?: readonly string[];
+}
+
+/**
+ * What the latest incidents have cost users, stored at `impacts`. Every agent measures all regions, but each has its own
+ * gaps. They keep the most complete measurement here, so that all of them report the same figures.
+ */
+export interface ImpactsRecord {
+  readonly schema: 1;
+  /** Oldest first. `id` is that of the review, and `at` the time of the measurement. */
+  readonly impacts: readonly { readonly id: string; readonly at: WallMs; readonly impact: Impact }[];
 }
 
 /** An incident response role, such as `lead`. */
@@ -72,8 +84,10 @@ export function completionText({ how, verifiedBy }: NonNullable<ReviewAction["do
   return `${how} (${verifiedBy === undefined ? "not verified by a drill" : "verified"})`;
 }
 
-/** One change of a review. */
-export type ReviewBody =
+/** One change of a review. `request` is derived from the idempotency key. */
+export type ReviewBody = ReviewChange & { readonly request?: string };
+
+type ReviewChange =
   | { readonly add: "note"; readonly text: string }
   | { readonly add: "action"; readonly text: string; readonly owner: string; readonly due: string }
   | { readonly add: "done"; readonly number: number; readonly how: string }
@@ -81,8 +95,11 @@ export type ReviewBody =
   | { readonly add: "role"; readonly role: string; readonly person?: string | undefined };
 
 /** A complete review. `roles` lists only the current assignment of each role. */
-export interface ReviewView extends Omit<ReviewRecord, "schema"> {
+export interface ReviewView extends Pick<ReviewRecord, "notes" | "roles"> {
+  /** The alert's ID, also if the review was requested for a change of primary during that alert. */
   readonly id: string;
+  /** `incident` is set if the action is stored under the ID of such a change, where its number is unique. */
+  readonly actions: readonly (ReviewAction & { readonly incident?: string })[];
   readonly title: string;
   /** One sentence per item. */
   readonly summary?: readonly string[];
