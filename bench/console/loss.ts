@@ -41,7 +41,7 @@ export async function loseRegion({ browser, page, stateFile, pictures }: Loss): 
   await dialog.getByLabel("Your name").fill("on call");
   await pictures.takeOpen(page, "during-approval");
   await dialog.getByRole("button", { name: "Approve" }).click();
-  await dialog.getByText("succeeded").waitFor();
+  await dialog.getByText(/is done:/).waitFor();
   await dialog.getByRole("button", { name: "Close" }).click();
 
   const { code, stderr } = await drill;

@@ -3,6 +3,7 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HoldfastError } from "../core/model/error-code.ts";
+import { describeLagging } from "../core/model/order-result.ts";
 import { lostBySwitchover } from "../core/model/planned-change.ts";
 import type { RunView } from "../core/model/run.ts";
 import { isHostScope, type Scope } from "../core/model/scope.ts";
@@ -29,7 +30,7 @@ import { recoveryNeeds, unprotectedIn } from "../features/plans/decisions/protec
 import { trackStandbys } from "../features/plans/decisions/standby-progress.ts";
 import { userName } from "../host/accounts.ts";
 import { type Connection, nullWhilePending } from "./connect.ts";
-import { describeLagging, order, untilRouted } from "./drains.ts";
+import { order, untilRouted } from "./drains.ts";
 import { exit, fail } from "./exit.ts";
 import { onInterrupt } from "./operations.ts";
 import { print, progress } from "./output/print.ts";

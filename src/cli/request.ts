@@ -8,10 +8,18 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { hostOf } from "../core/model/hosts.ts";
 import { coldCacheKey } from "../core/model/member-diagnostic.ts";
+import {
+  contradictionOf,
+  describeRequest,
+  isCompletedChange,
+  type OrderResult,
+  requestResult,
+  shownWithinMs,
+} from "../core/model/order-result.ts";
 import { lostBySwitchover } from "../core/model/planned-change.ts";
 import type { RequestRecord } from "../core/model/record.ts";
-import type { DataStoreView, RequestBody } from "../core/model/status.ts";
-import { isTargetOf, targetName } from "../core/model/survival.ts";
+import type { DataStoreView, RequestBody, StatusView } from "../core/model/status.ts";
+import { targetName } from "../core/model/survival.ts";
 import { userName } from "../host/accounts.ts";
 import { poll } from "../host/poll.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect, nullWhilePending } from "./connect.ts";
@@ -19,6 +27,7 @@ import { exit, fail, reportError } from "./exit.ts";
 import { orReportError } from "./failure.ts";
 import { continuationText, onInterrupt, withQueueOption } from "./operations.ts";
 import { progress } from "./output/print.ts";
+import { printResult } from "./output/result.ts";
 import {
   addSessionOptions,
   listGroupSessionsAtRisk,
@@ -204,34 +213,19 @@ export async function reportOutcome(
   await printCheckedOutcome(connection, record, options);
 }
 
-/** The status of an external data store follows its next check. */
-const shownWithinMs = 5000;
-
-/** A planned change has succeeded only if there is still a primary, in the place that it asked for. */
 async function printCheckedOutcome(
   connection: Connection,
   record: RequestRecord,
   options: RequestOptions,
 ): Promise<void> {
-  const { kind, status, dataStore, toRegion } = record;
-  if (status !== "succeeded" || !["switchover", "failback", "restart", "restore"].includes(kind))
-    return printOutcome(record, options);
-  let now = "no agent confirms that now";
-  const holds = await poll(100, shownWithinMs, async () => {
-    const view = await nullWhilePending(connection.ask((client) => client.status()));
-    const store = view?.dataStores.find(({ name }) => name === dataStore);
-    if (!store) return false;
-    const { primary, epoch } = store;
-    now = primary ? `${primary.member} is primary now, in epoch ${epoch}` : `${dataStore} has no primary now`;
-    return (
-      primary !== null && (toRegion === null || isTargetOf(record, { ...primary, name: primary.member }))
-    );
+  if (!isCompletedChange(record)) return printOutcome(record, options);
+  let view: StatusView | null = null;
+  await poll(100, shownWithinMs, async () => {
+    view = (await nullWhilePending(connection.ask((client) => client.status()))) ?? view;
+    return contradictionOf(record, view) === null;
   });
-  if (holds) return printOutcome(record, options);
-  reportError(
-    `the ${kind} of ${dataStore} was done (${record.detail}), but ${now}: see "holdfast status"`,
-    exit.unknown,
-  );
+  const contradiction = contradictionOf(record, view);
+  return contradiction ? printResult(contradiction) : printOutcome(record, options);
 }
 
 /** The member that the name of a host or a member selects. The name of a region means the region. */
@@ -297,36 +291,13 @@ function waitOf({ kind, status }: RequestRecord): number {
   return kind === "restart" ? restartWaitMaxMs : waitMaxMs;
 }
 
-function printOutcome(record: RequestRecord, options: RequestOptions): void {
-  const what = `${record.kind}${record.dataStore ? ` of ${record.dataStore}` : ""} (request ${record.id})`;
-  const report = (text: string) => {
-    if (!options.json) process.stdout.write(`${text}\n`);
-  };
-  switch (record.status) {
-    case "succeeded":
-      report(`${what} is done: ${record.detail}`);
-      if (record.interrupted)
-        report(
-          `These SQL sessions could not move, and may have got an error:\n  ${record.interrupted.replaceAll("; ", "\n  ")}`,
-        );
-      return;
-    case "pending":
-    case "running":
-      if (!options.wait) return report(`${what} was sent; follow it with "holdfast status"`);
-      return reportError(
-        `${what} is still ${record.status} after ${waitOf(record) / 1000} s and continues; "holdfast status" shows what it waits for`,
-        exit.unknown,
-      );
-    case "refused":
-      return reportError(`${what} was refused, and nothing was changed: ${record.detail}`, exit.refused);
-    case "failed":
-      return reportError(`${what} failed: ${record.detail}`, exit.failed);
-    case "unknown":
-      return reportError(
-        `the outcome of ${what} is unknown: ${record.detail}; check "holdfast status" before you repeat it`,
-        exit.unknown,
-      );
-    default:
-      return record.status satisfies never;
-  }
+function printOutcome(record: RequestRecord, { wait, json }: RequestOptions): void {
+  const what = describeRequest(record);
+  const open: OrderResult = wait
+    ? {
+        kind: "unknown",
+        text: `${what} is still ${record.status} after ${waitOf(record) / 1000} s and continues; "holdfast status" shows what it waits for`,
+      }
+    : { kind: "ok", text: `${what} was sent; follow it with "holdfast status"` };
+  printResult(requestResult(record) ?? open, json);
 }

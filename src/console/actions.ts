@@ -13,23 +13,26 @@ import {
   type StatusView,
 } from "../core/model/status.ts";
 import type { LevelRecord } from "../core/model/traffic/degradation.ts";
+import type { DrainRecord } from "../core/model/traffic/drain.ts";
 import type { Action } from "./action-dialog.ts";
 import { send } from "./api-client.ts";
 import { quoted } from "./components.ts";
 import { html } from "./html.ts";
+import { done, resultOfDrain, resultOfLevel } from "./results.ts";
 
 /** The request applies to the epoch that the user has seen. `line` is the equivalent CLI command. */
 function requested(
   about: DataStoreView,
-  kind: RequestRecord["kind"],
+  kind: Exclude<RequestRecord["kind"], "unknown">,
   line: string,
   to: string | null = null,
-): Pick<Action, "about" | "command" | "run"> {
+): Pick<Action, "about" | "needs" | "command" | "run"> {
   const member = about.survival && about.members.find(({ name }) => name === to);
   const target = member ? { toRegion: member.region, toMember: member.name } : { toRegion: to };
   const body = { kind, dataStore: about.name, ...target, ifEpoch: about.epoch };
   return {
     about,
+    needs: { rule: kind, dataStore: about.name, ...(target.toRegion && { region: target.toRegion }) },
     command: (why) => `${line} --if-epoch ${about.epoch} --reason ${quoted(why)}`,
     run: ({ by, why, key }) => send<RequestRecord>("POST", "/v1/requests", { ...body, by, why }, key),
   };
@@ -109,10 +112,9 @@ export function degrade(service: ServiceView, level: number, forMs: number): Act
     verb: isBack ? "Turn on" : "Degrade",
     command: (why) =>
       `holdfast traffic degrade ${name} --level ${level}${forMs > 0 ? ` --for ${forMs / 60_000}m` : ""} --reason ${quoted(why)}`,
-    run: async ({ by, why }) => {
-      await send<LevelRecord>("PUT", `/v1/levels/${name}`, { level, forMs, by, why });
-      return null;
-    },
+    needs: { rule: "degrade", service: name },
+    run: async ({ by, why, key }) =>
+      resultOfLevel(await send<LevelRecord>("PUT", `/v1/levels/${name}`, { level, forMs, by, why }, key)),
   };
 }
 
@@ -135,7 +137,7 @@ export function drain({ services }: StatusView, region: string): Action {
       ${effects.length > 0 && html`<ul class="effects">${effects.map((effect) => html`<li>${effect}</li>`)}</ul>`}`,
     verb: "Drain",
     command: (why) => `holdfast traffic drain ${region} --for 2h --reason ${quoted(why)}`,
-    run: ordered(region, 100, twoHours),
+    ...ordered(region, 100, twoHours),
   };
 }
 
@@ -151,14 +153,17 @@ export function undrain(region: string): Action {
     verb: "Undrain",
     isReasonNeeded: false,
     command: () => `holdfast traffic undrain ${region}`,
-    run: ordered(region, 0, 0),
+    ...ordered(region, 0, 0),
   };
 }
 
-function ordered(region: string, percent: number, forMs: number): Action["run"] {
-  return async ({ by, why }) => {
-    await send("PUT", `/v1/drains/${region}`, { service: null, percent, forMs, by, why, maintenance: false });
-    return null;
+function ordered(region: string, percent: number, forMs: number): Pick<Action, "needs" | "run"> {
+  return {
+    needs: { rule: "drain", region },
+    async run({ by, why, key }) {
+      const body = { service: null, percent, forMs, by, why, maintenance: false };
+      return resultOfDrain(await send<DrainRecord>("PUT", `/v1/drains/${region}`, body, key), body);
+    },
   };
 }
 
@@ -170,14 +175,19 @@ export function confirmation({ id, act, by, why }: ProposalView): Action {
     verb: "Confirm",
     isReasonNeeded: false,
     command: () => `holdfast auth confirm ${id}`,
-    run: async () => {
-      const path = `/v1/proposals/${encodeURIComponent(id)}`;
+    needs: { rule: "confirm" },
+    async run({ key }) {
       // The response is that of the confirmed action.
-      const response = await send<{ readonly token?: string | null } | RequestRecord>("POST", path, {});
-      if ("status" in response) return response;
-      return response.token
-        ? `Done. Give this token to its owner; it is shown once: ${response.token}`
-        : null;
+      type Response = RequestRecord | DrainRecord | LevelRecord | { readonly token?: string | null };
+      const response =
+        (await send<Response | null>("POST", `/v1/proposals/${encodeURIComponent(id)}`, {}, key)) ?? {};
+      if ("ifEpoch" in response) return response;
+      if ("order" in response)
+        return "region" in response ? resultOfDrain(response, response.order) : resultOfLevel(response);
+      const token = response.token
+        ? `\nGive this token to its owner; it is shown once: ${response.token}`
+        : "";
+      return done(`confirmed: ${act}${token}`);
     },
   };
 }
@@ -190,7 +200,11 @@ export function settlement(id: string, text: string): Action {
     verb: "Settle",
     loss: id,
     command: (why) => `holdfast incident settle ${id} --reason ${quoted(why)}`,
-    run: ({ by, why }) => send("POST", `/v1/losses/${encodeURIComponent(id)}`, { by, why }),
+    needs: { rule: "review" },
+    async run({ by, why, key }) {
+      await send("POST", `/v1/losses/${encodeURIComponent(id)}`, { by, why }, key);
+      return done(`${id} is settled: ${why}`);
+    },
   };
 }
 
@@ -202,6 +216,10 @@ export function acknowledgement(): Action {
     isAcknowledging: true,
     isReasonNeeded: false,
     command: () => "holdfast incident acknowledge",
-    run: ({ by }) => send("POST", "/v1/alarm/acknowledge", { by }),
+    needs: { rule: "acknowledge" },
+    async run({ by, key }) {
+      await send("POST", "/v1/alarm/acknowledge", { by }, key);
+      return done(`acknowledged by ${by}: all receivers of the alert are notified`);
+    },
   };
 }

@@ -88,7 +88,7 @@ export function cachedGet<T>(path: string): () => Promise<T> {
 }
 
 /** Resolves with null if the response has no body. `key` is the idempotency key. */
-export async function send<T>(method: "POST" | "PUT", path: string, body: unknown, key?: string): Promise<T> {
+export async function send<T>(method: "POST" | "PUT", path: string, body: unknown, key: string): Promise<T> {
   const headers = { "content-type": "application/json", ...(key && { "idempotency-key": key }) };
   const text = await (await call(path, { method, body: JSON.stringify(body), headers })).text();
   return JSON.parse(text || "null") as T;

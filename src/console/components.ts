@@ -1,6 +1,6 @@
 /** Shared components: status icons, relative times, and commands to copy. */
-import type { VNode } from "preact";
-import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { createContext, type VNode } from "preact";
+import { useContext, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { type Content, html } from "./html.ts";
 
 export type Tone = "good" | "warn" | "bad" | "quiet";
@@ -12,8 +12,30 @@ const marks: Readonly<Record<Tone, readonly [name: string, shape: string]>> = {
   quiet: ["unknown", "M5 8h6"],
 };
 
+const StaleSince = createContext<number | null>(null);
+
+/**
+ * The one way to show data that may be old. With `since`, the time of the agent's last report, everything inside is grey,
+ * every icon says "unknown", and every card names that time.
+ */
+export function Report(props: { readonly since: number | null; readonly children?: Content }): VNode {
+  const since = useStaleSince() ?? props.since;
+  return html`<${StaleSince.Provider} value=${since}><div class=${since === null ? null : "stale"}>${props.children}</div><//>`;
+}
+
+/** Returns null while the data is current. */
+export function useStaleSince(): number | null {
+  return useContext(StaleSince);
+}
+
+export function Heading({ title }: { readonly title: string }): VNode {
+  const since = useStaleSince();
+  return html`<h2>${title}${since !== null && html` <span class="as-of">as it was at ${timeOf(since).slice(11)}</span>`}</h2>`;
+}
+
 /** An icon that does not depend on colour, with a label for screen readers. */
-export function StatusIcon({ tone, title }: { readonly tone: Tone; readonly title?: string }): VNode {
+export function StatusIcon(props: { readonly tone: Tone; readonly title?: string }): VNode {
+  const { tone, title } = useStaleSince() === null ? props : ({ tone: "quiet", title: undefined } as const);
   return html`<svg class="mark ${tone}" viewBox="0 0 16 16" role="img" aria-label=${title ?? marks[tone][0]}>
     <circle cx="8" cy="8" r="7.2" /><path d=${marks[tone][1]} />
   </svg>`;
@@ -80,6 +102,11 @@ export function timeOf(at: number): string {
   return `${new Date(at).toISOString().slice(0, 19).replace("T", " ")} UTC`;
 }
 
+/** Formats the ISO times in an agent's message like all others. The value of a command's flag stays as it is. */
+export function readable(message: string): string {
+  return message.replace(/(?<!--[\w-]+ )\b(\d{4}-\d\d-\d\d)T(\d\d:\d\d:\d\d)(?:\.\d+)?Z/g, "$1 $2 UTC");
+}
+
 /** The first `most` of a long list, and the button that shows the rest. */
 export function useTruncatedList<T>(entries: readonly T[], most = 12): readonly [readonly T[], VNode | null] {
   const [isWhole, setWhole] = useState(false);
@@ -125,7 +152,7 @@ export function Card(props: {
   readonly id?: string;
   readonly children?: Content;
 }): VNode {
-  return html`<section class="card" id=${props.id} aria-label=${props.title}><h2>${props.title}</h2>${props.children}</section>`;
+  return html`<section class="card" id=${props.id} aria-label=${props.title}><${Heading} title=${props.title} />${props.children}</section>`;
 }
 
 /** For `onInput` of a field. */

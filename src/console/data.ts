@@ -21,7 +21,7 @@ import { survivalText, targetName } from "../core/model/survival.ts";
 import { ActionButton } from "./action-dialog.ts";
 import { reseed, restart, switchover } from "./actions.ts";
 import { LagChart, PrimaryChart, receiveLag, replayLag } from "./charts.ts";
-import { agentNow, Card, StatusIcon, type Tone } from "./components.ts";
+import { agentNow, Card, StatusIcon, type Tone, timeOf, useStaleSince } from "./components.ts";
 import type { Feed } from "./feed.ts";
 import { html } from "./html.ts";
 import { LostVersions } from "./lost-versions.ts";
@@ -41,7 +41,8 @@ function Store(props: {
   const { store, view, recent } = props;
   const { archives = [], isStoreLost = false } = view;
   // Another agent's report on its member may be outdated.
-  const reporting = reportingRegions(hostViews(view));
+  const isOld = useStaleSince() !== null;
+  const reporting = isOld ? [] : reportingRegions(hostViews(view));
   const { name, epoch, phase, primary, durable, members, holding, takeover, early, stalled } = store;
   const waits =
     durable.acknowledgements === 0
@@ -49,13 +50,13 @@ function Store(props: {
       : `${early ? "Not every" : "Each"} commit waits for ${durable.acknowledgements} of ${durable.standbys.join(", ")}.`;
   const isPending = members.some(({ pending }) => pending !== undefined);
   return html`<${Card} title=${name} id=${`data-${name}`}>
-    <p class="lead">${primary ? `${primary.member} in ${primary.region} is the primary (epoch ${epoch}). ${waits}` : noPrimaryReason(phase, isStoreLost)}</p>
+    <p class="lead">${primary ? `${primary.member} in ${primary.region} ${isOld ? "was" : "is"} the primary (epoch ${epoch}). ${isOld ? "" : waits}` : noPrimaryReason(phase, isStoreLost)}</p>
     ${holding && html`<p class="warn-text">${withoutCommand(holding)}${primary === null && html` <a href="#/now">Decide</a>`}</p>`}
     ${stalled && html`<p class="warn-text">Commits may wait: ${stalled}.</p>`}
     <${Losses} losses=${store.losses ?? []} />
     ${early && html`<p class="warn-text">${early}</p>`}
-    ${store.survival && html`<ul class="effects">${store.survival.map((one) => html`<li class=${one.needs === "repair" ? "warn-text" : "quiet"}>${withoutCommand(survivalText(one))}</li>`)}</ul>`}
-    ${takeover && !store.survival && html`<p class="quiet">If ${primary?.region} fails now, ${withoutCommand(takeover.text)}.</p>`}
+    ${store.survival && !isOld && html`<ul class="effects">${store.survival.map((one) => html`<li class=${one.needs === "repair" ? "warn-text" : "quiet"}>${withoutCommand(survivalText(one))}</li>`)}</ul>`}
+    ${takeover && !store.survival && !isOld && html`<p class="quiet">If ${primary?.region} fails now, ${withoutCommand(takeover.text)}.</p>`}
     <table class="rows">
       <thead><tr><th>Member</th><th>State</th><th class="n">Behind</th><th class="n">Disk free</th><th><span class="hidden">Act</span></th></tr></thead>
       <tbody>${memberAndWalCopyViews(store).map((member) => html`<${Member} key=${member.name} store=${store} member=${member} isHeard=${reporting.includes(hostOf(member))} />`)}</tbody>
@@ -76,7 +77,7 @@ export function Losses({ losses }: { readonly losses: readonly LossView[] }): VN
 }
 
 function Archive({ archive }: { readonly archive: ArchiveView }): VNode {
-  const phrases = describeArchive(archive, agentNow(), (at) => new Date(at).toISOString());
+  const phrases = describeArchive(archive, agentNow(), timeOf);
   const line = phrases.map(({ text }) => text).join("; ");
   return html`<p class=${phrases.some(({ isBad }) => isBad) ? "warn-text" : "quiet"}>The ${line}.</p>
     ${archive.note && html`<p class="warn-text">${archive.note}</p>`}`;

@@ -12,20 +12,22 @@ import {
 import { Ago, agentNow, Card, Command, Copy, StatusIcon, type Tone, timeOf } from "./components.ts";
 import { html } from "./html.ts";
 import { Readiness } from "./readiness.ts";
-import { useQuery } from "./use-query.ts";
+import { Answer, useQuery } from "./use-query.ts";
 
 const tones: Readonly<Record<string, Tone>> = { met: "good", done: "good", missed: "bad" };
 
 export function Drills({ focus }: { readonly focus: string }): VNode {
-  const { answer, problem } = useQuery<readonly DrillRecord[]>("/v1/drills");
-  if (answer === null) return html`<p class=${problem ? "bad" : "quiet"}>${problem || "\u2026"}</p>`;
+  const query = useQuery<readonly DrillRecord[]>("/v1/drills");
+  return html`<${Answer} query=${query}>${query.answer && pageOf(query.answer, focus)}<//>`;
+}
+
+function pageOf(answer: readonly DrillRecord[], focus: string): VNode {
   if (focus !== "") {
     const drill = answer.find(({ id }) => id === focus);
     return html`<p><a href="#/drills">All drills</a></p>
       ${drill ? html`<${Drill} drill=${drill} />` : html`<p class="bad" role="alert">No drill has the id ${focus}.</p>`}`;
   }
-  return html`${problem && html`<p class="bad" role="alert">${problem}</p>`}
-    <${Readiness} />
+  return html`<${Readiness} />
     <${Card} title="When was it rehearsed?">
       <p class="quiet">These commands simulate a failure on one machine, and file the verdict here. To drill on your own hosts, use <code>holdfast test drill inject</code>.</p>
       <table class="rows">

@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
+import { groupIncidents, type IncidentSummary } from "../core/model/review/incident-list.ts";
 import type { ReviewView } from "../core/model/review/review.ts";
 import type { RunView } from "../core/model/run.ts";
 import type { StatusView } from "../core/model/status.ts";
@@ -14,14 +15,7 @@ import { OpenActions } from "./open-actions.ts";
 import { Review } from "./review.ts";
 import { Run } from "./runs.ts";
 import { Trends } from "./trends.ts";
-import { useQuery } from "./use-query.ts";
-
-interface Summary {
-  readonly id: string;
-  readonly title: string;
-  readonly beganAt: string;
-  readonly status: string;
-}
+import { Answer, useQuery } from "./use-query.ts";
 
 export function Incidents({ view, focus }: { readonly view: StatusView; readonly focus: string }): VNode {
   // A failover is over long before its loss is settled.
@@ -35,34 +29,36 @@ function isOpen(status: string): boolean {
 }
 
 function List(): VNode {
-  const { answer, problem } = useQuery<readonly Summary[]>("/v1/incidents");
-  return html`<${Card} title="Incidents">
-    ${problem && html`<p class="bad" role="alert">${problem}</p>`}
-    ${answer === null && !problem && html`<p class="quiet">\u2026</p>`}
+  const query = useQuery<readonly IncidentSummary[]>("/v1/incidents");
+  const { answer } = query;
+  const link = ({ id, title }: IncidentSummary) =>
+    html`<a href=${`#/incidents/${encodeURIComponent(id)}`}>${withoutCommand(title)}</a>`;
+  return html`<${Answer} query=${query}><${Card} title="Incidents">
+    ${answer === null && html`<p class="quiet">\u2026</p>`}
     ${answer?.length === 0 && html`<p class="quiet">There are no incidents yet. A drill shows what one looks like: <${Command} line="holdfast demo" /></p>`}
     ${
       answer &&
       answer.length > 0 &&
       html`<table class="rows"><thead><tr><th>Incident</th><th>Began</th><th>Status</th></tr></thead>
-      <tbody>${answer.map(
-        ({ id, title, beganAt, status }) => html`<tr key=${id}>
-          <th><a href=${`#/incidents/${encodeURIComponent(id)}`}>${withoutCommand(title)}</a></th>
-          <td data-name="began"><${Ago} at=${Date.parse(beganAt)} /></td><td data-name="status">${isOpen(status) ? html`<b class="bad">${statusText(status)}</b>` : statusText(status)}</td></tr>`,
+      <tbody>${groupIncidents(answer).map(
+        (one) => html`<tr key=${one.id}>
+          <th>${link(one)}${one.changes.map((change) => html`<br /><span class="quiet">with the ${link(change)}</span>`)}</th>
+          <td data-name="began"><${Ago} at=${Date.parse(one.beganAt)} /></td><td data-name="status">${isOpen(one.status) ? html`<b class="bad">${statusText(one.status)}</b>` : statusText(one.status)}</td></tr>`,
       )}</tbody></table>`
     }
-  <//>`;
+  <//><//>`;
 }
 
-/** An alert has a review only; a change of primary has both; an order has no review. */
+/** An alert has a review only; a change of primary has its details too; an order has no review. */
 function Incident({ id }: { readonly id: string }): VNode {
-  const { answer, problem } = useQuery<IncidentRecord | Degradation | RunView>(
-    `/v1/incidents/${encodeURIComponent(id)}`,
-  );
-  const { answer: review } = useQuery<ReviewView>(`/v1/reviews/${encodeURIComponent(id)}`);
+  const details = useQuery<IncidentRecord | Degradation | RunView>(`/v1/incidents/${encodeURIComponent(id)}`);
+  const reviewed = useQuery<ReviewView>(`/v1/reviews/${encodeURIComponent(id)}`);
+  const [{ answer }, { answer: review }] = [details, reviewed];
   return html`<p><a href="#/incidents">All incidents</a></p>
-    ${problem && !review && html`<p class="bad" role="alert">${problem}</p>`}
-    ${answer !== null && shown(answer, review)}
-    ${review !== null && html`<${Review} review=${review} isBrief=${answer !== null && "chronicle" in answer} />`}`;
+    <${Answer} query=${review !== null || (answer === null && reviewed.problem === "") ? reviewed : details}>
+      ${answer !== null && shown(answer, review)}
+      ${review !== null && html`<${Review} key=${id} review=${review} />`}
+    <//>`;
 }
 
 function shown(response: IncidentRecord | Degradation | RunView, review: ReviewView | null): VNode {
@@ -92,14 +88,15 @@ const marks: readonly (readonly [keyof IncidentTimeline, string])[] = [
 function Change(props: { readonly incident: IncidentRecord; readonly review: ReviewView | null }): VNode {
   const { incident, review } = props;
   const { chronicle, because, steps, from, to, epochBefore, epoch, redundancy, impactAt, status } = incident;
-  const reached = marks.flatMap(([mark, name]) => {
-    const at = chronicle[mark];
-    return at === null ? [] : [{ at, name }];
-  });
+  const reached = marks
+    .flatMap(([mark, name]) => {
+      const at = chronicle[mark];
+      return at === null ? [] : [{ at, name }];
+    })
+    .toSorted((a, b) => a.at - b.at);
   const writable = chronicle.t5Writable;
   return html`<${Card} title=${titleOf(incident)}>
-    <p class="lead">${timeOf(impactAt)}. ${writable === null ? "Writes have not resumed yet." : `Writes were accepted again after ${describeSpan(Math.round(writable))}.`}
-      ${review?.summary?.slice(1).map((text) => ` ${text}`)}</p>
+    <p class="lead">${timeOf(impactAt)}. ${writable === null ? "Writes have not resumed yet." : `Writes were accepted again after ${describeSpan(Math.round(writable))}.`}</p>
     <dl class="figures">
       <div><dt>Time without writes</dt><dd>${writable === null ? "not yet over" : describeSpan(Math.round(writable))}</dd></div>
       <div><dt>Primary</dt><dd>${from ? `${from} \u2192 ${to}` : to}</dd></div>

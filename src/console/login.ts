@@ -3,6 +3,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import type { CurrentUser, IdentityProvider } from "../core/model/access/users.ts";
 import { type ApiError, call, send, storeToken, token } from "./api-client.ts";
+import { inputHandler } from "./components.ts";
 import { connect, disconnect, useFeed } from "./feed.ts";
 import { html } from "./html.ts";
 import { useQuery } from "./use-query.ts";
@@ -55,7 +56,7 @@ export function LoginPage({ refusal }: { readonly refusal: string }): VNode {
     setProblem("");
     try {
       storeToken("");
-      const { url } = await send<{ readonly url: string }>("POST", "/v1/login/begin", {});
+      const { url } = await send<{ readonly url: string }>("POST", "/v1/login/begin", {}, "");
       sessionStorage.setItem(placeKey, location.hash);
       location.assign(url);
     } catch (error) {
@@ -79,10 +80,20 @@ export function LoginPage({ refusal }: { readonly refusal: string }): VNode {
   </section>`;
 }
 
-/** Returns null for the processes' shared token, which names no user. */
-export function useAccountName(): string | null {
+/** Where this browser keeps the name of a user without an account. */
+const nameKey = "holdfast-name";
+
+/** The author of an action. The shared token names no user, so `field` then asks for the name. */
+export function useAuthor(): { readonly name: string; readonly field: VNode | null } {
   const { me } = useFeed();
-  return me === null || me.how === "shared-token" ? null : me.name;
+  const [typed, setTyped] = useState(() => localStorage.getItem(nameKey) ?? "");
+  if (me !== null && me.how !== "shared-token") return { name: me.name, field: null };
+  const remember = (name: string) => {
+    localStorage.setItem(nameKey, name);
+    setTyped(name);
+  };
+  const field = html`<label>Your name <input value=${typed} onInput=${inputHandler(remember)} required maxlength="100" autocomplete="username" /></label>`;
+  return { name: typed.trim(), field };
 }
 
 export function UserMenu({ me }: { readonly me: CurrentUser }): VNode {

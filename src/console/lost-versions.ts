@@ -5,20 +5,21 @@
 import type { VNode } from "preact";
 import type { LostVersion } from "../core/model/database/active-active.ts";
 import { type Action, ActionButton } from "./action-dialog.ts";
-import { call } from "./api-client.ts";
+import { send } from "./api-client.ts";
 import { Ago, Card, useTruncatedList } from "./components.ts";
 import { html } from "./html.ts";
-import { useQuery } from "./use-query.ts";
+import { done } from "./results.ts";
+import { Answer, useQuery } from "./use-query.ts";
 
 export function LostVersions(): VNode | null {
-  const { answer, problem } = useQuery<readonly LostVersion[]>("/v1/lost-versions");
+  const query = useQuery<readonly LostVersion[]>("/v1/lost-versions");
+  const { answer } = query;
   // Two regions may have written identical values.
   const open = (answer ?? []).filter(
     (one) => one.settled === "" && differing(one, one.values) !== differing(one, one.instead),
   );
   const [shown, more] = useTruncatedList(open);
-  return html`<${Card} title="Versions that lost" id="lost-versions">
-    ${problem && html`<p class="bad" role="alert">${problem}</p>`}
+  return html`<${Answer} query=${query}><${Card} title="Versions that lost" id="lost-versions">
     ${answer !== null && open.length === 0 && html`<p class="quiet">No conflict in this region waits for a decision. <code>holdfast conflicts</code> queries all regions.</p>`}
     ${
       open.length > 0 &&
@@ -26,7 +27,7 @@ export function LostVersions(): VNode | null {
       <table class="rows"><thead><tr><th>Row</th><th>Lost</th><th>Counts</th><th><span class="hidden">Act</span></th></tr></thead>
       <tbody>${shown.map((version) => html`<${Version} key=${version.id} version=${version} />`)}</tbody></table>${more}`
     }
-  <//>`;
+  <//><//>`;
 }
 
 function Version({ version }: { readonly version: LostVersion }): VNode {
@@ -64,13 +65,10 @@ export function settleAction(version: LostVersion, act: "bring-back" | "leave"):
     verb: restores ? "Bring back" : "Leave",
     command: () => `holdfast conflicts --${act} ${id}`,
     isReasonNeeded: false,
-    run: async ({ by }) => {
-      await call(`/v1/lost-versions/${id}`, {
-        method: "POST",
-        body: JSON.stringify({ act, by }),
-        headers: { "content-type": "application/json" },
-      });
-      return null;
+    needs: { rule: "review" },
+    async run({ by, key }) {
+      await send("POST", `/v1/lost-versions/${id}`, { act, by }, key);
+      return done(restores ? `The lost version of ${row} was brought back.` : `${row} stays as it is.`);
     },
   };
 }

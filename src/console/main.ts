@@ -4,7 +4,7 @@ import { useEffect } from "preact/hooks";
 import { describeSpan } from "../core/model/primitives/describe.ts";
 import { ActionDialog } from "./action-dialog.ts";
 import { consumeUrlToken, decoded } from "./api-client.ts";
-import { StatusIcon, tick, useSeconds } from "./components.ts";
+import { agentNow, Report, StatusIcon, tick, useSeconds } from "./components.ts";
 import { Data } from "./data.ts";
 import { Drills } from "./drills.ts";
 import { connect, disconnect, type Feed, isLate, useFeed } from "./feed.ts";
@@ -32,6 +32,8 @@ const names = Object.keys(pages) as readonly (keyof typeof pages)[];
 function App(): VNode {
   const feed = useFeed();
   const { view } = feed;
+  // The status can become stale without a message from the agent.
+  useSeconds(() => String(isLate(feed)));
   // The focus: the id of an incident, the name of a service.
   const [, named, focus = ""] = location.hash.split("/");
   const page = names.find((name) => name === named) ?? "now";
@@ -58,7 +60,7 @@ function App(): VNode {
           : view === null
             ? html`<${Waiting} isLoggingIn=${isLoggingIn} problem=${feed.problem} />`
             : html`${page !== "now" && html`<h1 class="hidden">${title}</h1>`}
-                <${Page} view=${view} feed=${feed} focus=${decoded(focus)} />`
+                <${Report} since=${isLate(feed) ? (view.saidAt ?? agentNow() - (performance.now() - feed.at)) : null}><${Page} view=${view} feed=${feed} focus=${decoded(focus)} /><//>`
       }
     </main>
     ${view && html`<${ActionDialog} />`}`;

@@ -15,6 +15,7 @@ import { preservedBy } from "./actions.ts";
 import { type ApiError, apiGet, send } from "./api-client.ts";
 import { pause, quoted } from "./components.ts";
 import { html } from "./html.ts";
+import { done } from "./results.ts";
 
 export function maintenanceOf({ drains = [] }: RegionView): DrainView | undefined {
   return drains.find(({ maintenance }) => maintenance !== undefined);
@@ -29,9 +30,10 @@ export function beginMaintenance(view: StatusView, region: string): Action {
       <p>Before you switch the hosts off, run the command below as well: it waits for requests that are in progress, and checks etcd.</p>`,
     verb: "Begin",
     command: (why) => `holdfast maintenance ${region} --begin --reason ${quoted(why)}`,
-    run: async ({ by, why }) => {
-      await runPlan({ direction: "leave", region }, by, why);
-      return `${region} gets no new requests, and has no primary.`;
+    needs: { rule: "drain", region },
+    run: async ({ by, why, key }) => {
+      await runPlan({ direction: "leave", region }, by, why, key);
+      return done(`${region} gets no new requests, and has no primary.`);
     },
   };
 }
@@ -50,11 +52,12 @@ export function allowAloneAction(view: StatusView, region: string, drain: DrainV
       <p>Writes then do not pause when you switch them off. <b>Until ${region} is back, no member can take over, and a lost primary loses writes.</b></p>`,
     verb: "Continue without it",
     command: (why) => `holdfast maintenance ${region} --begin --alone --reason ${quoted(why)}`,
-    run: async ({ by, why }) => {
-      await runPlan({ direction: "leave", region, alone: true }, by, why);
+    needs: { rule: "drain", region },
+    run: async ({ by, why, key }) => {
+      await runPlan({ direction: "leave", region, alone: true }, by, why, key);
       for (let tries = 1; tries <= triesMax; tries++) {
         if (quorumStandbysIn(await apiGet<StatusView>("/v1/status"), region).length === 0)
-          return `Writes no longer wait for a standby in ${region}: its hosts may be switched off.`;
+          return done(`Writes no longer wait for a standby in ${region}: its hosts may be switched off.`);
         await pause(1_000);
       }
       throw new Error(`commits may still wait for a standby in ${region}: leave its hosts on`);
@@ -74,24 +77,25 @@ export function endMaintenance({ dataStores }: StatusView, region: string, drain
     verb: "End",
     isReasonNeeded: false,
     command: () => `holdfast maintenance ${region} --end`,
-    run: async ({ by }) => {
-      await runPlan({ direction: "return", region }, by, drain.why);
-      return `The maintenance of ${region} has ended.`;
+    needs: { rule: "drain", region },
+    run: async ({ by, key }) => {
+      await runPlan({ direction: "return", region }, by, drain.why, key);
+      return done(`The maintenance of ${region} has ended.`);
     },
   };
 }
 
-async function runPlan(request: MaintenanceRequest, by: string, why: string): Promise<void> {
+async function runPlan(request: MaintenanceRequest, by: string, why: string, key: string): Promise<void> {
   // A failover may have happened since the dialog was opened.
   const view = await apiGet<StatusView>("/v1/status");
   const refusal = whyNoMaintenance(view, request);
   if (refusal !== "") throw new Error(refusal);
   const { direction, region, ...maintenance } = request;
   const body = { plan: `${direction} ${region}`, maintenance, by, why };
-  let run = await send<RunView>("POST", "/v1/runs", body).catch(async (error: ApiError) => {
+  let run = await send<RunView>("POST", "/v1/runs", body, key).catch(async (error: ApiError) => {
     // GUARD-2: a forbidden failback does not keep the region in maintenance.
     if (error.status !== 403 || direction === "leave" || request.keepPrimaries) throw error;
-    await runPlan({ ...request, keepPrimaries: true }, by, why);
+    await runPlan({ ...request, keepPrimaries: true }, by, why, key);
     throw new Error(`the maintenance of ${region} has ended, but no primary has returned: ${error.message}`);
   });
   for (let waitedMs = 0; !run.ended && waitedMs < run.steps.length * movedWithinMs; waitedMs += 500) {

@@ -21,7 +21,7 @@ interface Point {
   readonly y: number;
 }
 
-export function RegionMap({ view }: { readonly view: StatusView }): VNode {
+export function RegionMap({ view, isOld }: { readonly view: StatusView; readonly isOld?: boolean }): VNode {
   const { regions } = view;
   const rows = Math.ceil(regions.length / columns);
   const isGrid = ellipseRegionsMax < regions.length;
@@ -55,7 +55,7 @@ export function RegionMap({ view }: { readonly view: StatusView }): VNode {
       return html`<g key=${region.name} class="region ${styles[livenessOf(region)]} ${hasPrimary ? "writer" : ""}">
         <rect x=${x - boxWidth / 2} y=${y - boxHeight / 2} width=${boxWidth} height=${boxHeight} rx="10" />
         <text class="name" x=${x} y=${y - 3} text-anchor="middle">${shortened(region.name)}</text>
-        <text x=${x} y=${y + 17} text-anchor="middle">${roleOf(view, region)}</text>
+        <text x=${x} y=${y + 17} text-anchor="middle">${isOld ? (hasPrimary ? "was primary" : "not known") : roleOf(view, region)}</text>
       </g>`;
     })}
   </svg>`;

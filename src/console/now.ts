@@ -15,9 +15,18 @@ import { whatHappened } from "../core/review/happened.ts";
 import { operatorActionText } from "../core/review/situation.ts";
 import { ActionButton } from "./action-dialog.ts";
 import { acknowledgement, settlement } from "./actions.ts";
-import { Ago, Card, Command, StatusIcon, useSeconds, useTruncatedList } from "./components.ts";
+import {
+  Ago,
+  Card,
+  Command,
+  Heading,
+  readable,
+  StatusIcon,
+  useStaleSince,
+  useTruncatedList,
+} from "./components.ts";
 import { Decisions, storesWithoutPrimary } from "./decisions.ts";
-import { type Feed, isLate } from "./feed.ts";
+import type { Feed } from "./feed.ts";
 import { html } from "./html.ts";
 import { LastHour, tones } from "./last-hour.ts";
 import { RegionMap } from "./map.ts";
@@ -28,38 +37,31 @@ import { Regions } from "./regions.ts";
 export function Now({ feed, view }: { readonly feed: Feed; readonly view: StatusView }): VNode {
   // The page has its agent's version, which always sends the summary.
   const account = view.account as SituationView;
-  return html`<${Verdict} feed=${feed} view=${view} account=${account} />
+  const isOld = useStaleSince() !== null;
+  return html`<${Verdict} view=${view} account=${account} />
     <${Decisions} view=${view} account=${account} />
     <${OpenAlert} view=${view} isFirst=${storesWithoutPrimary(view).length === 0} />
+    <${Card} title="Regions"><${Regions} feed=${feed} view=${view} /><//>
     <${Operations} view=${view} />
-    <${Outcomes} view=${view} recent=${feed.recent} />
     <${Conditions} view=${view} account=${account} recent=${feed.recent} />
-    <${Card} title="Regions">
-      <${RegionMap} view=${view} />
-      <${Regions} feed=${feed} view=${view} />
-    <//>
+    <${Outcomes} view=${view} recent=${feed.recent} />
+    <section class="card diagram" aria-label="Map"><${Heading} title="Map" /><${RegionMap} view=${view} isOld=${isOld} /></section>
     <${LastHour} recent=${feed.recent} />`;
 }
 
-function Verdict(props: {
-  readonly feed: Feed;
-  readonly view: StatusView;
-  readonly account: SituationView;
-}): VNode {
-  const { feed, view, account } = props;
-  // The status can become stale without a message from the agent.
-  useSeconds();
-  const isOld = isLate(feed);
+function Verdict({ view, account }: { readonly view: StatusView; readonly account: SituationView }): VNode {
+  const isOld = useStaleSince() !== null;
   const { customers, you, now, byMorning, writes = [] } = account;
-  const tone = isOld && customers.tone === "good" ? "warn" : customers.tone;
+  const tone = isOld ? "quiet" : customers.tone;
   const happened = whatHappened(view);
+  const [first] = now;
   const until = isOld ? "" : account.until;
   return html`<section class="verdict ${tone}" role="status" aria-live="polite">
     <${StatusIcon} tone=${tone} />
     <div>
       <h1>${isOld && `${view.region} last reported: `}${withoutCommand(customers.text)}</h1>
       ${happened.length > 0 && html`<p class="happened">${happened.join(". ")}.</p>`}
-      ${!isOld && now.length + byMorning.length > 0 && html`<p><b>${operatorActionText(view, you)}</b></p>`}
+      ${!isOld && now.length + byMorning.length > 0 && html`<p><b>${operatorActionText(view, you)}</b>${first && `: ${withoutCommand(first.text)}. ${readable(first.advice) || "See Needs attention, below."}`}</p>`}
       ${!isOld && writes.map((text) => html`<p key=${text}>${withoutCommand(text)}.</p>`)}
       ${describeSilences(view).map((text) => html`<p key=${text}><b>${text}.</b></p>`)}
       ${until && html`<p>${until.slice(0, 1).toUpperCase() + withoutCommand(until.slice(1))}.</p>`}
@@ -135,7 +137,7 @@ function One(props: {
   // A region's summary may have no start of its own.
   const at = began.get(key) ?? Math.min(...effects.flatMap((effect) => began.get(effect.key) ?? []));
   return html`<li><${StatusIcon} tone=${tones[urgency]} title=${urgency} />
-    <div class="cause">${key.startsWith("unprotected/") ? text.split(": ")[0] : text}${loss ? html`<${Rows} view=${view} loss=${loss} />` : explanation && html`<br /><span class="quiet">${explanation}</span>`}${line && html`<${Command} line=${line} />`}<${Effects} effects=${effects} />
+    <div class="cause">${key.startsWith("unprotected/") ? text.split(": ")[0] : readable(text)}${loss ? html`<${Rows} view=${view} loss=${loss} />` : explanation && html`<br /><span class="quiet">${explanation}</span>`}${line && html`<${Command} line=${line} />`}<${Effects} effects=${effects} />
       ${isLoss && html`<p class="buttons"><${ActionButton} act=${() => settlement(key.slice(lost.length), text)}>Settle\u2026<//></p>`}</div>
     ${Number.isFinite(at) && html`<span class="quiet age"><${Ago} at=${at} /></span>`}</li>`;
 }

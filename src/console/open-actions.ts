@@ -3,12 +3,13 @@ import type { VNode } from "preact";
 import type { OpenAction } from "../core/model/review/review.ts";
 import { Card, Command, StatusIcon, useTruncatedList } from "./components.ts";
 import { html } from "./html.ts";
-import { useQuery } from "./use-query.ts";
+import { Answer, useQuery } from "./use-query.ts";
 
 export function OpenActions(): VNode | null {
-  const [actions, more] = useTruncatedList(useQuery<readonly OpenAction[]>("/v1/actions").answer ?? []);
+  const query = useQuery<readonly OpenAction[]>("/v1/actions");
+  const [actions, more] = useTruncatedList(query.answer ?? []);
   if (actions.length === 0) return null;
-  return html`<${Card} title="Open actions">
+  return html`<${Answer} query=${query}><${Card} title="Open actions">
     <ul class="conditions">${actions.map(
       ({ incident, number, text, owner, due, isOverdue }) => html`<li key=${`${incident}/${number}`}>
         <${StatusIcon} tone=${isOverdue ? "bad" : "warn"} title=${isOverdue ? "overdue" : "open"} />
@@ -17,5 +18,5 @@ export function OpenActions(): VNode | null {
     )}</ul>
     ${more}
     <${Command} line="holdfast incident review --open-actions" />
-  <//>`;
+  <//><//>`;
 }

@@ -6,6 +6,7 @@ import { type Action, ActionButton } from "./action-dialog.ts";
 import { send } from "./api-client.ts";
 import { Ago, Card, quoted, StatusIcon, useTruncatedList } from "./components.ts";
 import { html } from "./html.ts";
+import { done } from "./results.ts";
 
 export function Operations({ view }: { readonly view: StatusView }): VNode | null {
   const [shown, more] = useTruncatedList(view.operations ?? []);
@@ -32,9 +33,10 @@ function cancellation(operation: Operation): Action {
     effect: html`<p>${ownerOf(operation)} has started it, and may rely on it. ${effect}</p>`,
     verb: "Stop it",
     command: (why) => `${cancelCommand(operation)} --reason ${quoted(why)}`,
-    async run({ by, why }) {
-      await send("POST", `/v1/operations/${operation.id}/cancel`, { by, why });
-      return "The cancellation is recorded. The operation stays listed until it has stopped.";
+    needs: { rule: "cancel" },
+    async run({ by, why, key }) {
+      await send("POST", `/v1/operations/${operation.id}/cancel`, { by, why }, key);
+      return done("The cancellation is recorded. The operation stays listed until it has stopped.");
     },
   };
 }

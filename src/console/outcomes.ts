@@ -19,7 +19,7 @@ import {
   worstFirst,
 } from "../core/review/outcomes/text.ts";
 import { termsOf } from "./charts.ts";
-import { agentNow, inputHandler, timeOf } from "./components.ts";
+import { agentNow, Heading, inputHandler, timeOf } from "./components.ts";
 import { html } from "./html.ts";
 import { mebibyte } from "./scale.ts";
 import { type Line, type TimeAxis, TimeChart } from "./time-chart.ts";
@@ -41,7 +41,7 @@ export function Outcomes({ view, recent }: Props): VNode | null {
   if (!subject) return null;
   const { kind, regions, budgetLeft } = subject;
   return html`<section class="card outcomes" aria-label="What users get">
-    <div class="tools"><h2>What users get</h2>
+    <div class="tools"><${Heading} title="What users get" />
       <select aria-label="Subject of the charts" value=${subjectId(subject)} onInput=${inputHandler(select)}>
         ${subjects.map((one) => html`<option key=${subjectId(one)} value=${subjectId(one)}>${describeSubject(one)}</option>`)}</select>
       <select aria-label="Period of the charts" value=${minutes} onInput=${inputHandler(setMinutes)}><option value="15">15 min</option><option value="60">1 h</option></select>
@@ -62,7 +62,7 @@ function Charts(
   props: Props & { readonly id: string; readonly noun: string; readonly spanMs: number },
 ): VNode {
   const { view, recent, id, noun, spanMs } = props;
-  const { answer: history } = useQuery<OutcomeHistory>(`/v1/outcomes/${id}`);
+  const history = useQuery<OutcomeHistory>(`/v1/outcomes/${id}`).answer;
   const { bucketMs = 1, regions = {} } = history ?? {};
   const samples = recent?.samples ?? [];
   const to = agentNow();

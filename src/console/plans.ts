@@ -16,26 +16,36 @@ import { ActionButton } from "./action-dialog.ts";
 import { Card, Command, StatusIcon, timeOf } from "./components.ts";
 import { html } from "./html.ts";
 import { Run, RunList, startAction } from "./runs.ts";
-import { useQuery } from "./use-query.ts";
+import { Answer, useQuery } from "./use-query.ts";
 
 const runPrefix = "run:";
 
 export function Plans({ focus }: { readonly focus: string }): VNode {
-  const { answer, problem } = useQuery<PlansView>("/v1/plans");
-  const { answer: runs } = useQuery<readonly RunView[]>("/v1/runs");
-  if (focus.startsWith(runPrefix)) {
-    const run = runs?.find(({ id }) => id === focus.slice(runPrefix.length));
-    const missing = runs === null ? "\u2026" : "There is no such run.";
-    return html`<p><a href="#/plans">All plans</a></p>${run ? html`<${Run} run=${run} />` : html`<p class="quiet">${missing}</p>`}`;
-  }
-  if (answer === null) return html`<p class=${problem ? "bad" : "quiet"}>${problem || "\u2026"}</p>`;
+  return focus.startsWith(runPrefix)
+    ? html`<${OneRun} id=${focus.slice(runPrefix.length)} />`
+    : html`<${Catalog} focus=${focus} />`;
+}
+
+function OneRun({ id }: { readonly id: string }): VNode {
+  const query = useQuery<RunView>(`/v1/runs/${encodeURIComponent(id)}`);
+  return html`<p><a href="#/plans">All plans</a></p>
+    <${Answer} query=${query}>${query.answer && html`<${Run} run=${query.answer} />`}<//>`;
+}
+
+function Catalog({ focus }: { readonly focus: string }): VNode {
+  const plans = useQuery<PlansView>("/v1/plans");
+  const runs = useQuery<readonly RunView[]>("/v1/runs");
+  return html`<${Answer} query=${plans}>${plans.answer && pageOf(plans.answer, focus)}<//>
+    ${focus === "" && runs.answer && html`<${Answer} query=${runs}><${RunList} runs=${runs.answer} /><//>`}`;
+}
+
+function pageOf(answer: PlansView, focus: string): VNode {
   if (focus !== "") {
     const plan = answer.plans.find(({ name }) => name === focus);
     return html`<p><a href="#/plans">All plans</a></p>
       ${plan ? html`<${Plan} view=${answer} plan=${plan} />` : html`<p class="bad" role="alert">There is no plan ${focus}.</p>`}`;
   }
-  return html`${problem && html`<p class="bad" role="alert">${problem}</p>`}
-    <${Card} title="Plans">
+  return html`<${Card} title="Plans">
       <p class="quiet">What to do, step by step, as it stands now. Each region keeps them on its disk: <code>holdfast plan</code> prints them there even when login is unavailable.</p>
       <table class="rows">
         <thead><tr><th>Plan</th><th>Steps</th><th>Took</th></tr></thead>
@@ -45,11 +55,10 @@ export function Plans({ focus }: { readonly focus: string }): VNode {
           return html`<tr key=${plan.name}>
             <th><${StatusIcon} tone=${problemCount > 0 ? "warn" : "good"} title=${problemCount > 0 ? "a step would fail now" : "possible now"} /> <a href=${linkTo(plan)}>${plan.name}</a></th>
             <td data-name="steps">${steps.length}${problemCount > 0 && html`, <b class="warn-text">${problemCount} would fail now</b>`}</td>
-            <td data-name="took">${steps.flatMap((step) => (step.took ? [`${step.id} ${pastDurationText(step)}`] : [])).join("; ")}</td></tr>`;
+            <td data-name="took">${steps.map((step) => step.took && html`<div>${step.text}: ${pastDurationText(step)}</div>`)}</td></tr>`;
         })}</tbody>
       </table>
-    <//>
-    <${RunList} runs=${runs ?? []} />`;
+    <//>`;
 }
 
 function linkTo({ name }: PlanView): string {
@@ -71,7 +80,7 @@ function Plan(props: { readonly view: PlansView; readonly plan: PlanView }): VNo
     ${
       view.stuck &&
       html`<${Card} title="First"><p class="bad" role="alert">${view.stuck}. If so:</p>
-        <ol class="plan">${rescueSteps(view).map((step) => html`<li>${step.split("`").map((part, at) => (at % 2 === 1 ? html`<code>${part}</code>` : part))}</li>`)}</ol>
+        <${Rescue} view=${view} />
       <//>`
     }
     ${cases.map(
@@ -80,7 +89,15 @@ function Plan(props: { readonly view: PlansView; readonly plan: PlanView }): VNo
       ) => html`<${Card} key=${now} title=${hasCases(plan) ? `If ${caseText(now)}${now === plan.now ? ", as now" : ""}` : "Steps"}>
         <ol class="plan">${stepsIn(plan, now).map((step) => html`<${Step} key=${step.id} step=${step} />`)}</ol>
       <//>`,
-    )}`;
+    )}
+    ${!view.stuck && html`<${Card} title="If no agent responds, or no region takes over"><${Rescue} view=${view} /><//>`}`;
+}
+
+/** A printed plan is read when the console is gone, so every plan has these steps. */
+function Rescue({ view }: { readonly view: PlansView }): VNode {
+  const withCode = (step: string) =>
+    step.split("`").map((part, at) => (at % 2 === 1 ? html`<code>${part}</code>` : part));
+  return html`<ol class="plan">${rescueSteps(view).map((step) => html`<li>${withCode(step)}</li>`)}</ol>`;
 }
 
 function Step({ step }: { readonly step: PlanStepView }): VNode {

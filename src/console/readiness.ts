@@ -8,9 +8,9 @@ import {
   type ReadinessView,
   sharedSupplierAdvice,
 } from "../core/model/review/readiness.ts";
-import { Card, Command, StatusIcon, type Tone } from "./components.ts";
+import { Card, Command, readable, StatusIcon, type Tone } from "./components.ts";
 import { html } from "./html.ts";
-import { useQuery } from "./use-query.ts";
+import { Answer, useQuery } from "./use-query.ts";
 
 const tones: Readonly<Record<Grade, Tone>> = { proven: "good", unproven: "warn", weak: "bad", down: "bad" };
 
@@ -21,9 +21,12 @@ function markOf({ grade, text }: Forecast): VNode {
     : html`<${StatusIcon} tone=${tones[grade]} title=${grade} />`;
 }
 
-export function Readiness(): VNode | null {
-  const { answer, problem } = useQuery<ReadinessView>("/v1/readiness");
-  if (answer === null) return null;
+export function Readiness(): VNode {
+  const query = useQuery<ReadinessView>("/v1/readiness");
+  return html`<${Answer} query=${query}>${query.answer && html`<${Forecasts} answer=${query.answer} />`}<//>`;
+}
+
+function Forecasts({ answer }: { readonly answer: ReadinessView }): VNode {
   const {
     grade,
     forecasts,
@@ -36,7 +39,6 @@ export function Readiness(): VNode | null {
   } = answer;
   return html`<${Card} title="Are you ready?">
     <p class="lead"><${StatusIcon} tone=${tones[grade]} title=${grade} /> ${gradeText(answer)}</p>
-    ${problem && html`<p class="bad" role="alert">This is the agent's last report: ${problem}</p>`}
     <ul class="conditions">${forecasts.map(
       (one) => html`<li key=${one.key}>${markOf(one)}<div class="cause">${one.text}</div></li>`,
     )}</ul>
@@ -44,7 +46,7 @@ export function Readiness(): VNode | null {
       findings.length > 0 &&
       html`<h3>To do, in this order</h3><ul class="conditions">${findings.map(
         ({ key, grade: own, text, advice }) =>
-          html`<li key=${key}><${StatusIcon} tone=${tones[own]} title=${own} /><div class="cause">${text}
+          html`<li key=${key}><${StatusIcon} tone=${tones[own]} title=${own} /><div class="cause">${readable(text)}
             ${advice.startsWith("holdfast ") ? html`<br /><${Command} line=${advice} />` : advice && html`<br />${advice}`}</div></li>`,
       )}</ul>`
     }

@@ -9,7 +9,7 @@ import {
   type RegionView,
   type StatusView,
 } from "../core/model/status.ts";
-import { ActionButton, openAction } from "./action-dialog.ts";
+import { ActionButton } from "./action-dialog.ts";
 import { drain, undrain } from "./actions.ts";
 import { ageOf, StatusIcon, type Tone, useSeconds } from "./components.ts";
 import { type Feed, isLate } from "./feed.ts";
@@ -32,14 +32,14 @@ export function Regions({ feed, view }: { readonly feed: Feed; readonly view: St
     <tbody>${view.regions.map((region) => {
       const next = outlook?.regions.find((one) => one.region === region.name);
       const { tone, text } = agentText(region, oldMs);
-      const part = partOf(view, region);
+      const part = partOf(view, region, oldMs > 0);
       const isLost = next?.severity === "gone" && !region.agentAlive;
       const orders = (region.drains ?? []).filter(({ maintenance }) => maintenance === undefined);
       return html`<tr key=${region.name}>
         <th><${StatusIcon} tone=${tone === "good" && hasUnhealthyMember(view, region) ? "warn" : tone} /> ${region.name}</th>
         <td>${part && html`${part}<br />`}${region.state !== "active" && region.state !== "unknown" && html`<b>${region.state}</b>, `}${text}
           ${region.hosts?.map((host) => html`<br /><${StatusIcon} tone=${agentText(host, oldMs).tone} /> ${host.name}, zone ${host.zone}: ${agentText(host, oldMs).text}`)}
-          ${orders.map(({ service, percent, version, isPaused, by, why }) => html`<br /><span class="warn-text">${percent} % of ${service ?? "all requests"} routed ${version === undefined ? "elsewhere" : `to version ${version}`}${isPaused && " (paused until all regions serve)"} by ${by}: ${why}</span>`)}
+          ${orders.map(({ service, percent, version, isPaused, holds, ...order }) => html`<br /><span class="warn-text">${percent} % of ${service ?? "all requests"} routed ${version === undefined ? "elsewhere" : `to version ${version}`}${isPaused && " (paused until all regions serve)"} by ${(holds ?? [order]).map(({ by, why }) => `${by}: ${why}`).join("; and by ")}</span>`)}
           <${Maintenance} region=${region} /></td>
         <td data-name=${isLost ? null : "if it died now"}>${
           isLost
@@ -73,16 +73,8 @@ function Orders(props: { readonly view: StatusView; readonly region: RegionView 
   }
   if (drains.some(({ service }) => service === null))
     return html`<${ActionButton} act=${() => undrain(name)}>Undrain\u2026<//>`;
-  const choose = (event: Event) => {
-    const select = event.target as HTMLSelectElement;
-    openAction(select.value === "drain" ? drain(view, name) : beginMaintenance(view, name));
-    select.value = "";
-  };
-  return html`<select class="order" aria-label=${`Take ${name} out`} onChange=${choose}>
-    <option value="" selected>Take out\u2026</option>
-    ${!region.isWitness && html`<option value="drain">Drain: requests go elsewhere for 2 h</option>`}
-    <option value="maintenance">Maintenance: its hosts will be switched off</option>
-  </select>`;
+  return html`${!region.isWitness && html`<${ActionButton} act=${() => drain(view, name)}>Drain\u2026<//>`}
+    <${ActionButton} act=${() => beginMaintenance(view, name)}>Maintenance\u2026<//>`;
 }
 
 const severities: Readonly<Record<string, string>> = {
@@ -92,9 +84,9 @@ const severities: Readonly<Record<string, string>> = {
   down: "customers would notice",
 };
 
-function partOf({ dataStores }: StatusView, region: RegionView): string {
+function partOf({ dataStores }: StatusView, region: RegionView, isOld: boolean): string {
   const { name, isWitness } = region;
-  const isReporting = livenessOf(region) === "heard";
+  const isReporting = !isOld && livenessOf(region) === "heard";
   const primaries = dataStores.filter(({ primary }) => primary?.region === name);
   if (primaries.length > 0)
     return `${isReporting ? "" : "was "}primary of ${describeNames(primaries.map((store) => store.name))}`;

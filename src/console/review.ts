@@ -1,7 +1,6 @@
 /** The review of an incident: the evidence of all regions, and operators' additions. */
 
 import type { VNode } from "preact";
-import { useState } from "preact/hooks";
 import { describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
 import {
   completionText,
@@ -10,20 +9,20 @@ import {
   type ReviewView,
 } from "../core/model/review/review.ts";
 import { reviewMarkdown, unacknowledgedText } from "../core/review/review.ts";
-import { nameKey } from "./action-dialog.ts";
 import { send } from "./api-client.ts";
 import { Card, Command, StatusIcon, timeOf } from "./components.ts";
-import { html } from "./html.ts";
-import { useAccountName } from "./login.ts";
+import { useFeed } from "./feed.ts";
+import { type Content, html } from "./html.ts";
+import { useAuthor } from "./login.ts";
+import { refusalOf } from "./permissions.ts";
+import { done } from "./results.ts";
+import { ignoreSecondClick, OutcomeText, useSubmission } from "./submission.ts";
 
-/** `isBrief` omits the figures, which the page already shows. */
-export function Review(props: { readonly review: ReviewView; readonly isBrief: boolean }): VNode {
-  const { review, isBrief } = props;
+export function Review({ review }: { readonly review: ReviewView }): VNode {
   const { id, timeline, silent } = review;
   const copy = `data:text/markdown;charset=utf-8,${encodeURIComponent(reviewMarkdown(review, timeOf))}`;
   return html`<${Card} title="Review">
-      ${!isBrief && html`<${Figures} review=${review} />`}
-      <${Roles} review=${review} />
+      <${Figures} review=${review} />
       <h3>What happened</h3>
       <ol class="changes">${timeline.map(
         ({ at, text, kind, seenBy }) => html`<li><span class="age n">${timeOf(at).slice(11, 19)}</span>
@@ -32,7 +31,7 @@ export function Review(props: { readonly review: ReviewView; readonly isBrief: b
       )}</ol>
       ${silent.length > 0 && html`<p class="quiet">${missingEvidenceText(silent)}</p>`}
     <//>
-    <${Notes} review=${review} />
+    <${Entries} review=${review} />
     <p><a href=${copy} download=${`${id}.md`}>Save as Markdown</a> <${Command} line=${`holdfast incident review ${id}`} /></p>`;
 }
 
@@ -49,76 +48,74 @@ function Figures({ review }: { readonly review: ReviewView }): VNode {
       </dl>`;
 }
 
-/** Submits the forms that add to a review, and shows the agent's last error. */
-function useForms(id: string) {
-  const [problem, setProblem] = useState("");
-  const by = localStorage.getItem(nameKey) || "console";
-  const add = async (body: ReviewBody): Promise<boolean> => {
-    try {
-      await send("POST", `/v1/reviews/${encodeURIComponent(id)}`, { ...body, by });
-      setProblem("");
-      return true;
-    } catch (error) {
-      setProblem((error as Error).message);
-      return false;
-    }
-  };
-  const submit = (make: (given: FormData) => ReviewBody) => async (event: Event) => {
+/** A form that adds one entry to the review `id`. `entryOf` gets a function that reads a field. */
+function EntryForm(props: {
+  readonly id: string;
+  readonly by: string;
+  readonly entryOf: (field: (name: string) => string) => ReviewBody;
+  readonly children?: Content;
+}): VNode {
+  const { id, by, entryOf } = props;
+  const [outcome, submit] = useSubmission();
+  const refusal = refusalOf(useFeed(), { rule: "review" });
+  const add = async (event: Event) => {
     event.preventDefault();
     const form = event.target as HTMLFormElement;
-    if (await add(make(new FormData(form)))) form.reset();
+    const given = new FormData(form);
+    const entry = entryOf((name) => (given.get(name) as string | null)?.trim() ?? "");
+    const isAdded = await submit(async (key) => {
+      if (by === "") throw new Error("Enter your name above: every entry has an author.");
+      await send("POST", `/v1/reviews/${encodeURIComponent(id)}`, { ...entry, by }, key);
+      return done("written down");
+    });
+    if (isAdded) form.reset();
   };
-  return { submit, problem: problem && html`<p class="bad" role="alert">${problem}</p>` };
+  return html`<form onSubmit=${add} onClickCapture=${ignoreSecondClick}>
+    <fieldset class="tools" disabled=${refusal !== ""} title=${refusal || null}>${props.children}</fieldset>
+    <${OutcomeText} outcome=${outcome} />
+  </form>`;
 }
 
-function textOf(given: FormData, name: string): string {
-  return (given.get(name) as string | null)?.trim() ?? "";
-}
-
-function Roles({ review: { id, roles = [] } }: { readonly review: ReviewView }): VNode {
-  const { submit, problem } = useForms(id);
-  const name = useAccountName() ?? localStorage.getItem(nameKey) ?? "";
-  return html`<h3>Roles</h3>
-    ${problem}
+function Entries({ review }: { readonly review: ReviewView }): VNode {
+  const { id, notes, actions, roles = [] } = review;
+  const { name: by, field: nameField } = useAuthor();
+  const form = (entryOf: Parameters<typeof EntryForm>[0]["entryOf"], fields: VNode, incident = id) =>
+    html`<${EntryForm} id=${incident} by=${by} entryOf=${entryOf}>${fields}<//>`;
+  return html`<${Card} title="Roles, lessons and follow-up">
+    ${nameField}
+    <h3>Roles</h3>
     ${roles.length > 0 && html`<dl class="figures">${roles.map(({ role, person }) => html`<div key=${role}><dt>${role}</dt><dd>${person}</dd></div>`)}</dl>`}
-    <form class="tools" onSubmit=${submit((given) => {
-      const person = textOf(given, "person");
-      return { add: "role", role: textOf(given, "role"), ...(person !== name && { person }) };
-    })}>
-      <input name="role" required maxlength="50" aria-label="Role" placeholder="Role" size="14" list="roles" />
-      <datalist id="roles"><option>lead</option><option>communication</option><option>scribe</option></datalist>
-      <input name="person" required maxlength="200" aria-label="Person" placeholder="Who" size="14" defaultValue=${name} /><button>Give the role</button>
-    </form>`;
-}
-
-function Notes({ review: { id, notes, actions } }: { readonly review: ReviewView }): VNode {
-  const { submit, problem } = useForms(id);
-  return html`<${Card} title="Lessons and follow-up">
-    ${problem}
+    ${form(
+      (field) => ({ add: "role", role: field("role"), person: field("person") || undefined }),
+      html`<input name="role" required maxlength="50" aria-label="Role" placeholder="Role" size="14" list="roles" />
+        <datalist id="roles"><option>lead</option><option>communication</option><option>scribe</option></datalist>
+        <input name="person" maxlength="200" aria-label="Person" placeholder="Who, if not you" size="14" /><button>Give the role</button>`,
+    )}
+    <h3>Notes</h3>
     ${notes.map(({ at, by: who, text }) => html`<p><b>${who}</b> <span class="quiet">${timeOf(at)}</span><br />${text}</p>`)}
-    <form class="tools" onSubmit=${submit((given) => ({ add: "note", text: textOf(given, "text") }))}>
-      <input name="text" required aria-label="Note" placeholder="What surprised you? What helped?" size="50" /><button>Add the note</button>
-    </form>
+    ${form(
+      (field) => ({ add: "note", text: field("text") }),
+      html`<input name="text" required aria-label="Note" placeholder="What surprised you? What helped?" size="50" /><button>Add the note</button>`,
+    )}
     <h3>Actions</h3>
     <ul class="conditions">${actions.map(
-      ({
-        number,
-        text,
-        owner,
-        due,
-        done,
-      }) => html`<li key=${number}><${StatusIcon} tone=${done ? "good" : "warn"} title=${done ? "done" : "open"} />
-        <span>${text} <span class="quiet">${owner}${due && `, until ${due}`}</span>${done && html`<br /><span class="quiet">${done.by}: ${completionText(done)}</span>`}</span>
+      ({ number, text, owner, due, by: who, done: end, incident }) => html`<li key=${`${incident}/${number}`}>
+        <${StatusIcon} tone=${end ? "good" : "warn"} title=${end ? "done" : "open"} />
+        <span class="cause">${text} <span class="quiet">${owner}${due && `, until ${due}`}; added by ${who}</span>${end && html`<br /><span class="quiet">${end.by}: ${completionText(end)}</span>`}</span>
         ${
-          !done &&
-          html`<form class="tools age" onSubmit=${submit((given) => ({ add: "done", number, how: textOf(given, "how") }))}>
-          <input name="how" required aria-label=${`Evidence that action ${number} is done`} placeholder="a drill, such as region-kill" /><button>Done</button></form>`
+          !end &&
+          form(
+            (field) => ({ add: "done", number, how: field("how") }),
+            html`<input name="how" required aria-label=${`Evidence that action ${number} is done`} placeholder="a drill, such as region-kill" /><button>Done</button>`,
+            incident,
+          )
         }</li>`,
     )}</ul>
-    <form class="tools" onSubmit=${submit((given) => ({ add: "action", text: textOf(given, "text"), owner: textOf(given, "owner"), due: textOf(given, "due") }))}>
-      <input name="text" required aria-label="Action" placeholder="What would have prevented this incident?" size="40" />
-      <input name="owner" required aria-label="Owner" placeholder="Owner" size="12" />
-      <input name="due" type="date" aria-label="Due" /><button>Add the action</button>
-    </form>
+    ${form(
+      (field) => ({ add: "action", text: field("text"), owner: field("owner"), due: field("due") }),
+      html`<input name="text" required aria-label="Action" placeholder="What would have prevented this incident?" size="40" />
+        <input name="owner" required aria-label="Owner" placeholder="Owner" size="12" />
+        <input name="due" type="date" aria-label="Due" /><button>Add the action</button>`,
+    )}
   <//>`;
 }

@@ -1,15 +1,18 @@
 /** Plan runs, which an operator starts, follows and responds to. */
 import type { VNode } from "preact";
+import type { Subject } from "../core/model/access/users.ts";
 import type { PlanView } from "../core/model/plan.ts";
 import { describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
-import type { RunResponse, RunStepView, RunSummary, RunView } from "../core/model/run.ts";
+import type { RunEnd, RunResponse, RunStepView, RunSummary, RunView } from "../core/model/run.ts";
+import { regionOfScope } from "../core/model/scope.ts";
 import { isWaiting } from "../features/plans/decisions/answers.ts";
 import { stepsIn } from "../features/plans/decisions/page.ts";
 import { promptText } from "../features/plans/decisions/run-view.ts";
 import { type Action, ActionButton } from "./action-dialog.ts";
 import { send } from "./api-client.ts";
-import { Ago, Card, Command, quoted, StatusIcon, type Tone, timeOf } from "./components.ts";
+import { Ago, Card, Command, quoted, readable, StatusIcon, type Tone, timeOf } from "./components.ts";
 import { html } from "./html.ts";
+import { done } from "./results.ts";
 
 export function runLink(id: string): string {
   return `#/plans/${encodeURIComponent(`run:${id}`)}`;
@@ -23,10 +26,13 @@ export function startAction(plan: PlanView): Action {
       <ol class="plan">${stepsIn(plan, now).map(({ id, text }) => html`<li key=${id}>${text}</li>`)}</ol>`,
     verb: "Start",
     command: (why) => `holdfast plan run ${name} --reason ${quoted(why)}`,
+    needs: { rule: "run-plan", ...subjectOf(name) },
     run: async ({ by, why, key }) => {
       const { id } = await send<RunView>("POST", "/v1/runs", { plan: name, by, why }, key);
       location.hash = runLink(id);
-      return "The plan has started. The agents continue it even if this page is closed or a region fails.";
+      return done(
+        "The plan has started. The agents continue it even if this page is closed or a region fails.",
+      );
     },
   };
 }
@@ -60,10 +66,7 @@ export function responseAction(
     verb: verbs[answer],
     ...((answer === "done" || answer === "approve" || answer === "again") && { isReasonNeeded: false }),
     command: (why) => `holdfast plan answer ${id} ${answer} --step ${step.id} --reason ${quoted(why)}`,
-    run: async ({ by, why }) => {
-      await send<RunView>("POST", `/v1/runs/${encodeURIComponent(id)}`, { step: step.id, answer, by, why });
-      return null;
-    },
+    ...responding({ id, plan }, answer, step.id),
   };
 }
 
@@ -74,11 +77,33 @@ export function stopAction({ id, plan }: Pick<RunView, "id" | "plan">, answer: "
     effect: html`<p>${effects[answer]} A step that is in progress runs to completion.</p>`,
     verb: verbs[answer],
     command: (why) => `holdfast plan answer ${id} ${answer} --reason ${quoted(why)}`,
-    run: async ({ by, why }) => {
-      await send<RunView>("POST", `/v1/runs/${encodeURIComponent(id)}`, { answer, by, why });
-      return null;
+    ...responding({ id, plan }, answer),
+  };
+}
+
+function responding(
+  { id, plan }: Pick<RunView, "id" | "plan">,
+  answer: RunResponse,
+  step?: string,
+): Pick<Action, "needs" | "run"> {
+  return {
+    needs: { rule: answer === "approve" ? "approve-step" : "run-plan", ...subjectOf(plan) },
+    async run({ by, why, key }) {
+      const run = await send<RunView>(
+        "POST",
+        `/v1/runs/${encodeURIComponent(id)}`,
+        { step, answer, by, why },
+        key,
+      );
+      return done(`Your decision is recorded. ${run.ended ? stateOf(run).text : effects[answer]}`);
     },
   };
+}
+
+/** The name of a plan for a region ends with that region. */
+function subjectOf(plan: string): Subject {
+  const [, scope] = plan.split(" ");
+  return scope ? { region: regionOfScope(scope) } : {};
 }
 
 const tones: Readonly<Record<string, Tone>> = {
@@ -86,9 +111,20 @@ const tones: Readonly<Record<string, Tone>> = {
   "taken-back": "warn",
   "with-exceptions": "warn",
   stopped: "bad",
-  asks: "bad",
+  asks: "warn",
   skipped: "warn",
 };
+
+const ends: Readonly<Record<RunEnd["how"], string>> = {
+  done: "Done",
+  "with-exceptions": "Done, with exceptions",
+  "taken-back": "Ended",
+  stopped: "Stopped",
+  unknown: "Ended",
+};
+
+/** A manual step or an approval also waits for an operator, but nothing has gone wrong. */
+const hasFailed = ({ answers }: RunStepView) => answers.includes("again");
 
 /** On the first page: what is under way, and what waits for a user. */
 export function OpenRuns({ runs }: { readonly runs: readonly RunSummary[] }): VNode {
@@ -116,10 +152,14 @@ export function RunList({ runs }: { readonly runs: readonly RunView[] }): VNode 
 }
 
 function stateOf({ ended, steps }: RunView): { readonly tone: Tone; readonly text: string } {
-  if (ended) return { tone: tones[ended.how] ?? "quiet", text: ended.because };
-  const waitingStep = steps.find(({ answers }) => answers.length > 0);
+  if (ended)
+    return { tone: tones[ended.how] ?? "quiet", text: `${ends[ended.how]}: ${readable(ended.because)}` };
+  const waitingStep = steps.find(hasFailed) ?? steps.find(({ answers }) => answers.length > 0);
   return waitingStep
-    ? { tone: "bad", text: `waits for an operator: ${promptText(waitingStep)}` }
+    ? {
+        tone: hasFailed(waitingStep) ? "bad" : "warn",
+        text: `waits for an operator: ${promptText(waitingStep)}`,
+      }
     : { tone: "quiet", text: "under way" };
 }
 
@@ -127,19 +167,19 @@ export function Run({ run }: { readonly run: RunView }): VNode {
   const { plan, by, why, at, steps, answers, ended, id } = run;
   const { tone, text } = stateOf(run);
   const awaitsOperator = steps.some((step) => step.answers.length > 0);
-  const ends = ended || awaitsOperator ? [] : run.isBack ? (["stop"] as const) : (["undo", "stop"] as const);
+  const exits = ended || awaitsOperator ? [] : run.isBack ? (["stop"] as const) : (["undo", "stop"] as const);
   return html`<${Card} title=${`Plan: ${plan}`}>
       <p class="lead" role="status"><${StatusIcon} tone=${tone} /> ${text}</p>
       <p class="quiet">Begun by ${by}, ${timeOf(at)}${why && `: ${why}`}</p>
       <ol class="changes">${steps.map((step) => html`<${Step} key=${step.id} run=${run} step=${step} />`)}</ol>
-      ${ends.length > 0 && html`<p class="buttons">${ends.map((end) => html`<${ActionButton} key=${end} act=${() => stopAction(run, end)}>${verbs[end]}\u2026<//>`)}</p>`}
+      ${exits.length > 0 && html`<p class="buttons">${exits.map((end) => html`<${ActionButton} key=${end} act=${() => stopAction(run, end)}>${verbs[end]}\u2026<//>`)}</p>`}
       ${!ended && html`<p class="quiet">The agents continue the plan even if this page is closed. <${Command} line=${`holdfast plan runs ${id}`} /></p>`}
     <//>
     ${
       answers.length > 0 &&
       html`<${Card} title="Operators' decisions"><ul>${answers.map(
         (one) =>
-          html`<li>${timeOf(one.at)} <b>${one.by}</b>: ${one.answer} ${one.step} <span class="quiet">${one.why}</span></li>`,
+          html`<li>${timeOf(one.at)} <b>${one.by}</b>: ${verbs[one.answer]}${steps.flatMap((step) => (step.id === one.step ? `: ${step.text}` : []))} <span class="quiet">${one.why}</span></li>`,
       )}</ul><//>`
     }`;
 }
@@ -151,9 +191,9 @@ function Step({ run, step }: { readonly run: RunView; readonly step: RunStepView
   const took = at !== null && endedAt !== null ? describeSpan(Math.max(0, endedAt - at)) : "";
   const isBusy = state === "begun" || state === "ordered";
   return html`<li><span class="age n">${took || (isBusy ? "\u2026" : "")}</span>
-    <${StatusIcon} tone=${tones[state] ?? "quiet"} title=${state} />
+    <${StatusIcon} tone=${hasFailed(step) ? "bad" : (tones[state] ?? "quiet")} title=${hasFailed(step) ? "failed" : state === "asks" ? "waiting" : state} />
     <div class="cause">${isBusy ? html`<b>${text}</b>` : text}
-      ${because && html`<br /><span class=${state === "asks" ? "bad" : "quiet"}>${because}</span>`}
+      ${!text.includes(because) && html`<br /><span class=${hasFailed(step) ? "bad" : "quiet"}>${readable(because)}</span>`}
       ${region && state !== "open" && html` <span class="quiet">${region}</span>`}
       ${answers.length > 0 && command !== "" && html`<br /><${Command} line=${command} />`}
       ${

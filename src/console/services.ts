@@ -6,7 +6,7 @@ import type { ChecksView, CheckView, DependencyView } from "../core/model/review
 import type { ServiceView, StatusView, SyntheticCheckView } from "../core/model/status.ts";
 import type { ClientResults } from "../core/model/traffic/traffic-failover.ts";
 import { describeResults } from "../core/review/conditions/traffic.ts";
-import { openAction } from "./action-dialog.ts";
+import { ActionButton } from "./action-dialog.ts";
 import { degrade } from "./actions.ts";
 import { CallGraph } from "./call-graph.ts";
 import { Checks } from "./checks.ts";
@@ -104,21 +104,11 @@ const halfAnHour = 30 * 60_000;
 
 function LevelButtons({ service }: { readonly service: ServiceView }): VNode {
   const { name, levels, level } = service;
-  const choose = (event: Event) => {
-    const select = event.target as HTMLSelectElement;
-    const chosen = Number(select.value);
-    select.value = "";
-    openAction(degrade(service, chosen, chosen === 0 ? 0 : halfAnHour));
-  };
-  return html`<select class="order" aria-label=${`Level of ${name}`} onChange=${choose}>
-    <option value="" selected>Level\u2026</option>
-    ${Array.from({ length: levels + 1 }, (_, step) => step)
-      .filter((step) => step !== level)
-      .map(
-        (step) =>
-          html`<option value=${step}>${step === 0 ? "0: everything on" : `${step}, for 30 min`}</option>`,
-      )}
-  </select>`;
+  const others = Array.from({ length: levels + 1 }, (_, step) => step).filter((step) => step !== level);
+  return html`<span class="levels" role="group" aria-label=${`Level of ${name}`}>${others.map(
+    (step) =>
+      html`<${ActionButton} key=${step} act=${() => degrade(service, step, step === 0 ? 0 : halfAnHour)}>${step === 0 ? "Everything on" : `Level ${step}`}\u2026<//>`,
+  )}</span>`;
 }
 
 /** `isFailing` is true if one of the service's synthetic checks or dependencies fails. */

@@ -7,7 +7,7 @@ import type { StatusView } from "../core/model/status.ts";
 import type { PlaneView, RoutersView } from "../core/model/traffic/data-plane.ts";
 import { Card, StatusIcon, type Tone } from "./components.ts";
 import { html } from "./html.ts";
-import { useQuery } from "./use-query.ts";
+import { Answer, useQuery } from "./use-query.ts";
 
 type Counts = NonNullable<PlaneView["counts"]>;
 /** Rates per second by name, largest first. */
@@ -17,7 +17,8 @@ const requests = (kind: "answered" | "failed") => (counts: Counts) =>
   Object.fromEntries(counts.requests.map((row) => [`${row.service} ${row.region}`, row[kind]]));
 
 export function Traffic({ view }: { readonly view: StatusView }): VNode {
-  const { answer: planes, problem, before, sinceMs } = useQuery<RoutersView>("/v1/routers", true);
+  const query = useQuery<RoutersView>("/v1/routers", true);
+  const { answer: planes, before, sinceMs } = query;
   /** Over all data planes of the region. One that has started again since counts from zero. */
   const ratesOf = (read: (counts: Counts) => Readonly<Record<string, number>>): Rates => {
     const rates = new Map<string, number>();
@@ -34,16 +35,15 @@ export function Traffic({ view }: { readonly view: StatusView }): VNode {
   const reasons = [...ratesOf(({ errors = {} }) => errors)];
   const holding = (planes?.planes ?? []).reduce((sum, { counts }) => sum + (counts?.holding ?? 0), 0);
   const { routing, unpublished } = view;
-  return html`<${Card} title=${`Requests that arrive in ${view.region}`}>
+  return html`<${Answer} query=${query}><${Card} title=${`Requests that arrive in ${view.region}`}>
       ${holding > 0 && html`<p class="warn-text">${holding} requests are held until writes are accepted again.</p>`}
       ${before ? html`<${Shares} answered=${ratesOf(requests("answered"))} failed=${ratesOf(requests("failed"))} />` : html`<p class="quiet">Measuring request rates\u2026</p>`}
       ${reasons.length > 0 && html`<p>Why requests fail: ${reasons.map(([code, rate], index) => html`${index > 0 && ", "}<code>${code}</code> ${figure(rate)} a second`)}</p>`}
     <//>
     <${Card} title=${`Edges and routers of ${view.region}`}>
-      ${problem && html`<p class="bad" role="alert">${problem}</p>`}
       ${planes?.planes.length === 0 && html`<p class="quiet">This region has no edge and no other router.</p>`}
       <table class="rows"><tbody>${planes?.planes.map((plane) => html`<${Plane} key=${plane.name} plane=${plane} />`)}</tbody></table>
-    <//>
+    <//><//>
     <${Card} title="Routing table">
       <p class="lead">${routing ? `Table ${routing.generation} (epoch ${routing.epoch}): ${routing.because}.` : "There is no routing table yet."}</p>
       <p class="quiet">It says which region serves which requests. Edges and routers follow the newest one that they have.</p>

@@ -13,15 +13,16 @@ test("confirming as the second user returns the new token or the request to foll
   const { confirmation } = (await import(new URL("../../src/console/actions.ts", import.meta.url).href)) as {
     confirmation: (proposal: object) => Confirmation;
   };
-  const given = async (answer: object) => {
+  const given = async (answer: object | null) => {
     const fetched = t.mock.method(globalThis, "fetch", async () => Response.json(answer));
     const outcome = await confirmation({ id: "3f9a1c", act: "add trainee", by: "lead", why: "" }).run({});
     fetched.mock.restore();
     return outcome;
   };
-  assert.match(String(await given({ number: 4, token: "hfp_new" })), /shown once: hfp_new$/);
-  assert.equal(await given({ number: 5, token: null }), null);
-  const request = { id: "1", kind: "allow-data-loss", status: "pending" };
+  assert.match(JSON.stringify(await given({ number: 4, token: "hfp_new" })), /shown once: hfp_new"/);
+  for (const answer of [{ number: 5, token: null }, null])
+    assert.deepEqual(await given(answer), { kind: "ok", text: "confirmed: add trainee" });
+  const request = { id: "1", kind: "allow-data-loss", status: "pending", ifEpoch: 7 };
   assert.deepEqual(await given(request), request);
 });
 

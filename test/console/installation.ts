@@ -23,7 +23,9 @@ export async function startInstallation(home: string, more = "", commands = "{}\
   const urlOf = (region: Region) => `http://127.0.0.1:${agentPorts[regions.indexOf(region)]}`;
   const document = (kind: string, name: string, spec: string) =>
     `apiVersion: holdfast/v1\nkind: ${kind}\nmetadata: { name: ${name} }\nspec: { ${spec} }\n`;
-  const endpoints = regions.map((region, index) => `{ region: ${region}, url: "http://127.0.0.1:${origins[index]}" }`);
+  const endpoints = regions.map(
+    (region, index) => `{ region: ${region}, url: "http://127.0.0.1:${origins[index]}" }`,
+  );
   const documents = [
     document("Topology", "shop", "leaseProfile: balanced"),
     ...regions.map((region) =>
@@ -82,7 +84,8 @@ export async function startInstallation(home: string, more = "", commands = "{}\
     run(region, "agent", "--region", region, "--secrets-dir", "secrets", "--state-dir", `state-${region}`);
   run("edge", "edge", "run", "--region", "west", "--secrets-dir", "secrets", "--state-dir", "state-edge");
   const isUp = async (region: Region) => {
-    for (const [name, { exitCode }] of processes) assert.equal(exitCode, null, `${name} has exited: ${output}`);
+    for (const [name, { exitCode }] of processes)
+      assert.equal(exitCode, null, `${name} has exited: ${output}`);
     const view = await ask<StatusView>(region, sharedToken, "GET", "/v1/status").catch(() => null);
     return Boolean(
       view?.routing && !view.routing.waitsFor?.length && view.regions.every((one) => one.agentAlive),

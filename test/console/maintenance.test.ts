@@ -45,7 +45,7 @@ test("running without the last standby needs an operator's consent, and finishes
   });
   const act = allowAloneAction(waiting(["pg-west"]), "west", drain);
   assert.match(
-    String(await act?.run({ by: "lead", why: "new memory", key: "k" })),
+    JSON.stringify(await act?.run({ by: "lead", why: "new memory", key: "k" })),
     /no longer wait for a standby in west/,
   );
   assert.deepEqual([sent, answers], [[true], []]);

@@ -175,9 +175,10 @@ export class AgentClient {
 
   readonly review = (id: string) => this.#call<ReviewView>("GET", `/v1/reviews/${encodeURIComponent(id)}`);
 
-  /** Not idempotent: a repeated note is added again. */
-  readonly changeReview = (id: string, body: ReviewBody & { readonly by: string }) =>
-    this.#call<void>("POST", `/v1/reviews/${encodeURIComponent(id)}`, body);
+  readonly changeReview = (id: string, body: ReviewBody & { readonly by: string }, idempotencyKey: string) =>
+    this.#call<void>("POST", `/v1/reviews/${encodeURIComponent(id)}`, body, {
+      "idempotency-key": idempotencyKey,
+    });
 
   /** Filed drills, the newest first. */
   readonly drills = () => this.#call<readonly DrillRecord[]>("GET", "/v1/drills");
@@ -217,9 +218,10 @@ export class AgentClient {
   readonly startRun = (body: RunBody, idempotencyKey: string) =>
     this.#call<RunView>("POST", "/v1/runs", body, { "idempotency-key": idempotencyKey });
 
-  /** Sent twice, it is refused the second time. */
-  readonly answerRun = (id: string, body: RunResponseBody) =>
-    this.#call<RunView>("POST", `/v1/runs/${encodeURIComponent(id)}`, body);
+  readonly answerRun = (id: string, body: RunResponseBody, idempotencyKey: string) =>
+    this.#call<RunView>("POST", `/v1/runs/${encodeURIComponent(id)}`, body, {
+      "idempotency-key": idempotencyKey,
+    });
 
   readonly actions = () => this.#call<readonly OpenAction[]>("GET", "/v1/actions");
 

@@ -1,13 +1,14 @@
 /** `holdfast degrade`: order a degradation level for a service, or end it. */
 
 import { type Command, InvalidArgumentError } from "commander";
-import { describeSpan } from "../../core/model/primitives/describe.ts";
+import { isLevelRouted, levelResult, levelRoutedWithinMs } from "../../core/model/order-result.ts";
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
 import { userName } from "../../host/accounts.ts";
 import { poll } from "../../host/poll.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect, nullWhilePending } from "../connect.ts";
 import { exit, reportError } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
+import { printResult } from "../output/result.ts";
 
 interface Options extends ConnectOptions {
   readonly level?: number;
@@ -16,9 +17,6 @@ interface Options extends ConnectOptions {
   readonly reason?: string;
   readonly wait: boolean;
 }
-
-/** A table is published and applied in milliseconds. A leader election in the control store takes a second or two. */
-const waitMaxMs = 10_000;
 
 export function register(program: Command): void {
   agentCommand(program, "degrade")
@@ -49,31 +47,17 @@ export function register(program: Command): void {
       };
       const record = await connection.ask((client) => client.degrade(service, body));
       if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
-      const isRouted = options.wait && (await untilRouted(connection, record));
-      if (options.wait && !isRouted)
-        return reportError(
-          `level ${level} of ${service} was requested, but not every edge and router has applied it after ${waitMaxMs / 1000} s; see the routing table and the agents in "holdfast status"`,
-          exit.unknown,
-        );
-      if (!options.json) process.stdout.write(`${sentence(record, isRouted)}\n`);
+      printResult(
+        levelResult(record, options.wait ? await untilRouted(connection, record) : null),
+        options.json,
+      );
     });
 }
 
-async function untilRouted(connection: Connection, { service, order }: LevelRecord): Promise<boolean> {
-  const isRouted = async () => {
-    const view = await nullWhilePending(connection.ask((client) => client.status()));
-    const isInTable = view?.services.find(({ name }) => name === service)?.level === order.level;
-    return isInTable && (view?.routing?.waitsFor ?? []).length === 0;
-  };
-  return (await poll(50, waitMaxMs, isRouted)) !== null;
-}
-
-function sentence({ service, order }: LevelRecord, isRouted: boolean): string {
-  const state = isRouted ? "is at" : "is being set to";
-  if (order.level === 0)
-    return `${service} ${state} level 0: everything is on, unless an edge degrades on its own`;
-  const end = order.forMs === 0 ? "until you end it with --off" : `for ${describeSpan(order.forMs)}`;
-  return `${service} ${state} level ${order.level}, ${end}`;
+async function untilRouted(connection: Connection, record: LevelRecord): Promise<boolean> {
+  const isRouted = async () =>
+    isLevelRouted(await nullWhilePending(connection.ask((client) => client.status())), record);
+  return (await poll(50, levelRoutedWithinMs, isRouted)) !== null;
 }
 
 function parseLevel(text: string): number {

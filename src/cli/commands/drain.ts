@@ -1,18 +1,11 @@
 /** `holdfast drain`: route requests away from a region, fully, partly, or for one service. */
 import type { Command } from "commander";
-import type { StatusView } from "../../core/model/status.ts";
+import { drainResult } from "../../core/model/order-result.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
-import {
-  describeDrainEnd,
-  describeLagging,
-  describeRemaining,
-  noteOtherHolds,
-  order,
-  untilRouted,
-} from "../drains.ts";
-import { exit, reportError } from "../exit.ts";
+import { noteOtherHolds, order, untilRouted } from "../drains.ts";
 import { parsePercent } from "../input/percent.ts";
 import { parseSpan } from "../input/span.ts";
+import { printResult } from "../output/result.ts";
 
 interface Options extends ConnectOptions {
   readonly service?: string;
@@ -47,25 +40,8 @@ export function register(program: Command): void {
       const record = await order(connection, region, { service, percent, version, forMs, why });
       if (options.json) process.stdout.write(`${JSON.stringify(record, null, 2)}\n`);
       const routed = options.wait ? await untilRouted(connection, record) : null;
-      const what = service === null ? region : `${service} in ${region}`;
-      const late = routed === null ? "" : describeLagging(routed);
-      if (late !== "") return reportError(`the drain of ${what} was requested, but ${late}`, exit.unknown);
-      if (options.json) return;
-      const undo = `holdfast traffic undrain ${region}${service === null ? "" : ` --service ${service}`}`;
-      const state = routed === null ? "is to be drained" : "is drained";
-      const share = percent === 100 ? "" : ` by ${percent} %`;
-      const done =
-        version === undefined
-          ? `${what} ${state}${share}`
-          : `${percent} % of ${what} goes to version ${version}`;
-      process.stdout.write(
-        `${done}, ${describeDrainEnd(forMs, undo)}${stayingIn(routed?.view ?? null, region, service)}\n`,
-      );
-      noteOtherHolds(record);
+      const result = drainResult(record, { percent, version, forMs }, routed);
+      printResult(result, options.json);
+      if (result.kind === "ok" && !options.json) noteOtherHolds(record);
     });
-}
-
-function stayingIn(view: StatusView | null, region: string, service: string | null): string {
-  const drains = view?.regions.find(({ name }) => name === region)?.drains ?? [];
-  return describeRemaining(drains.find((drain) => drain.service === service)?.staying ?? []);
 }

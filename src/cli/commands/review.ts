@@ -1,4 +1,5 @@
 /** `holdfast incident review`: an incident's review from the evidence of all regions, with notes, actions and roles. */
+import { randomUUID } from "node:crypto";
 import type { Command } from "commander";
 import type { ReviewBody } from "../../core/model/review/review.ts";
 import { reviewMarkdown } from "../../core/review/review.ts";
@@ -72,7 +73,8 @@ async function run(id: string | undefined, options: Options): Promise<void> {
   if (typeof change === "string") return reportError(change, exit.usage);
   const connection = connect(options);
   if (change !== null) {
-    await connection.ask((client) => client.changeReview(id, { ...change, by: userName() }));
+    const key = randomUUID();
+    await connection.ask((client) => client.changeReview(id, { ...change, by: userName() }, key));
     process.stdout.write("written down\n");
     return;
   }

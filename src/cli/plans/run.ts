@@ -84,9 +84,10 @@ async function promptForStep(connection: Connection, run: RunView, step: RunStep
   if (answer === undefined) return true;
   const why = answer === "skip" || answer === "undo" || answer === "stop" ? await promptUser("  why? ") : "";
   if (why === null) return false;
+  const key = randomUUID();
   await orReportError(async () => {
     await connection.ask((client) =>
-      client.answerRun(run.id, { step: step.id, answer, by: userName(), why }),
+      client.answerRun(run.id, { step: step.id, answer, by: userName(), why }, key),
     );
   });
   return true;
@@ -124,7 +125,8 @@ export async function answerRun(
   const connection = connect(options);
   const { step, reason: why = "" } = options;
   const body = { step, answer, by: userName(), why };
-  printRun(await connection.ask((client) => client.answerRun(id, body)), options.json === true);
+  const key = randomUUID();
+  printRun(await connection.ask((client) => client.answerRun(id, body, key)), options.json === true);
 }
 
 function printRun(run: RunView, isJson: boolean): void {

@@ -100,12 +100,12 @@ test("a login's session is exposed to no script, URL or log, and actions carry t
   );
   for (const text of [String(readable), output, ...addresses]) assert.ok(!text.includes(value), text);
 
-  await page.getByLabel("Level of orders").selectOption("1");
+  await page.getByLabel("Level of orders").getByRole("button", { name: "Level 1" }).click();
   const dialog = page.getByRole("dialog");
   await dialog.getByLabel("Reason").fill("to see");
   assert.equal(await dialog.getByLabel("Your name").count(), 0);
   await dialog.getByRole("button", { name: "Degrade" }).click();
-  await dialog.getByText("Done").waitFor();
+  await dialog.getByText(/(orders is at level 1|level 1 of orders was requested)/).waitFor();
   await dialog.getByRole("button", { name: "Close" }).click();
   await page.getByText(/ordered by sre@example.com/).waitFor();
 

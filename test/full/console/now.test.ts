@@ -149,7 +149,10 @@ test("the console loads as three files, offers to accept data loss only when the
     beatMsAgo: 9000,
     sees: {},
   }));
-  await page.getByText("no region can take over until more agents run").waitFor();
+  await page
+    .getByRole("region", { name: "Decisions" })
+    .getByText("no region can take over until more agents run")
+    .waitFor();
   await page.getByText("the agent of eu-north is silent").first().waitFor();
   assert.deepEqual(await page.locator(".conditions .age").allTextContents(), []);
   asks = { kind: "loss", awaits: ["eu-north"] };

@@ -87,7 +87,7 @@ test("an operator starts a plan, completes a manual step, retries a failed one, 
     await dialog.getByRole("button", { name: submit, exact: true }).click();
     await dialog
       .getByRole("status")
-      .filter({ hasText: /Done|has started/ })
+      .filter({ hasText: /is recorded|has started/ })
       .waitFor();
     await dialog.getByRole("button", { name: "Close" }).click();
   };

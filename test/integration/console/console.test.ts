@@ -158,7 +158,7 @@ test("an operator sees a region die, opens another region's console, approves th
   await dialog.getByLabel("Reason").fill("<b>eu-west</b> is dead");
   await dialog.getByLabel("Your name").fill("<i>on call</i>");
   await dialog.getByRole("button", { name: "Approve" }).click();
-  await dialog.getByText("succeeded").waitFor();
+  await dialog.getByText(/is done:/).waitFor();
   await dialog.getByRole("button", { name: "Close" }).click();
   await page.getByText(/Writes to orders-db go to eu-(central|north)/).waitFor();
 
@@ -169,8 +169,8 @@ test("an operator sees a region die, opens another region's console, approves th
   await page.getByRole("link", { name: /failover of orders-db/ }).click();
   await page.getByText("Writes were accepted again after").waitFor();
   await page.getByRole("heading", { name: "What happened" }).waitFor();
-  await page.getByLabel("Role").fill("lead");
-  assert.equal(await page.getByLabel("Person").inputValue(), "<i>on call</i>");
+  await page.getByLabel("Role", { exact: true }).fill("lead");
+  assert.equal(await page.getByLabel("Your name").first().inputValue(), "<i>on call</i>");
   await page.getByRole("button", { name: "Give the role" }).click();
   await page.getByText("<i>on call</i> took the role lead").waitFor();
   await page.getByRole("textbox", { name: "Action" }).fill("<i>two</i> power feeds for eu-west");
