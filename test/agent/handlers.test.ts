@@ -117,9 +117,16 @@ test("an approval applies only to the current epoch", async () => {
 
 test("a switchover or failback that is sent during a failover is bound to the lost primary, and cannot move the next", async () => {
   const lost = committedLease.primary?.epoch;
-  for (const [phase, epoch] of [["vacant", committedLease.epoch], ["claimed", committedLease.epoch + 1]] as const)
+  for (const [phase, epoch] of [
+    ["vacant", committedLease.epoch],
+    ["claimed", committedLease.epoch + 1],
+  ] as const)
     for (const kind of ["switchover", "failback"] as const) {
-      const { handlers } = handlersWith(0, {}, { record: { ...committedLease, phase, epoch }, revision: 9, seenAt: 0 });
+      const { handlers } = handlersWith(
+        0,
+        {},
+        { record: { ...committedLease, phase, epoch }, revision: 9, seenAt: 0 },
+      );
       const outcome = await handlers.submit("r1", { ...switchover, kind }, AbortSignal.timeout(5000));
       assert.ok(outcome.kind === "accepted");
       assert.equal(outcome.record.ifEpoch, lost);

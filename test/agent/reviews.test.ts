@@ -117,7 +117,8 @@ const failover: IncidentRecord = {
   steps: [],
   chronicle: {
     t0Impact: 0,
-    t1Detected: 1000, t2Acknowledged: null,
+    t1Detected: 1000,
+    t2Acknowledged: null,
     t3Decided: 1500,
     t4Fenced: 1600,
     t5Writable: 2000,

@@ -12,6 +12,7 @@ import { blockerOf, wholeInstallation } from "../../core/model/operations/overla
 import { describeSpan } from "../../core/model/primitives/describe.ts";
 import type { RolloutView, TopologyView } from "../../core/model/rollout.ts";
 import type { Topology } from "../../core/model/topology.ts";
+import { baseOf } from "../../features/rollout/base.ts";
 import { fieldsOutsideDigest, variantOf } from "../../features/rollout/decisions/outside-digest.ts";
 import { userName } from "../../host/accounts.ts";
 import { poll } from "../../host/poll.ts";
@@ -34,7 +35,7 @@ import { createTicket, queuedText, queuePollMs, shouldWaitWithoutFlag, type Tick
 import { parseEpoch } from "../request.ts";
 import { canAsk, parseRpo, parseZones } from "../setup/questions.ts";
 import { type LayoutOptions, nextLayoutStep } from "../topology/layout-change.ts";
-import { appliedText, baseOf, isStale, withBase } from "../topology/topology-base.ts";
+import { appliedText, isStale, withBase } from "../topology/topology-base.ts";
 import { defaultFile, fileFor, hostFile, printWarnings, requireTopology } from "../topology/topology-file.ts";
 import { fetchUnmetRequirements } from "../unmet-requirements.ts";
 

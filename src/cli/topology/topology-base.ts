@@ -2,9 +2,6 @@
  * A printed topology names, in a comment, the topology that it was printed from. Applying it on top of another user's
  * later change would undo that change. A comment keeps the file valid for earlier releases.
  */
-import type { Topology } from "../../core/model/topology.ts";
-import { fieldsOutsideDigest } from "../../features/rollout/decisions/outside-digest.ts";
-import { digest } from "../../host/digest.ts";
 
 const baseLine = /^# holdfast base: (\w+).*\n?/m;
 /** The last line of an applied text: the earlier topologies that only this user has changed since. */
@@ -14,12 +11,6 @@ const basesMax = 20;
 interface Running {
   readonly text: string;
   readonly base: string;
-}
-
-export function baseOf(topology: Topology): string {
-  // The base identifies a text, whichever release has stored it.
-  const { defaults: _defaults, ...fields } = fieldsOutsideDigest(topology);
-  return digest(JSON.stringify([topology.digest, fields])).slice(0, 12);
 }
 
 /** Without the comments that Holdfast has added. */

@@ -2,7 +2,8 @@
 import { rmSync } from "node:fs";
 import { compileRunning } from "../../agent/process/stored-topology.ts";
 import type { Topology } from "../../core/model/topology.ts";
-import { decideApply } from "../../features/installation/apply.ts";
+import { decideApply, installerPrefix, isOutdated } from "../../features/installation/apply.ts";
+import { baseOf } from "../../features/rollout/base.ts";
 import { fieldsOutsideDigest, variantOf } from "../../features/rollout/decisions/outside-digest.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { readTextIfAny } from "../../host/files/text-file.ts";
@@ -14,15 +15,19 @@ import { describePlan, planOf } from "../plan.ts";
 import { awaitEtcdDepartures } from "../setup/etcd-departures.ts";
 import { filesIn } from "../setup/host.ts";
 import { printStep } from "../setup/print-step.ts";
-import { baseOf, withoutBase } from "../topology/topology-base.ts";
+import { withoutBase } from "../topology/topology-base.ts";
 import { requireTopology } from "../topology/topology-file.ts";
 import { fetchUnmetRequirements } from "../unmet-requirements.ts";
 import type { InstallInput } from "./input.ts";
 import { type Awaited, InstallStop, refuse } from "./waiting.ts";
 
 /** A host that an earlier release or `init` has set up has no record, so every file is a changed one. */
-export function hasFileChanged({ given, topology }: InstallInput): boolean {
-  return readTextIfAny(filesIn(given.configDir).converged)?.trim() !== baseOf(topology);
+export function hasFileChanged(input: InstallInput): boolean {
+  return recordedBase(input) !== baseOf(input.topology);
+}
+
+function recordedBase({ given }: InstallInput): string {
+  return readTextIfAny(filesIn(given.configDir).converged)?.trim() ?? "";
 }
 
 /** The record is in the configuration directory, which a recreated host never keeps. */
@@ -96,6 +101,11 @@ export function rolloutOf(
     if (typeof running === "string")
       refuse(`the running topology cannot be read: ${running}`, "topology-refused");
     const plan = await planFor(input, running, connection);
+    if (last && isOutdated(last, baseOf(topology), recordedBase(input)))
+      refuse(
+        `this host has missed a run: the file was in force before, and ${last.by} has changed the topology since. Applying it would undo that:\n${plan.text}\nUpdate the file from "holdfast config apply --print". To undo the change, run "holdfast config apply FILE"`,
+        "topology-refused",
+      );
     if (isWitness(own, secrets.host))
       return {
         code: "rollout",
@@ -107,7 +117,7 @@ export function rolloutOf(
       client.changeTopology({
         act: "apply",
         ...body,
-        by: `install on ${secrets.host}`,
+        by: `${installerPrefix}${secrets.host}`,
         why: "its file has changed",
       }),
     );

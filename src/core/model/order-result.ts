@@ -1,8 +1,8 @@
 /** The result of an operator's order, in the words that both the CLI and the console show. */
 import { describeNames, describeSpan } from "./primitives/describe.ts";
 import type { RequestRecord } from "./record.ts";
-import { isTargetOf } from "./survival.ts";
 import type { StatusView } from "./status.ts";
+import { isTargetOf } from "./survival.ts";
 import type { LevelRecord } from "./traffic/degradation.ts";
 import { type DrainOrder, type DrainRecord, describeHolds, drainName, holdsOf } from "./traffic/drain.ts";
 

@@ -31,6 +31,8 @@ export interface RolloutRecord {
   readonly next: StoredTopology;
   /** The topology that a rollback restores. */
   readonly before: StoredTopology;
+  /** Identifies the topologies that were in force before `next`, oldest first. An agent of 0.9.0 writes no list. */
+  readonly replaced?: readonly string[] | undefined;
   readonly by: string;
   readonly why: string;
   readonly at: WallMs;

@@ -4,8 +4,9 @@
  * INSTALL-5. A host applies a file only if it differs from the one with which that host joined or last converged. So a revert in git
  *   is applied, and an old file on a recreated host is not. A host that has taken part in a rollout without converging applies any file.
  * INSTALL-6. A rollout of the same file that was open or began during the run is this run's result, whichever host began it.
+ * INSTALL-7. A file that a user has replaced with `holdfast config apply` is refused on a host that has missed it.
  */
-import type { RolloutEnd } from "../../core/model/rollout.ts";
+import type { RolloutEnd, RolloutView } from "../../core/model/rollout.ts";
 
 export interface ApplyFacts {
   /** Whether this host's agent runs the file. */
@@ -42,4 +43,22 @@ export function decideApply({ isRunning, rollout, endedBefore, followed }: Apply
       return { kind: "wait", because: `this host's agent does not run topology ${number} yet` };
   }
   return { kind: isRunning ? "converged" : "apply" };
+}
+
+/** Begins the name under which `holdfast install` applies a file. */
+export const installerPrefix = "install on ";
+
+/**
+ * Checks INSTALL-7. `file` and `converged` identify the file and the one with which this host last converged, or "".
+ *
+ * Say the topologies were A, B and then C, which a user applied by hand. For a host that has converged on A and missed B's run, B
+ * looks like a changed file, but it is outdated. For a host that has converged on B, the file A is a revert in git.
+ */
+export function isOutdated(
+  last: Pick<RolloutView, "by" | "replaced">,
+  file: string,
+  converged: string,
+): boolean {
+  const { by, replaced = [] } = last;
+  return !by.startsWith(installerPrefix) && replaced.lastIndexOf(converged) < replaced.lastIndexOf(file);
 }

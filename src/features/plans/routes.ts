@@ -112,7 +112,9 @@ const runResponse = z.looseObject({
     })
     .nullable(),
   answers: z
-    .array(z.looseObject({ step: text, answer: text, by: text, why: text, at: millis, request: text.optional() }))
+    .array(
+      z.looseObject({ step: text, answer: text, by: text, why: text, at: millis, request: text.optional() }),
+    )
     .describe("operators' decisions"),
   steps: z.array(
     z.looseObject({

@@ -32,6 +32,7 @@ const record = z.looseObject({
   schema: z.literal(1),
   next: stored,
   before: stored,
+  replaced: z.array(z.string()).optional(),
   by: z.string(),
   why: z.string().default(""),
   at: z.number(),

@@ -10,12 +10,16 @@ import { votersOf } from "../../core/model/voters.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { RecordSigner } from "../../ports/secrets.ts";
 import { problem } from "../../runtime/problem.ts";
+import { baseOf } from "./base.ts";
 import { inOrder, leaseHoldersOf } from "./decisions/order.ts";
 import { fieldsOutsideDigest } from "./decisions/outside-digest.ts";
 import { type ObservedAgent, problemsOf, watchedIn } from "./decisions/progress.ts";
 import { whyRequestsAreLost } from "./lost-requests.ts";
 import type { ActiveTopology } from "./record.ts";
 import { packTopology } from "./record.ts";
+
+/** 1.5 kB of the record. A host that has missed more changes than this cannot tell that its file is outdated. */
+const replacedMax = 100;
 
 interface Facts {
   readonly region: HostName;
@@ -57,6 +61,7 @@ export function beginRollout(
     schema: 1,
     next: { ...packTopology(body.text, nextNumber, next.digest, seal), ...fieldsOutsideDigest(next) },
     before: { ...packTopology(text, number, topology.digest, seal), ...fieldsOutsideDigest(topology) },
+    replaced: [...(last?.replaced ?? []), baseOf(topology)].slice(-replacedMax),
     by: body.by,
     why: body.why,
     at: clock.wall(),

@@ -67,6 +67,10 @@ const topologyResponse = z.looseObject({
       silentMs: millis.describe("an agent without a heartbeat for this long counts as a problem"),
       confirmWithinMs: millis,
       confirmedBy: text,
+      replaced: z
+        .array(text)
+        .optional()
+        .describe("identifies the topologies that were in force before, oldest first"),
       ended: z.looseObject({ how: text, because: text, at: millis }).nullable(),
       problem: text.describe("why this agent does not run the intended topology; empty: it does"),
     })

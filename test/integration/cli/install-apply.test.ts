@@ -7,6 +7,7 @@ import type { Connection } from "../../../src/cli/connect.ts";
 import { requireValid } from "../../../src/cli/topology/topology-file.ts";
 import { hasFileChanged, planFor, recordFile, rolloutOf } from "../../../src/cli/unattended/changed-file.ts";
 import type { InstallInput } from "../../../src/cli/unattended/input.ts";
+import { baseOf } from "../../../src/features/rollout/base.ts";
 import { temporaryDirectory } from "../../temporary-directory.ts";
 
 const service = (name: string, port: number) => `---
@@ -53,6 +54,7 @@ function hostNamed(host: string, agents: { rollout?: object; refusedOnEast?: str
     applied,
     plan: (text: string) => planFor(inputOf(text), old.topology, connection),
     step: (text: string) => rolloutOf(inputOf(text), () => connection)(old.topology),
+    baseOf: (text: string) => baseOf(inputOf(text).topology),
     digestOf: (text: string) => inputOf(text).topology.digest,
   };
 }
@@ -81,4 +83,21 @@ test("INSTALL-5: a revert counts as a change after a run that stopped during the
   assert.equal((await second.step(edited))?.code, "rollout");
   assert.deepEqual([first.applied.length, second.applied.length], [1, 0]);
   assert.deepEqual([first.old, second.old].map(hasFileChanged), [true, true]);
+});
+
+test("INSTALL-7: a host that has missed a run refuses to apply its file over a later change, but applies a revert", async () => {
+  const [converged, file] = [running, edited].map(hostNamed("west").baseOf);
+  const after = (by: string, replaced: readonly (string | undefined)[]) =>
+    hostNamed("west", { rollout: { number: 2, digest: "later", by, replaced, ended: { how: "kept" } } });
+  const missed = after("ann", [converged, file]);
+  await assert.rejects(missed.step(edited), { ...refusal, message: /ann has changed.*work_mem/s });
+  assert.deepEqual([missed.applied, hasFileChanged(missed.old)], [[], false]);
+  for (const host of [
+    after("ann", [file, converged]),
+    after("ann", [converged]),
+    after("install on east", [converged, file]),
+  ]) {
+    await host.step(edited);
+    assert.equal(host.applied.length, 1);
+  }
 });
