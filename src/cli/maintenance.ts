@@ -4,6 +4,7 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HoldfastError } from "../core/model/error-code.ts";
 import { describeLagging } from "../core/model/order-result.ts";
+import type { StepAction } from "../core/model/plan.ts";
 import { lostBySwitchover } from "../core/model/planned-change.ts";
 import type { RunView } from "../core/model/run.ts";
 import { isHostScope, type Scope } from "../core/model/scope.ts";
@@ -124,7 +125,8 @@ async function requireUnneeded(options: Maintenance): Promise<void> {
 export async function endMaintenance(options: Maintenance, keepPrimaries: boolean): Promise<void> {
   const { connection, region } = options;
   const request = { direction: "return", region, keepPrimaries } as const;
-  const drain = maintenanceOf(await afterEarlierRun(options), region);
+  const before = await afterEarlierRun(options);
+  const drain = maintenanceOf(before, region);
   if (!drain) return await requireJustEnded(options);
   if (1 < (drain.holds?.length ?? 0)) {
     const record = await order(connection, region, { percent: 0, maintenance: true });
@@ -134,7 +136,14 @@ export async function endMaintenance(options: Maintenance, keepPrimaries: boolea
         `your maintenance has ended, but ${region} stays ${record.order.maintenance ? "in maintenance" : "drained"}, and no primary returns to it: ${describeHolds(holds)}`,
         exit.objectivesNotMet,
       );
-    return print(`the other hold has just ended too: "holdfast failback" returns the primaries to ${region}`);
+    // The other holder has ended theirs meanwhile, and was told that this hold remains. No run will return the primaries.
+    for (const { act } of maintenanceSteps(before, request)) {
+      if (act.kind !== "failback") continue;
+      print(`handing ${act.dataStore} back`);
+      const failure = await move(connection, act, drain.why);
+      if (failure !== "") failHandBack(act, failure);
+    }
+    return;
   }
   const { view, finish } = await startReturn({ ...options, why: drain.why }, request);
   print(`${region} is back`);
@@ -148,8 +157,7 @@ export async function endMaintenance(options: Maintenance, keepPrimaries: boolea
       for (const text of stores.flatMap(lostBySwitchover)) print(`note: ${text}`);
       print(`handing ${dataStore} back`);
       const failure = await finish(step);
-      const because = `${failure}; try again with: holdfast failback ${dataStore} --to ${step.act.toMember ?? region}`;
-      if (failure !== "") fail(because, exit.failed);
+      if (failure !== "") failHandBack(step.act, failure);
     } else {
       const failure = await finish(step);
       if (failure !== "") fail(`${failure}; run the same command again`, exit.unknown);
@@ -158,6 +166,16 @@ export async function endMaintenance(options: Maintenance, keepPrimaries: boolea
       if (!movesNoRequests(view, region)) print(`${region} gets requests again${late && `, but ${late}`}`);
     }
   }
+}
+
+function failHandBack(
+  { dataStore, toRegion, toMember }: Extract<StepAction, { kind: "failback" }>,
+  failure: string,
+): never {
+  fail(
+    `${failure}; try again with: holdfast failback ${dataStore} --to ${toMember ?? toRegion}`,
+    exit.failed,
+  );
 }
 
 /** Together they cover the restart of an agent. */

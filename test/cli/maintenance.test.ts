@@ -10,7 +10,7 @@ import { exit } from "../../src/cli/exit.ts";
 import { awaitProtection, endMaintenance } from "../../src/cli/maintenance.ts";
 import type { Guardrail } from "../../src/core/model/access/guardrail.ts";
 import { HoldfastError } from "../../src/core/model/error-code.ts";
-import type { DataStoreView, StatusView } from "../../src/core/model/status.ts";
+import type { DataStoreView, RequestBody, StatusView } from "../../src/core/model/status.ts";
 import { expandMaintenance } from "../../src/features/plans/decisions/expand.ts";
 import { storeName } from "../../src/sim/shapes.ts";
 import { fakeHandlers } from "../agent/api/fake-handlers.ts";
@@ -115,4 +115,40 @@ test("--end waits again if the agent finds that the region is no longer ready", 
   const connection = { ask: (call) => call(client as unknown as AgentClient) } as Connection;
   const asked = { connection, region: "central", why: "", alone: false, timeoutMs: 0, graceMs: 0 };
   await assert.rejects(endMaintenance({ ...asked, checkQuorum: async () => null }, false), /admitted/);
+});
+
+test("of two simultaneous --end, the one that ends the last hold returns the primaries, or fails", async () => {
+  const base = inMaintenance();
+  const holds = ["olga", "paul"].map((owner) => ({
+    owner,
+    by: owner,
+    why: "",
+    at: 1,
+    percent: 100,
+    forMs: 0,
+    isMaintenance: true,
+  }));
+  const regions = base.regions.map((one) => ({
+    ...one,
+    drains: (one.drains ?? []).map((drain) => ({ ...drain, holds })),
+  }));
+  const end = async (status: string, keepPrimaries = false) => {
+    const requested: string[] = [];
+    const client = {
+      status: async () => ({ ...base, regions }),
+      // The other hold has ended since the status was read.
+      drain: async () => ({ order: { percent: 0, ended: { at: 2, because: "" } } }),
+      async submit(body: RequestBody) {
+        requested.push(`${body.kind} ${body.toRegion}`);
+        return { ...body, status, detail: "" };
+      },
+    };
+    const connection = { ask: (call) => call(client as unknown as AgentClient) } as Connection;
+    const asked = { connection, region: "central", why: "", alone: false, timeoutMs: 0, graceMs: 0 };
+    await endMaintenance({ ...asked, checkQuorum: async () => null }, keepPrimaries);
+    return requested;
+  };
+  assert.deepEqual(await end("succeeded"), ["failback central"]);
+  assert.deepEqual(await end("succeeded", true), []);
+  await assert.rejects(end("refused"), { exitCode: exit.failed });
 });
