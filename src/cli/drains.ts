@@ -3,6 +3,9 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
+import { formatDuration } from "../core/model/primitives/describe.ts";
+import type { DrainBody, DrainView } from "../core/model/status.ts";
+import type { DrainOrder, DrainRecord } from "../core/model/traffic/drain.ts";
 import {
   describeLagging,
   describeOtherHolds,
@@ -11,10 +14,7 @@ import {
   type OrderedDrain,
   type Routed,
   routedIn,
-} from "../core/model/order-result.ts";
-import { formatDuration } from "../core/model/primitives/describe.ts";
-import type { DrainBody, DrainView } from "../core/model/status.ts";
-import type { DrainOrder, DrainRecord } from "../core/model/traffic/drain.ts";
+} from "../core/review/order-result.ts";
 import { routedWithinMs } from "../features/plans/decisions/maintenance.ts";
 import { userName } from "../host/accounts.ts";
 import { type Connection, nullWhilePending } from "./connect.ts";

@@ -3,7 +3,6 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { HoldfastError } from "../core/model/error-code.ts";
-import { describeLagging } from "../core/model/order-result.ts";
 import type { StepAction } from "../core/model/plan.ts";
 import { lostBySwitchover } from "../core/model/planned-change.ts";
 import type { RunView } from "../core/model/run.ts";
@@ -20,6 +19,7 @@ import {
 } from "../core/model/shutdown-blockers.ts";
 import type { Problem, RequestBody, StatusView } from "../core/model/status.ts";
 import { describeHolds, holdsOf, repeatedWithinMs } from "../core/model/traffic/drain.ts";
+import { describeLagging } from "../core/review/order-result.ts";
 import {
   type MaintenanceRequest,
   type MaintenanceStep,

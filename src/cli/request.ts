@@ -8,6 +8,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { hostOf } from "../core/model/hosts.ts";
 import { coldCacheKey } from "../core/model/member-diagnostic.ts";
+import { lostBySwitchover } from "../core/model/planned-change.ts";
+import type { RequestRecord } from "../core/model/record.ts";
+import type { DataStoreView, RequestBody, StatusView } from "../core/model/status.ts";
+import { targetName } from "../core/model/survival.ts";
 import {
   contradictionOf,
   describeRequest,
@@ -15,11 +19,7 @@ import {
   type OrderResult,
   requestResult,
   shownWithinMs,
-} from "../core/model/order-result.ts";
-import { lostBySwitchover } from "../core/model/planned-change.ts";
-import type { RequestRecord } from "../core/model/record.ts";
-import type { DataStoreView, RequestBody, StatusView } from "../core/model/status.ts";
-import { targetName } from "../core/model/survival.ts";
+} from "../core/review/order-result.ts";
 import { userName } from "../host/accounts.ts";
 import { poll } from "../host/poll.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect, nullWhilePending } from "./connect.ts";

@@ -3,9 +3,9 @@
  */
 import type { VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
-import type { OrderResult } from "../core/model/order-result.ts";
 import type { RequestRecord } from "../core/model/record.ts";
 import type { DataStoreView, StatusView } from "../core/model/status.ts";
+import type { OrderResult } from "../core/review/order-result.ts";
 import { Command, inputHandler, StatusIcon } from "./components.ts";
 import { useFeed } from "./feed.ts";
 import { type Content, html } from "./html.ts";

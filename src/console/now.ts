@@ -51,7 +51,7 @@ export function Now({ feed, view }: { readonly feed: Feed; readonly view: Status
 
 function Verdict({ view, account }: { readonly view: StatusView; readonly account: SituationView }): VNode {
   const isOld = useStaleSince() !== null;
-  const { customers, you, now, byMorning, writes = [] } = account;
+  const { customers, you, now, byMorning, writes } = account;
   const tone = isOld ? "quiet" : customers.tone;
   const happened = whatHappened(view);
   const [first] = now;
@@ -99,7 +99,7 @@ function Conditions(props: {
   readonly recent: RecentView | null;
 }): VNode | null {
   const { view, account, recent } = props;
-  const { byItself, byMorning, whenYouLike = [] } = account;
+  const { byItself, byMorning, whenYouLike } = account;
   // The first two cards say which writes are not served.
   const now = account.now.filter(({ key }) => !/^writes-(stopped|held)\//.test(key));
   const [shown, more] = useTruncatedList(byMorning);
@@ -126,7 +126,7 @@ function One(props: {
   readonly began: ReadonlyMap<string, number>;
 }): VNode {
   const { view, todo, began } = props;
-  const { key, urgency = "look", text, advice, effects = [] } = todo;
+  const { key, urgency, text, advice, effects = [] } = todo;
   const losses = view.dataStores.flatMap((store) => store.losses ?? []);
   const loss = losses.find(({ id, rows = [] }) => key === lost + id && rows.length > 0);
   const isLoss = key.startsWith(lost);

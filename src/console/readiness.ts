@@ -27,16 +27,7 @@ export function Readiness(): VNode {
 }
 
 function Forecasts({ answer }: { readonly answer: ReadinessView }): VNode {
-  const {
-    grade,
-    forecasts,
-    findings,
-    assumptions,
-    standbys,
-    unprotected = [],
-    sharedSuppliers = [],
-    savings = [],
-  } = answer;
+  const { grade, forecasts, findings, assumptions, standbys, unprotected, sharedSuppliers, savings } = answer;
   return html`<${Card} title="Are you ready?">
     <p class="lead"><${StatusIcon} tone=${tones[grade]} title=${grade} /> ${gradeText(answer)}</p>
     <ul class="conditions">${forecasts.map(

@@ -1,4 +1,9 @@
 /** Follows an accepted order as the CLI does, until its result is known. */
+
+import type { RequestRecord } from "../core/model/record.ts";
+import type { StatusView } from "../core/model/status.ts";
+import type { LevelRecord } from "../core/model/traffic/degradation.ts";
+import { type DrainOrder, type DrainRecord, holdsOf } from "../core/model/traffic/drain.ts";
 import {
   contradictionOf,
   describeLagging,
@@ -13,11 +18,7 @@ import {
   routedIn,
   shownWithinMs,
   undrainResult,
-} from "../core/model/order-result.ts";
-import type { RequestRecord } from "../core/model/record.ts";
-import type { StatusView } from "../core/model/status.ts";
-import type { LevelRecord } from "../core/model/traffic/degradation.ts";
-import { type DrainOrder, type DrainRecord, holdsOf } from "../core/model/traffic/drain.ts";
+} from "../core/review/order-result.ts";
 import { routedWithinMs } from "../features/plans/decisions/maintenance.ts";
 import { apiGet } from "./api-client.ts";
 import { pause } from "./components.ts";

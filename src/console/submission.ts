@@ -1,7 +1,7 @@
 /** The one way to send an action: it runs once, however often its form is submitted, and its result is the agent's. */
 import type { VNode } from "preact";
 import { useRef, useState } from "preact/hooks";
-import type { OrderResult } from "../core/model/order-result.ts";
+import type { OrderResult } from "../core/review/order-result.ts";
 import { ApiError } from "./api-client.ts";
 import { readable, StatusIcon, type Tone } from "./components.ts";
 import { html } from "./html.ts";

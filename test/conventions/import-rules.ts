@@ -99,7 +99,16 @@ const allowedImports: Readonly<Record<string, readonly string[]>> = {
   fencer: ["core/model", "host", "node:"],
   edge: ["core/model", "core/observe", "core/traffic", "core/sql", "core/dns", "host", "node:", "npm"],
   // Runs in a browser, and shares only pure code with the agent.
-  console: ["core/model", "core/review", "decisions", "preact", "preact/hooks", "htm", "minisearch"],
+  console: [
+    "core/model",
+    "core/review",
+    "core/auth",
+    "decisions",
+    "preact",
+    "preact/hooks",
+    "htm",
+    "minisearch",
+  ],
   // Compiled and installed in services, so it has no dependencies.
   sdk: ["node:"],
   sim: ["core/model", "core/observe", "core/traffic", "core/sql", "core/machine"],

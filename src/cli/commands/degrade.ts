@@ -1,8 +1,8 @@
 /** `holdfast degrade`: order a degradation level for a service, or end it. */
 
 import { type Command, InvalidArgumentError } from "commander";
-import { isLevelRouted, levelResult, levelRoutedWithinMs } from "../../core/model/order-result.ts";
 import type { LevelRecord } from "../../core/model/traffic/degradation.ts";
+import { isLevelRouted, levelResult, levelRoutedWithinMs } from "../../core/review/order-result.ts";
 import { userName } from "../../host/accounts.ts";
 import { poll } from "../../host/poll.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect, nullWhilePending } from "../connect.ts";

@@ -1,6 +1,6 @@
 /** `holdfast drain`: route requests away from a region, fully, partly, or for one service. */
 import type { Command } from "commander";
-import { drainResult } from "../../core/model/order-result.ts";
+import { drainResult } from "../../core/review/order-result.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { noteOtherHolds, order, untilRouted } from "../drains.ts";
 import { parsePercent } from "../input/percent.ts";

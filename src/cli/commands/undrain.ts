@@ -1,8 +1,8 @@
 /** `holdfast undrain`: let requests into a drained region again. */
 
 import type { Command } from "commander";
-import { undrainResult } from "../../core/model/order-result.ts";
 import { holdsOf } from "../../core/model/traffic/drain.ts";
+import { undrainResult } from "../../core/review/order-result.ts";
 import { agentCommand, type ConnectOptions, connect } from "../connect.ts";
 import { order, untilRouted } from "../drains.ts";
 import { printResult } from "../output/result.ts";

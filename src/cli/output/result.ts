@@ -1,5 +1,5 @@
 /** Prints the result of an order, and sets the exit code. */
-import type { OrderResult } from "../../core/model/order-result.ts";
+import type { OrderResult } from "../../core/review/order-result.ts";
 import { exit, reportError } from "../exit.ts";
 
 /** With `--json`, the record has been printed instead of the text of a success. */

@@ -322,7 +322,7 @@ test("a full review refuses the next entry, and drops none", () => {
   for (const body of entries) {
     let record = emptyReview;
     for (let at = 0; at < entriesMax; at++) record = added(record, body, "lead", at);
-    assert.match(String(changedReview(record, body, { by: "lead", at: 0 })), /at most 200/);
+    assert.match(JSON.stringify(changedReview(record, body, { by: "lead", at: 0 })), /at most 200/);
   }
 });
 

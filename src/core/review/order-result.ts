@@ -1,10 +1,16 @@
 /** The result of an operator's order, in the words that both the CLI and the console show. */
-import { describeNames, describeSpan } from "./primitives/describe.ts";
-import type { RequestRecord } from "./record.ts";
-import type { StatusView } from "./status.ts";
-import { isTargetOf } from "./survival.ts";
-import type { LevelRecord } from "./traffic/degradation.ts";
-import { type DrainOrder, type DrainRecord, describeHolds, drainName, holdsOf } from "./traffic/drain.ts";
+import { describeNames, describeSpan } from "../model/primitives/describe.ts";
+import type { RequestRecord } from "../model/record.ts";
+import type { StatusView } from "../model/status.ts";
+import { isTargetOf } from "../model/survival.ts";
+import type { LevelRecord } from "../model/traffic/degradation.ts";
+import {
+  type DrainOrder,
+  type DrainRecord,
+  describeHolds,
+  drainName,
+  holdsOf,
+} from "../model/traffic/drain.ts";
 
 export interface OrderResult {
   /** The name of the CLI's exit code. */
