@@ -67,8 +67,22 @@ function renderPage(source: string): string {
     else if (last?.url.startsWith(`${path}#`)) last.text += `${textOf([token])} `;
   }
 
+  // A table row that begins with the names of alerts is their entry.
+  for (const [first, ...rest] of tokens.flatMap((token) =>
+    token.type === "table" ? (token as Tokens.Table).rows : [],
+  )) {
+    const heading = textOf(first?.tokens ?? []);
+    const name = /^Holdfast[A-Z]\w+/.exec(heading)?.[0];
+    const text = textOf(rest.flatMap((cell) => cell.tokens));
+    if (name !== undefined) sections.push({ url: `${path}#${name}`, page: title, heading, text });
+  }
+
   marked.use({
     renderer: {
+      tablerow({ text }) {
+        const name = /^<td><code>(Holdfast[A-Z]\w+)/.exec(text)?.[1];
+        return `<tr${name === undefined ? "" : ` id="${name}"`}>\n${text}</tr>\n`;
+      },
       heading(token) {
         const text = this.parser.parseInline(token.tokens);
         return `<h${token.depth} id="${anchors.get(token) ?? ""}">${text}</h${token.depth}>\n`;

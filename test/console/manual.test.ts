@@ -8,6 +8,7 @@ import { createConsole } from "../../src/agent/api/console.ts";
 import { indexSections, type Section } from "../../src/console/manual/ranking.ts";
 import { manualLink } from "../../src/core/review/alert-text.ts";
 import { pagingCodes } from "../../src/core/review/conditions/codes.ts";
+import { heldOutQuestions, tuningQuestions } from "./manual-questions.ts";
 
 const agent = "http://127.0.0.1:7400";
 const serve = createConsole();
@@ -58,9 +59,27 @@ test("a search finds what an operator copies from a pager or a terminal", async 
   for (const flag of ["--no-wait", "--full", "--if-epoch", "--take-back"])
     assert.ok(search(flag)[0]?.text.includes(flag), flag);
   const rules = readFileSync(new URL("../../monitoring/alerts.yml", import.meta.url), "utf8");
-  for (const [, name = ""] of rules.matchAll(/- alert: (\w+)/g))
-    assert.match(search(name)[0]?.url ?? "", /^guide\/(pages|monitoring|alerting)\.html/, name);
+  const names = [...rules.matchAll(/- alert: (\w+)/g)].map(([, name = ""]) => name);
+  for (const name of [...names, "HoldfastErrorBudgetBurns"])
+    for (const query of [name, `[FIRING:2] ${name} (orders critical)`, `alertname="${name}"`]) {
+      const [first] = search(query);
+      assert.ok(first?.url.startsWith("guide/pages.html#") || first?.heading.includes(name), query);
+      assert.equal(first, search(name)[0], query);
+    }
   assert.notEqual(search("swichover").length, 0);
+});
+
+test("the entry for most plain questions is among the first three results", async () => {
+  const search = indexSections((await (await get("/manual/search.json"))?.json()) as readonly Section[]);
+  for (const questions of [tuningQuestions, heldOutQuestions]) {
+    const missed = Object.entries(questions).filter(
+      ([question, entry]) =>
+        !search(question)
+          .slice(0, 3)
+          .some(({ url }) => url.startsWith(entry)),
+    );
+    assert.ok(missed.length <= 4, missed.join("\n"));
+  }
 });
 
 test("only the site's own files are served", async () => {

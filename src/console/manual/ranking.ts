@@ -1,4 +1,4 @@
-/** Finds the manual's sections for a query: words, a code, a flag, a pager's alert name, or the path of a page. */
+/** Finds the manual's sections for a query: a question, a code, a flag, a pager's alert name, or the path of a page. */
 import MiniSearch from "minisearch";
 
 /** An entry of `search.json`, which `scripts/manual-site.ts` writes. */
@@ -9,43 +9,64 @@ export interface Section {
   readonly text: string;
 }
 
-/** Returns a search that lists the best section first. */
+/** The words of a question that say nothing about its subject. */
+const stopWords = new Set(
+  `a an and are as at be by can could did do does for from get has have how i if in is it its just me much my now of on or our s should
+  so someone t that the there think this to was we were what when where which who why will with`.split(/\s+/),
+);
+
+/** "Fails over" is indexed as "failover", and "roll back" as "rollback". */
+const verbWithParticle = /\b(fail|switch|roll)(?:s|es|ed|ing)? (over|back)\b/gi;
+
+/** An operator looks for a task before a table of fields, and for today's behaviour before its history and its reasons. */
+const weightByDirectory: Readonly<Record<string, number>> = { guide: 1, concepts: 0.6, reference: 0.4 };
+const backgroundWeight = 0.2;
+
+/** Returns a search that lists the best section first. A section need not have every word. */
 export function indexSections(sections: readonly Section[]): (query: string) => readonly Section[] {
   const index = new MiniSearch({
     fields: ["heading", "page", "text"],
-    tokenize: (text) => text.split(/[^\p{L}\p{N}]+/u),
+    tokenize: (text) => text.replace(verbWithParticle, "$1$2").split(/[^\p{L}\p{N}]+/u),
+    processTerm: (word) => (stopWords.has(word.toLowerCase()) ? null : stemOf(word.toLowerCase())),
   });
   index.addAll(sections.map((section, id) => ({ id, ...section })));
   const withWords = (words: string, fuzzy = 0) =>
     index
       .search(words, {
-        combineWith: "AND",
-        prefix: true,
+        prefix: (term) => 3 < term.length,
         fuzzy,
-        boost: { heading: 4, page: 2 },
-        boostDocument: (id: number) => (isBackground(sections[id]?.url ?? "") ? 0.3 : 1),
+        boost: { heading: 3, page: 1.5 },
+        boostDocument: (id: number) => weightOf(sections[id]?.url ?? ""),
       })
       .flatMap(({ id }) => sections[id as number] ?? []);
 
   return (query) => {
     const named = atPath(sections, query);
     if (named.length > 0) return named;
-    const spellings = [query, ...codeOfAlertName(query)].map((one) => one.toLowerCase());
+    const spellings = (spellingsOfAlert(query) ?? [query]).map((one) => one.toLowerCase());
     const found = new Set(spellings.flatMap((one) => withWords(one)));
     if (found.size === 0) return withWords(query, 0.2);
     return [...found].sort((a, b) => closeness(b, spellings) - closeness(a, spellings));
   };
 }
 
-/** An operator looks for today's behaviour before its history and its reasons. */
-function isBackground(url: string): boolean {
-  return /^(adr|project)\//.test(url);
+/** Removes the common English endings, so that "lagging" finds "lag", and "expire" finds "expired". */
+function stemOf(word: string): string {
+  return word
+    .replace(/(?<=..)(ies|ied)$/, "y")
+    .replace(/(?<=..[^su])s$/, "")
+    .replace(/(?<=...)(ing|ed|e)$/, "")
+    .replace(/(?<=..)(\p{L})\1$/u, "$1");
 }
 
-/** `HoldfastWritesStopped` gives `writes-stopped`. */
-function codeOfAlertName(query: string): readonly string[] {
-  const words = /^Holdfast((?:[A-Z][a-z\d]*)+)$/.exec(query)?.[1];
-  return words === undefined ? [] : [words.split(/(?=[A-Z])/).join("-")];
+function weightOf(url: string): number {
+  return weightByDirectory[url.split("/")[0] ?? ""] ?? backgroundWeight;
+}
+
+/** `[FIRING:1] HoldfastWritesStopped (orders page)`, as Alertmanager prints it, gives `writes-stopped` and the name. */
+function spellingsOfAlert(query: string): readonly string[] | null {
+  const [name, words] = /\bHoldfast((?:[A-Z][a-z\d]+)+)\b/.exec(query) ?? [];
+  return name === undefined || words === undefined ? null : [words.split(/(?=[A-Z])/).join("-"), name];
 }
 
 /** Alerts and commands name a page as `docs/guide/pages.md#disk`. */
@@ -59,8 +80,16 @@ function atPath(sections: readonly Section[], query: string): readonly Section[]
 
 /** The index ignores punctuation and the order of words, which tell `--no-wait` from "wait" and "not". */
 function closeness({ url, heading, text }: Section, spellings: readonly string[]): number {
-  // The entry of an error or alert code has that code as its heading.
-  if (spellings.includes(heading.toLowerCase())) return 2;
+  // The entry of an error or an alert has its code or its name as the heading.
+  const isEntry = heading
+    .toLowerCase()
+    .split(", ")
+    .some((name) => spellings.includes(name));
   const content = `${heading} ${text}`.toLowerCase();
-  return Number(!isBackground(url) && spellings.some((one) => content.includes(one)));
+  const isQuoted = weightOf(url) !== backgroundWeight && spellings.some((one) => content.includes(one));
+  // An entry for on-call operators also names its Prometheus rule.
+  const namesRule =
+    url.startsWith("guide/pages.html") &&
+    spellings.some((one) => one.startsWith("holdfast") && !one.includes(" ") && content.includes(one));
+  return isEntry ? 3 + weightOf(url) : namesRule ? 2 : Number(isQuoted);
 }

@@ -17,9 +17,12 @@ async function showResults(): Promise<void> {
   const response = await fetch("search.json", { signal: AbortSignal.timeout(60_000) });
   const found = indexSections((await response.json()) as readonly Section[])(query);
   document.querySelector(".results")?.replaceChildren(...found.slice(0, resultsMax).map(resultItem));
-  if (found.length === 0) report("No section has all of these words.");
+  if (found.length === 0) report("No section has any of these words.");
   else if (found.length <= resultsMax) report(`Sections found: ${found.length}`);
   else report(`The best ${resultsMax} of ${found.length} sections`);
+  // After Back, the browser restores the position before the results exist, so the history entry keeps it.
+  scrollTo(0, Number(history.state ?? 0));
+  addEventListener("click", () => history.replaceState(scrollY, ""));
 }
 
 function resultItem({ url, page, heading, text }: Section): HTMLElement {
