@@ -20,7 +20,7 @@ import { benchFlags, numberFlag, refuse } from "../shared/flags.ts";
 import { median } from "../shared/median.ts";
 import { childrenSeconds, eventLoopMs, memoryMb, processorSeconds } from "../shared/processor.ts";
 import { writeResults } from "../shared/results.ts";
-import { connect, Writers } from "../shared/writers.ts";
+import { connect } from "../shared/writers.ts";
 import { type Checkout, checkOut, thisCheckout } from "../upgrade/checkout.ts";
 import { processesOf, restartMs, roles } from "./processes.ts";
 
@@ -89,23 +89,21 @@ async function measureIdle(site: Installation) {
 }
 
 async function measurePowerCut(site: Installation) {
-  const client = await connect(site.databaseUrl("west"));
-  await client.query("create table ticks (id int primary key)").finally(() => client.end());
-  const writers = new Writers({ west: site.databaseUrl("west") });
-  const untilWriteAfter = (at: number) =>
-    eventually("a write", 120_000, () => writers.acknowledged.some(({ sentAt }) => at < sentAt), 100);
-  try {
-    await untilWriteAfter(0);
-    const cutAt = performance.now();
-    await site.machines.powerOff(cut);
-    await sleep(5000);
-    site.machines.heal();
-    for (const host of cut) site.boot(host);
-    await untilWriteAfter(performance.now());
-    return { "write gap of a 5 s power cut, s": round(writers.longestGapMs("west", cutAt) / 1000) };
-  } finally {
-    await writers.stop();
-  }
+  const write = async () => {
+    const client = await connect(site.databaseUrl("west"));
+    await client
+      .query("create table if not exists ticks (); insert into ticks default values")
+      .finally(() => client.end());
+    return true;
+  };
+  await write();
+  await site.machines.powerOff(cut);
+  const cutAt = performance.now();
+  await sleep(5000);
+  site.machines.heal();
+  for (const host of cut) site.boot(host);
+  await eventually("a write", 120_000, () => write().catch(() => false), 200);
+  return { "first write after a power cut of 5 s, s": round((performance.now() - cutAt) / 1000) };
 }
 
 async function measureStarts(site: Installation) {
