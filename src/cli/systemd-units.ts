@@ -9,6 +9,7 @@ import { createHash } from "node:crypto";
 import { existsSync, lstatSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { preparedConfigFile } from "../agent/prepared-edge.ts";
+import { HoldfastError } from "../core/model/error-code.ts";
 import { noInspector } from "../host/exec.ts";
 import { replaceFile } from "../host/files/atomic-file.ts";
 import { findProgram } from "../host/find-program.ts";
@@ -84,7 +85,7 @@ export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
       .filter((part) => existsSync(part))
       .map((part) => readFileSync(part, "utf8"))
       .join("");
-    const text = template.replace(/@([A-Z_]+)@/g, (_, key: string) => values[key] as string);
+    const text = template.replace(/@([A-Z_]+)@/g, (_, key: string) => withinLine(values[key] as string));
     return { file, text: `${markOf(file, text)}\n${text}` };
   });
 }
@@ -132,6 +133,15 @@ function wordsOf(line: string): readonly string[] {
 function word(text: string): string {
   const escaped = text.replaceAll("%", "%%").replaceAll("$", "$$$$");
   return /[\s"'\\;]/.test(text) ? `"${escaped.replace(/["\\]/g, "\\$&")}"` : escaped;
+}
+
+/** Every value of a unit passes through here. A line feed would add a setting, and not every setting has an escape for it. */
+function withinLine(value: string): string {
+  if (!/\p{Cc}/u.test(value)) return value;
+  throw new HoldfastError(
+    "HOLDFAST_FILE_UNWRITABLE",
+    `a systemd unit cannot contain ${JSON.stringify(value)}: choose a path or name without control characters, such as a line feed`,
+  );
 }
 
 function markOf(file: string, text: string): string {

@@ -3,11 +3,11 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { type Copy, findLaggingCopies, parseAuditEntry, verifyAuditCopies } from "../../core/auth/chain.ts";
 import type { AuditEntry } from "../../core/model/access/audit.ts";
+import { terminalText } from "../../core/model/primitives/terminal-text.ts";
 import { digest } from "../../host/digest.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { exit, exitWith } from "../exit.ts";
 import { parseSpan } from "../input/span.ts";
-import { visible } from "../output/frame.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
 import { printJson } from "../output/print.ts";
 import { parseEpoch } from "../request.ts";
@@ -108,7 +108,7 @@ function formatEntry(
   const reasons = [why, because].filter((one) => one).join("; ");
   const what = `${act}${on ? ` (${on})` : ""}${more.length > 0 ? `, ${more.join(", ")}` : ""}${reasons ? `: ${reasons}` : ""}`;
   // A reason is user input, and must not be able to look like a separate entry.
-  return `${new Date(at).toISOString()}  ${paint(colour, word.padEnd(7))} ${paint("bold", visible(name))}: ${visible(what)}`;
+  return `${new Date(at).toISOString()}  ${paint(colour, word.padEnd(7))} ${paint("bold", terminalText(name))}: ${terminalText(what)}`;
 }
 
 /** Regions write at different times, so a missing entry may still be in transit. */

@@ -1,9 +1,11 @@
 /** The steps of `holdfast kubernetes`. It writes nothing before all is checked, and never replaces a topology or a secret. */
+
 import { existsSync, mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { hasManagedEtcd, localEtcdMember } from "../../agent/process/local-etcd-member.ts";
 import { type StarterRegion, starterText } from "../../core/config/starter.ts";
 import { hostNamed } from "../../core/model/hosts.ts";
+import { shellWord } from "../../core/model/primitives/shell-word.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { votersOf } from "../../core/model/voters.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
@@ -125,10 +127,10 @@ export async function generate(directory: string, options: GenerateOptions): Pro
     replaceFile(secretsFile(region), await secretValues(topology, pods, files.secrets));
     printStep("written", `${valuesFile(region)}, ${secretsFile(region)}`);
   }
-  const chart = quoted(join(packageDirectory, "charts", "holdfast"));
+  const chart = shellWord(join(packageDirectory, "charts", "holdfast"));
   const commands = updated.map(
     ({ region }) =>
-      `  helm upgrade --install holdfast ${chart} --kube-context ${region} -n ${topology.name} --create-namespace --timeout 15m -f ${quoted(valuesFile(region))} -f ${quoted(secretsFile(region))}\n`,
+      `  helm upgrade --install holdfast ${chart} --kube-context ${region} -n ${topology.name} --create-namespace --timeout 15m -f ${shellWord(valuesFile(region))} -f ${shellWord(secretsFile(region))}\n`,
   );
   for (const { name, values } of releases.flatMap(({ pods }) => pods))
     if (values.ports.agent && values.ports.edge && values.edgeDirectory === undefined)
@@ -151,5 +153,3 @@ function storeProblems({ store }: Topology, runsEtcd: boolean) {
     .filter((url) => runsEtcd && !url.startsWith("https:"))
     .map((value) => ({ value, text: `etcd in pods uses TLS: write ${value} with https` }));
 }
-
-const quoted = (path: string) => (/^[\w./@-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`);

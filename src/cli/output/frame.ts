@@ -1,5 +1,7 @@
 /** Shows a problem as compilers do: the line, and a caret below the word. */
+
 import type { Problem, SourceSpan } from "../../core/config/decoding/problem.ts";
+import { terminalText } from "../../core/model/primitives/terminal-text.ts";
 import type { Colour, Paint } from "./paint.ts";
 
 export interface Framed {
@@ -22,8 +24,8 @@ const colours: Readonly<Record<Framed["severity"], Colour>> = {
 export function frame(framed: Framed, file: string, text: string, paint: Paint): string {
   const { severity, message, hint, label, place, related } = framed;
   const colour = colours[severity];
-  const head = `${paint(colour, paint("bold", severity))}${paint("bold", `: ${visible(message)}`)}`;
-  if (place === null) return `${head}\n${hint === "" ? "" : `  = help: ${visible(hint)}\n`}`;
+  const head = `${paint(colour, paint("bold", severity))}${paint("bold", `: ${terminalText(message)}`)}`;
+  if (place === null) return `${head}\n${hint === "" ? "" : `  = help: ${terminalText(hint)}\n`}`;
 
   const lines = text.split(/\r\n|\r|\n/);
   const width = String(Math.max(place.line, ...related.map(({ line }) => line))).length;
@@ -34,7 +36,7 @@ export function frame(framed: Framed, file: string, text: string, paint: Paint):
     const [shown, from, length] = window(line, at);
     return [
       `${gutter(at.line)} ${shown}`,
-      `${gutter(null)} ${" ".repeat(from)}${paint(markColour, `${mark.repeat(length)} ${visible(note)}`.trimEnd())}`,
+      `${gutter(null)} ${" ".repeat(from)}${paint(markColour, `${mark.repeat(length)} ${terminalText(note)}`.trimEnd())}`,
     ];
   };
   const others = related.flatMap((other) => [
@@ -49,7 +51,7 @@ export function frame(framed: Framed, file: string, text: string, paint: Paint):
     ...others,
     ...(hint === ""
       ? []
-      : [`${" ".repeat(width)} ${paint("blue", "=")} ${paint("bold", "help")}: ${visible(hint)}`]),
+      : [`${" ".repeat(width)} ${paint("blue", "=")} ${paint("bold", "help")}: ${terminalText(hint)}`]),
     "",
   ].join("\n");
 }
@@ -69,12 +71,7 @@ function window(
 ): readonly [shown: string, from: number, length: number] {
   const start = column - 1 < shownMax - 30 ? 0 : column - 31;
   const cut = start === 0 ? "" : "...";
-  const shown = cut + visible(line.slice(start, start + shownMax));
+  const shown = cut + terminalText(line.slice(start, start + shownMax));
   const from = cut.length + column - 1 - start;
   return [shown, from, Math.max(1, Math.min(length, shown.trimEnd().length - from))];
-}
-
-/** Replaces tabs and control characters, so that columns match and a hostile file cannot move the cursor. */
-export function visible(text: string): string {
-  return text.replace(/\t/g, " ").replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, "\u00b7");
 }

@@ -3,6 +3,7 @@
 import { withAdvice } from "../../core/model/diagnostic.ts";
 import { withoutColonChain } from "../../core/model/primitives/colons.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
+import { forTerminal } from "../../core/model/primitives/terminal-text.ts";
 import { recentMs } from "../../core/model/review/outcomes.ts";
 import { describeSilences } from "../../core/model/review/silence.ts";
 import type { Todo } from "../../core/model/situation.ts";
@@ -21,7 +22,8 @@ import { regionLines } from "./regions.ts";
 import { serviceLines } from "./services.ts";
 import { isAlreadyReported } from "./stated.ts";
 
-export function statusText(view: StatusView, paint: Paint): string {
+export function statusText(given: StatusView, paint: Paint): string {
+  const view = forTerminal(given);
   const titled = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : [paint("bold", title), ...lines];
   return blocksText([

@@ -3,6 +3,7 @@
 import type { HostName } from "../model/id.ts";
 import type { Acknowledgement, AlertRecord } from "../model/notification.ts";
 import { describeSpan } from "../model/primitives/describe.ts";
+import { markdownText } from "../model/primitives/markdown-text.ts";
 import type { RequestRecord } from "../model/record.ts";
 import { errorsIn, type Impact, recentMs, totalIn } from "../model/review/outcomes.ts";
 import {
@@ -304,40 +305,35 @@ export function reviewMarkdown(review: ReviewView, iso: (at: WallMs) => string):
     "",
   ];
   return [
-    `# ${escaped(title.slice(0, 1).toUpperCase() + title.slice(1))}`,
+    `# ${markdownText(title.slice(0, 1).toUpperCase() + title.slice(1))}`,
     "",
-    ...(summary.length === 0 ? [] : [summary.map(escaped).join(" "), ""]),
+    ...(summary.length === 0 ? [] : [summary.map(markdownText).join(" "), ""]),
     "| | |",
     "|---|---|",
-    ...facts.map(([name = "", value = ""]) => `| ${escaped(name)} | ${escaped(value)} |`),
+    ...facts.map(([name = "", value = ""]) => `| ${markdownText(name)} | ${markdownText(value)} |`),
     "",
     ...section(
       "What happened",
       timeline.map(
         ({ at, text, kind, seenBy }) =>
-          `- ${iso(at)} ${kind === "ended" ? "over: " : ""}${escaped(text)}${seenBy.length > 0 ? ` _(${seenBy.map(escaped).join(", ")})_` : ""}`,
+          `- ${iso(at)} ${kind === "ended" ? "over: " : ""}${markdownText(text)}${seenBy.length > 0 ? ` _(${seenBy.map(markdownText).join(", ")})_` : ""}`,
       ),
       "No region has recorded any events.",
     ),
-    ...(silent.length > 0 ? [missingEvidenceText(silent.map(escaped)), ""] : []),
+    ...(silent.length > 0 ? [missingEvidenceText(silent.map(markdownText)), ""] : []),
     ...section("Cause", [], "What was the root cause? Holdfast records only what happened."),
     ...section(
       "Notes",
-      notes.map(({ at, by, text }) => `- ${iso(at)} ${escaped(by)}: ${escaped(text)}`),
+      notes.map(({ at, by, text }) => `- ${iso(at)} ${markdownText(by)}: ${markdownText(text)}`),
       "None yet. What surprised you? What helped?",
     ),
     ...section(
       "Actions",
       actions.map(({ text, owner, due, by, done }) => {
-        const what = `- [${done ? "x" : " "}] ${escaped(text)} (${escaped(owner)}${due && `, until ${escaped(due)}`}; added by ${escaped(by)})`;
-        return done ? `${what}: ${escaped(completionText(done))}, says ${escaped(done.by)}` : what;
+        const what = `- [${done ? "x" : " "}] ${markdownText(text)} (${markdownText(owner)}${due && `, until ${markdownText(due)}`}; added by ${markdownText(by)})`;
+        return done ? `${what}: ${markdownText(completionText(done))}, says ${markdownText(done.by)}` : what;
       }),
       "None yet. What would have shortened or prevented this incident?",
     ),
   ].join("\n");
-}
-
-/** Escapes users' text, so that it cannot form markup, links or table cells. */
-function escaped(text: string): string {
-  return text.replace(/\s+/g, " ").replace(/[\\`*_{}[\]<>#|!&~]/g, "\\$&");
 }

@@ -1,11 +1,13 @@
 /** Reads a text into YAML documents with source locations, and reports syntax errors. */
 import {
+  CST,
   type Document,
   isAlias,
   isMap,
   isNode,
   isScalar,
   isSeq,
+  Lexer,
   type Node,
   type ParsedNode,
   parseAllDocuments,
@@ -18,6 +20,8 @@ import { variable, variableHint } from "./scalar.ts";
 
 /** 2,000 services in 30 regions each are 3 MB, read in 4 s and 340 MB of memory. */
 export const textMax = 10_000_000;
+/** A topology has about ten levels. The parser needs seconds to fail on thousands. */
+const bracketDepthMax = 100;
 
 export interface ParsedText {
   readonly file: string;
@@ -53,12 +57,13 @@ export function readText(text: string, file: string): ParsedText {
     reportError([0, 1], `the file has ${text.length} characters`, `a topology has ${textMax} at most`);
     return { file, documents: [], problems, spanOf };
   }
-  const parsed = parse(text);
+  const tooDeepAt = findDeepBracket(text);
+  const parsed = tooDeepAt === null ? parse(text) : null;
   const nestingError = parsed
     ?.flatMap(({ errors }) => errors)
     .find(({ code }) => code === "RESOURCE_EXHAUSTION");
   if (parsed === null || nestingError) {
-    const offset = nestingError?.pos[0] ?? 0;
+    const offset = tooDeepAt ?? nestingError?.pos[0] ?? 0;
     reportError(
       [offset, offset + 1],
       "the file has too many nested levels",
@@ -131,6 +136,21 @@ function openingQuoteOffset(document: Document.Parsed, end: number): number | nu
 
 function containsDocumentSeparator({ contents }: Document.Parsed, text: string): boolean {
   return contents !== null && /\n---(\s|$)/.test(text.slice(contents.range[0], contents.range[2]));
+}
+
+/** The offset of the first bracket beyond `bracketDepthMax`, or null. */
+function findDeepBracket(text: string): number | null {
+  let [depth, offset] = [0, 0];
+  for (const token of new Lexer().lex(text)) {
+    if (token === "[" || token === "{") depth++;
+    else if (token === "]" || token === "}") depth = Math.max(0, depth - 1);
+    // The lexer has left an unclosed bracket, which the parser reports.
+    else if (token === CST.FLOW_END) depth = 0;
+    if (bracketDepthMax < depth) return offset;
+    // The lexer adds markers that are not in the text.
+    if (text.startsWith(token, offset)) offset += token.length;
+  }
+  return null;
 }
 
 function parse(text: string): readonly Document.Parsed[] | null {

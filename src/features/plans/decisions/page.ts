@@ -5,6 +5,8 @@
 
 import type { PlanCase, PlanStepView, PlansView, PlanView } from "../../../core/model/plan.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
+import { markdownCode, markdownText } from "../../../core/model/primitives/markdown-text.ts";
+import { terminalText } from "../../../core/model/primitives/terminal-text.ts";
 import type { WallMs } from "../../../core/model/time.ts";
 
 export function stepsIn({ steps }: PlanView, now: PlanCase): readonly PlanStepView[] {
@@ -40,7 +42,7 @@ export function planText(
   const steps = stepsIn(plan, now).flatMap((step, at, all) => [
     "",
     `${at + 1}. ${step.text}${isBeside(step, all[at - 1]) ? " (together with the step before)" : ""}${step.isDone ? " (already true)" : ""}`,
-    ...(step.command === "" ? [] : [`     ${step.command}`]),
+    ...(step.command === "" ? [] : `     ${step.command}`.split("\n")),
     `   done when  ${step.until}`,
     ...(step.undo === null ? [] : [`   undo       ${step.undo}`]),
     `   took       ${pastDurationText(step)}`,
@@ -55,18 +57,20 @@ export function planText(
       : ["", `${capital(view.stuck)}. If so, first:`, ...rescueSteps(view).map((step) => `  - ${step}`)]),
     ...steps,
     "",
-  ].join("\n");
+  ]
+    .map(terminalText)
+    .join("\n");
 }
 
 export function planMarkdown(view: PlansView, plan: PlanView, iso: (at: WallMs) => string): string {
   const both = hasCases(plan);
   const cases = both ? (["planned", "unplanned"] as const) : ([plan.now] as const);
   return [
-    `# ${capital(plan.name)}`,
+    `# ${markdownText(capital(plan.name))}`,
     "",
     `Topology ${view.topology}, as the agent of ${view.region} saw it at ${iso(view.at)}.`,
     "",
-    ...plan.effects.map((effect) => `- ${effect}`),
+    ...plan.effects.map((effect) => `- ${markdownText(effect)}`),
     "",
     ...cases.flatMap((now) => [
       `## ${both ? `If ${caseText(now)}` : "Steps"}`,
@@ -81,7 +85,7 @@ export function planMarkdown(view: PlansView, plan: PlanView, iso: (at: WallMs) 
     "",
     ...view.places.map(
       ({ region, hasVote, parts }) =>
-        `- **${region}**${hasVote ? "" : " (no vote)"}: ${parts.join("; ") || "no Holdfast processes"}`,
+        `- **${region}**${hasVote ? "" : " (no vote)"}: ${markdownText(parts.join("; ")) || "no Holdfast processes"}`,
     ),
     "",
   ].join("\n");
@@ -101,15 +105,15 @@ export function rescueSteps(view: PlansView): readonly string[] {
 
 function stepLines(step: PlanStepView, at: number, all: readonly PlanStepView[]): readonly string[] {
   return [
-    `${at + 1}. [ ] **${step.text}**${isBeside(step, all[at - 1]) ? " (together with the step before)" : ""}${step.isDone ? " (already true when this was written)" : ""}`,
+    `${at + 1}. [ ] **${markdownText(step.text)}**${isBeside(step, all[at - 1]) ? " (together with the step before)" : ""}${step.isDone ? " (already true when this was written)" : ""}`,
     "",
-    ...(step.command === "" ? [] : [`   \`${step.command}\``, ""]),
-    `   - Done when ${step.until}.`,
-    ...(step.undo === null ? [] : [`   - Undo: \`${step.undo}\``]),
+    ...(step.command === "" ? [] : [...markdownCode(step.command, "   "), ""]),
+    `   - Done when ${markdownText(step.until)}.`,
+    ...(step.undo === null ? [] : ["   - Undo:", ...markdownCode(step.undo, "     ")]),
     `   - Took: ${pastDurationText(step)}. May be done by: ${step.who.join(", ")}.`,
     ...(step.problem === ""
       ? []
-      : [`   - This step would have failed when this page was generated: ${step.problem}.`]),
+      : [`   - This step would have failed when this page was generated: ${markdownText(step.problem)}.`]),
     "",
   ];
 }

@@ -11,6 +11,7 @@ import type {
   StepAction,
 } from "../../../core/model/plan.ts";
 import { describeSpan } from "../../../core/model/primitives/describe.ts";
+import { shellWord } from "../../../core/model/primitives/shell-word.ts";
 
 export type StepDescription = Pick<PlanStepView, "text" | "command" | "until" | "undo" | "who">;
 
@@ -19,7 +20,7 @@ export function describeStep(
   { act, until, undo }: Pick<PlanStep, "act" | "until" | "undo">,
   why: string,
 ): StepDescription {
-  const words = actWords(act, `'${why.replaceAll("'", "")}'`);
+  const words = actWords(act, shellWord(why));
   return {
     ...words,
     ...(until && { until: `${words.until && `${words.until}, and `}${conditionText(until)}` }),
@@ -157,19 +158,15 @@ function outsideText(act: ExternalAction): string {
 /** Returns an empty string if the action has no command. */
 function outsideCommand(act: ExternalAction): string {
   if (act.kind === "person") return "";
-  if (act.kind === "command") return `grep -A 3 '^${act.run}:' /etc/holdfast/commands.yaml`;
+  if (act.kind === "command") return `grep -A 3 ${shellWord(`^${act.run}:`)} /etc/holdfast/commands.yaml`;
   const { url, method, headers, body, tokenFile } = act;
   return [
     `curl -fsS -X ${method}`,
-    ...Object.entries(headers).map(([name, value]) => `-H ${quoted(`${name}: ${value}`)}`),
-    ...(tokenFile === null ? [] : [`-H "authorization: Bearer $(cat ${tokenFile})"`]),
-    ...(body === null ? [] : [`-d ${quoted(body)}`]),
-    quoted(withoutCredentials(url)),
+    ...Object.entries(headers).map(([name, value]) => `-H ${shellWord(`${name}: ${value}`)}`),
+    ...(tokenFile === null ? [] : [`-H "authorization: Bearer $(cat ${shellWord(tokenFile)})"`]),
+    ...(body === null ? [] : [`-d ${shellWord(body)}`]),
+    shellWord(withoutCredentials(url)),
   ].join(" ");
-}
-
-function quoted(text: string): string {
-  return `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
 /**
@@ -179,7 +176,7 @@ function checkCommand(condition: Condition): string {
   switch (condition.kind) {
     case "prometheus": {
       const place = `${withoutCredentials(condition.url).replace(/\/+$/, "")}/api/v1/query`;
-      return `curl -fsS -G ${quoted(place)} --data-urlencode ${quoted(`query=${condition.query}`)}`;
+      return `curl -fsS -G ${shellWord(place)} --data-urlencode ${shellWord(`query=${condition.query}`)}`;
     }
     case "rows":
     case "sound":
