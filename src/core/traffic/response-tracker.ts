@@ -37,7 +37,7 @@ const concurrentMin = 8;
 const samplesMin = 100;
 const slowShareMax = 0.1;
 /**
- * PACE-5. The mean score over about `over` requests from which a kind uses no worker. The first long polls to finish are the
+ * The mean score over about `over` requests from which a kind uses no worker (PACE-5). The first long polls to finish are the
  * shortest, so fewer than `samplesMin` responses do not show that it does.
  */
 const score = { over: 16, min: 0.15, samplesMin: 8 };

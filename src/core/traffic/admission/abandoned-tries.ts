@@ -1,5 +1,5 @@
 /**
- * OVERLOAD-3. The requests that an instance may still work on, although their client or the edge has given up.
+ * OVERLOAD-3: The requests that an instance may still work on, although their client or the edge has given up.
  *
  * Most services execute a request even if its connection has closed, so while requests queue, an abandoned one keeps its place. Most lose
  * their connection, so that a service that cancels can drop them. A queue is served in order, so those have finished when a later request

@@ -1,5 +1,5 @@
 /**
- * OVERLOAD-5. Ends the limits of a service if they do not raise its timely responses. All instances contribute, because an edge may
+ * OVERLOAD-5: Ends the limits of a service if they do not raise its timely responses. All instances contribute, because an edge may
  * get only a few responses from each.
  *
  * The requests in flight when a limit first holds one back show what the service does without it. Say 21 of them are served, on average

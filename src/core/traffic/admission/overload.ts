@@ -1,5 +1,5 @@
 /**
- * OVERLOAD-4. Decides at one edge whether a service is overloaded, and what then happens to the requests that no instance can take.
+ * OVERLOAD-4: Decides at one edge whether a service is overloaded, and what then happens to the requests that no instance can take.
  *
  * An overload begins when a tenth of the clients give up because of a queue. A backlog that its clients wait out is none. It lasts while
  * requests are refused. But refusals keep clients from giving up, so a batch job that would wait could be refused for as long as it

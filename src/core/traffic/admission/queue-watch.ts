@@ -1,5 +1,5 @@
 /**
- * OVERLOAD-2. Tells from the outside whether requests queue in an instance, in periods of about a second.
+ * OVERLOAD-2: Tells from the outside whether requests queue in an instance, in periods of about a second.
  *
  * A period is suspicious if most requests are late, and prompt responses have become rarer. A client that adds slow requests of its own
  * does not cause that. While the suspicion lasts, a period is compared with the first one, and one of three things follows:
