@@ -137,14 +137,6 @@ const proposal = z.looseObject({
   until: timestamp,
 });
 
-const breakGlass = z.array(z.looseObject({ id: text, by: text, why: text, until: timestamp })).optional();
-
-export const accessResponse = {
-  breakGlass: breakGlass.describe("emergency accesses that are open"),
-  closedBreakGlass: breakGlass.describe("emergency accesses that were closed in the last 15 s"),
-  proposals: z.array(proposal).optional().describe("actions that wait for a second user"),
-};
-
 const sessionResponse = z.looseObject({ token: text, id: text, name: text, ...grant, until: timestamp });
 
 export const authRoutes = {

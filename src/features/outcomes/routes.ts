@@ -44,45 +44,6 @@ export const outcomeReport = z.looseObject({
   checks,
 });
 
-const failing = z.looseObject({
-  level: openEnum("brief", "lasting", "outage"),
-  forMs: millis,
-  errors: count,
-  total: count,
-});
-
-export const outcomesResponse = z.looseObject({
-  subjects: z.array(
-    z.looseObject({
-      kind,
-      name: text,
-      regions: z
-        .array(outcomeCounts.extend({ region: text, waiting: count, failing: failing.optional(), versions }))
-        .describe("the last 15 s, by entry region"),
-      budgetLeft: z.number().nullable().describe("share of the 30-day error budget; negative if overspent"),
-      burns: z.array(
-        z.looseObject({
-          objective: openEnum("availability", "latency"),
-          window: text,
-          isUrgent: z.boolean(),
-          rate: z.number(),
-        }),
-      ),
-    }),
-  ),
-  checks: checks.describe("the synthetic checks of all regions"),
-  unmeasured: z
-    .array(
-      z.looseObject({
-        edge: text,
-        region: text,
-        host: text,
-        reason: openEnum("unresponsive", "unreachable", "unsupported", "starting"),
-      }),
-    )
-    .describe("edges and routers whose users' outcomes are unknown"),
-});
-
 export const outcomeRoutes = {
   outcomeHistory: {
     ...readRoute,
