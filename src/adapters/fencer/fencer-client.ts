@@ -1,9 +1,11 @@
 /** Client of a member's fencer over its unix socket, with a timeout for every request. */
+
 import { connect, type Socket } from "node:net";
 import type { KeepAliveRequest } from "../../core/model/database/keepalive.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Epoch } from "../../core/model/id.ts";
 import { NEVER, type SpanMs } from "../../core/model/time.ts";
+import { firstVersion } from "../../core/model/version.ts";
 import type { Fencer, FencerState } from "../../ports/fencer.ts";
 import type { FencerReply, FencerRequest } from "./wire.ts";
 
@@ -60,7 +62,7 @@ export class FencerClient implements Fencer {
   }
 
   async state(timeoutMs: SpanMs): Promise<FencerState> {
-    const { state, version, reads } = await this.#request({ ask: "state" }, timeoutMs);
+    const { state, version = firstVersion, reads = [] } = await this.#request({ ask: "state" }, timeoutMs);
     const { burntEpoch: firedEpoch, ...known } = state;
     return {
       ...known,

@@ -25,10 +25,10 @@ export interface FencerReply {
   readonly done: boolean;
   /** The reason for a refusal, or "". */
   readonly because: string;
-  /** Version of Holdfast. */
-  readonly version: string;
+  /** Version of Holdfast. A very old fencer omits this and `reads`, and the version check must still report it. */
+  readonly version?: string;
   /** Its capabilities (`core/model/formats.ts`). */
-  readonly reads: readonly string[];
+  readonly reads?: readonly string[];
   /** State of the fencer after the request. */
   readonly state: {
     readonly armed: boolean;
