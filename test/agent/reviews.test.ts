@@ -7,6 +7,7 @@ import { createReviews } from "../../src/agent/history/reviews.ts";
 import { createImpactSharing } from "../../src/agent/history/shared-impacts.ts";
 import type { AlertRecord } from "../../src/core/model/notification.ts";
 import { type Impact, noOutcomes } from "../../src/core/model/review/outcomes.ts";
+import type { Run } from "../../src/core/model/run.ts";
 import type { IncidentRecord } from "../../src/core/review/incident.ts";
 import type { CasOutcome, Store, StoredRecord } from "../../src/ports/store.ts";
 import { threeRegions } from "./three-regions.ts";
@@ -160,7 +161,7 @@ test("entries that a failover got before its alert opened stay in the review, an
   const action = (text: string) => ({ add: "action", text, owner: "dba", due: "" }) as const;
   assert.equal(await agent(records, null).change("orders-db-2", action("early"), "ann", signal), "");
   const reviews = agent(records, alarmOf("alarm-1"));
-  assert.equal(await reviews.change("orders-db-2", action("late"), "bob", signal), "");
+  assert.equal(await reviews.change("alarm-1", action("late"), "bob", signal), "");
   assert.equal(await reviews.change("alarm-1", { add: "done", number: 1, how: "fixed" }, "bob", signal), "");
   const { actions = [] } = (await reviews.review("alarm-1")) ?? {};
   assert.deepEqual(actions.map(({ number, text, by, done }) => [number, text, by, done?.by]).sort(), [
@@ -175,4 +176,23 @@ test("a repeated request adds its entry once, also through another agent", async
   for (const body of [note, note, { ...note, request: "r2" }])
     assert.equal(await agent(records, alarmOf("alarm-1")).change("alarm-1", body, "ann", signal), "");
   assert.equal((await agent(records, alarmOf("alarm-1")).review("alarm-1"))?.notes.length, 2);
+});
+
+test("a review has the plan that followed its failover, and describes the steps that operators answered", async () => {
+  const records = new Map([["incident/orders-db-2", JSON.stringify(failover)]]);
+  const run = {
+    plan: "lose-region west",
+    now: "unplanned",
+    by: "ann",
+    why: "",
+    at: now + 60_000,
+    steps: [{ id: "s1", after: [], act: { kind: "person", text: "call the provider" } }],
+    answers: [{ step: "s1", answer: "done", by: "bob", why: "", at: now + 70_000 }],
+    ended: null,
+  } as unknown as Run;
+  const review = await agent(records, alarmOf("alarm-1")).review("orders-db-2", [run]);
+  assert.equal(
+    review?.timeline.at(-1)?.text,
+    'bob answered done to the step "call the provider" of the plan lose-region west',
+  );
 });

@@ -26,6 +26,7 @@ import { reviewOf } from "../../core/review/review.ts";
 import { alertsOfChanges } from "../../core/review/trends.ts";
 import { createDrillRecords } from "../../features/drills/record.ts";
 import type { Outcomes } from "../../features/outcomes/controller.ts";
+import { nameOf } from "../../features/plans/decisions/omissions.ts";
 import { readAs } from "../../host/files/read-as.ts";
 import type { StoredRecord } from "../../ports/store.ts";
 import { millis } from "../../runtime/routes.ts";
@@ -184,7 +185,7 @@ export function createReviews({ topology, region, parts, recentHistory, measure,
         unfiled: last?.id === id && filed.length === 0 ? ownEvidence(last) : undefined,
         impact: impactIn(await readImpacts(parts), id),
         requests: requests.flatMap((stored) => recordIn<RequestRecord>(stored) ?? []),
-        runs,
+        runs: runs.map(withStepTexts),
         measure,
         availabilities: topology.services.map(({ objectives }) => objectives.availability),
         incidents: (await Promise.all(ids.map(incident))).filter((one) => one !== null),
@@ -215,7 +216,8 @@ export function createReviews({ topology, region, parts, recentHistory, measure,
       const numbersIn = ({ record }: (typeof records)[number]) => record.actions.map(({ number }) => number);
       // Reviews that 0.9.0 kept apart may use the same number. The requested ID then decides.
       const holders = records.filter((one) => body.add === "done" && numbersIn(one).includes(body.number));
-      const target = holders.find((one) => one.id === id) ?? holders[0] ?? records[0];
+      const target =
+        holders.find((one) => one.id === id) ?? holders[0] ?? records.find((one) => one.id === id);
       const lastNumber = Math.max(0, ...records.flatMap(numbersIn));
       const change = (stored: StoredRecord | null) => {
         const found = stored ?? target?.found;
@@ -258,6 +260,15 @@ export function createReviews({ topology, region, parts, recentHistory, measure,
       if (outcome.kind !== "unknown") written = now.id;
     },
   };
+}
+
+/** A reader of the timeline knows a step by its description, and not by its ID. */
+function withStepTexts(run: Run): Run {
+  const textOf = (id: string) => {
+    const step = run.steps.find((one) => one.id === id);
+    return step ? nameOf(step, run) : id;
+  };
+  return { ...run, answers: run.answers.map((one) => ({ ...one, step: textOf(one.step) })) };
 }
 
 function changesOf(trail: RecentHistory, alarm: AlertRecord): EvidenceRecord["changes"] {

@@ -91,7 +91,7 @@ export function reviewOf(facts: ReviewFacts): ReviewView | null {
   // An evacuation may start before the region fails, and finishes only after users have been served for a while.
   const runs = (facts.runs ?? []).filter(
     (run) =>
-      run.at <= until + (!alert && run.now === "unplanned" ? answeredWithinMs : 0) &&
+      run.at <= until + (first && run.now === "unplanned" ? answeredWithinMs : 0) &&
       beganAt <= (run.ended?.at ?? now),
   );
   const [acknowledged] = alert ? acknowledgementsOf(alert) : [];
