@@ -166,7 +166,13 @@ test("an operator sees a region die, opens another region's console, approves th
   await page.getByText("Acknowledged by <i>on call</i>").waitFor();
 
   await page.getByRole("link", { name: "Incidents" }).click();
-  await page.getByRole("link", { name: /failover of orders-db/ }).click();
+  // The failover is listed with its alert, and the first start is no incident.
+  const outage = page.getByRole("row").filter({ has: page.locator('a[href^="#/incidents/alarm-"]') });
+  const failover = outage.getByRole("link", { name: /failover of orders-db/ });
+  await failover.waitFor();
+  assert.equal(await page.locator('a[href="#/incidents/orders-db-1"]').count(), 0);
+  await failover.click();
+  await page.getByText(/holdfast incident review alarm-/).waitFor();
   await page.getByText("Writes were accepted again after").waitFor();
   await page.getByRole("heading", { name: "What happened" }).waitFor();
   await page.getByLabel("Role", { exact: true }).fill("lead");
