@@ -127,7 +127,8 @@ async function measureStarts(site: Installation) {
   };
   const samples = new Map(Object.keys(starts).map((name) => [name, [] as number[]]));
   for (let turn = 0; turn < 3; turn++)
-    for (const [name, start] of Object.entries(starts)) samples.get(name)?.push(await start());
+    for (const [name, start] of Object.entries(starts))
+      samples.get(name)?.push(await Promise.resolve(start()));
   const emptyMs = median(samples.get("empty Node") ?? []);
   const describe = (ms: number) => `${Math.round(ms)} ms, ${round(ms / emptyMs)} times`;
   return Object.fromEntries([...samples].map(([name, all]) => [`start of ${name}`, describe(median(all))]));
