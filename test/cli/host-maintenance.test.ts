@@ -79,6 +79,30 @@ test("host maintenance moves the primary to another host of its region, and back
   }
 });
 
+test("a drain waits for the edges of every host except those that it drains", () => {
+  const isDone = (scope: string, inMaintenance: string, waitsFor: readonly string[]) => {
+    const view = viewOf("west", inMaintenance);
+    const drains = [{ service: null, percent: 100, number: 1, isOfHost: scope !== "west" }];
+    const regions = view.regions.map((region) =>
+      scope === region.name
+        ? { ...region, drains }
+        : {
+            ...region,
+            hosts: region.hosts?.map((host) => (host.name === inMaintenance ? { ...host, drains } : host)),
+          },
+    );
+    const routing = { drains: { [scope]: 1 }, waitsFor };
+    return (
+      whyNotDone({ kind: "drain", region: scope }, { ...view, regions, routing } as unknown as StatusView) ===
+      ""
+    );
+  };
+  assert.equal(isDone("west", "", ["west", "west-b"]), true);
+  assert.equal(isDone("west", "", ["east"]), false);
+  assert.equal(isDone("west:west-b", "west-b", ["west-b"]), true);
+  assert.equal(isDone("west:west-b", "west-b", ["west"]), false);
+});
+
 test("an upgrade lists every host, and does not begin with the primary's", () => {
   const view = viewOf("west");
   const { regions, next, waitsFor } = planUpgrade(

@@ -4,9 +4,8 @@
  */
 
 import { hostOf } from "../../../core/model/hosts.ts";
-import { soleHostOf } from "../../../core/model/id.ts";
 import type { Condition, DrainAction, StepAction } from "../../../core/model/plan.ts";
-import { isInScope, regionOfScope, type Scope, scopeView } from "../../../core/model/scope.ts";
+import { hostScope, isInScope, regionOfScope, type Scope, scopeView } from "../../../core/model/scope.ts";
 import { isUnserved, notReadyReason } from "../../../core/model/shutdown-blockers.ts";
 import { type DrainView, isBlocked, type StatusView } from "../../../core/model/status.ts";
 import { drainName } from "../../../core/model/traffic/drain.ts";
@@ -125,8 +124,11 @@ function whyNotRouted(view: StatusView, drained: Drained): string {
   const { drains = {}, waitsFor = [] } = view.routing ?? {};
   if (view.routing === null || drains[drainName({ region, service })] !== drainOf(view, drained)?.number)
     return "no routing table includes the change yet";
-  // The drained region's own edges may be down, and then receive no requests.
-  const late = waitsFor.filter((name) => name !== soleHostOf(regionOfScope(region)));
+  // The edges of the drained hosts may be down, and then receive no requests.
+  const late = waitsFor.filter((hostName) => {
+    const location = { region: regionOfScope(hostScope(view, hostName)), hostName };
+    return !isInScope(region, location);
+  });
   return late.length === 0 ? "" : `edges or routers in ${late.join(" and ")} have not applied the change yet`;
 }
 
