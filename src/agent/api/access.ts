@@ -281,18 +281,13 @@ export function createAccessMiddleware(
         if (found.kind === "refused") return await refuse(actor, requested, body, found.because);
       }
       const objection = guard.checkGuardrails(actions);
-      // GUARD-2. No confirmation is awaited: the client ends the maintenance without the failback instead.
-      if (objection && requested.maintenance === "end")
-        return await refuse(
-          actor,
-          requested,
-          body,
-          `${objection.because}. Run "holdfast failback" separately`,
-        );
       // GUARD-3
       if (objection && !isOverridden(objection, actor)) {
         const overriders = overridersOf(objection.guardrail);
         const { because } = objection;
+        // GUARD-2. No confirmation is awaited: the client ends the maintenance without the failback instead.
+        if (requested.maintenance === "end")
+          return await refuse(actor, requested, body, `${because}. Run "holdfast failback" separately`);
         if (overriders.length === 0)
           return await refuse(actor, requested, body, `${because}. No role may override it`);
         if (actor.how !== "shared-token")

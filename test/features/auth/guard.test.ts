@@ -255,3 +255,35 @@ test("every step of a maintenance is checked before it starts, and the strictest
     await store.close();
   }
 });
+
+test("break-glass access ends a maintenance with its guarded failback, and other users must leave that out", async () => {
+  const root = temporaryDirectory();
+  const store = await openSharedStore(root);
+  const drains = [{ service: null, percent: 100, staying: [], maintenance: { led: [storeName] } }];
+  const regions = facts.view.regions.map((one) => (one.name === "central" ? { ...one, drains } : one));
+  const view = { ...facts.view, regions } as unknown as typeof facts.view;
+  const guard = createGuard({
+    ...options,
+    view: () => view,
+    expand: (name, maintenance = {}) => expandMaintenance({ ...facts, view }, name, maintenance),
+  });
+  const west = await openRegion(root, "west", store, guard);
+  try {
+    const end = async (token: string, maintenance: object) =>
+      (await west.ask(token, "POST", "/v1/runs", { ...output, plan: "return central", maintenance })).json
+        .code;
+    const operator = await west.add("olga", "operator");
+    const opened = await west.ask(west.secrets.token, "POST", "/v1/break-glass", {
+      ...output,
+      forMs: 60_000,
+    });
+    // The handler of this region starts no plan.
+    const reachesHandler = "HOLDFAST_REQUEST_CONFLICT";
+    assert.equal(await end(operator, {}), "HOLDFAST_REQUEST_FORBIDDEN");
+    assert.equal(await end(operator, { keepPrimaries: true }), reachesHandler);
+    assert.equal(await end(opened.json.token, {}), reachesHandler);
+  } finally {
+    await west.close();
+    await store.close();
+  }
+});
