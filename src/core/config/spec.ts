@@ -45,7 +45,9 @@ export type Compiled =
 
 /** Never throws, whatever the text is. `digest`: SHA-256 of a text, hexadecimal. */
 export function compileTopology(source: Source, digest: (text: string) => string): Compiled {
-  return repaired(source.text, source.file, (text) => compileText({ ...source, text }, digest));
+  const compiled = repaired(source.text, source.file, (text) => compileText({ ...source, text }, digest));
+  if (compiled.kind === "valid") return compiled;
+  return { kind: "invalid", problems: compiled.problems.filter(({ isFollowUp }) => !isFollowUp) };
 }
 
 function compileText(source: Source, digest: (text: string) => string): Compiled {

@@ -120,15 +120,35 @@ test("a typo is reported once, with its line, cause and fix", () => {
 
 test("any other syntax error is reported as YAML names it, within a line of the typo", () => {
   for (const [from, to, hint] of [
-    ["  leaseProfile:", "   leaseProfile:", /indent the next line no further/],
+    ["  leaseProfile:", "   leaseProfile:", /indent lines that belong together/],
     ["  agent: 127.0.0.1:7402", " agent: 127.0.0.1:7402", /indent all lines of a mapping equally/],
-    ["Content-Type: application/json }", "Content-Type: application/json", /close all brackets/],
+    ["Content-Type: application/json }", "Content-Type: application/json", /close it with }/],
     ["  failback:\n", "  failback\n", /write "key: value"/],
     ["tryTimeout: 2s", "tryTimeout; 2s", /write "key: value"/],
   ] as const) {
     const [first] = problemsOf(edit(three, from, to));
     assert.ok(Math.abs((first?.line ?? 0) - three.slice(0, three.indexOf(from)).split("\n").length) <= 1, to);
     assert.match(first?.hint ?? "", hint);
+  }
+});
+
+test("a missing bracket, dash, comma or colon is reported once, in its own line", () => {
+  const text = three.replace(
+    /(?<=\n {2}members:).*?\n---/s,
+    "\n    - { name: a, region: eu-west }\n    - { name: c, region: eu-north }\n---",
+  );
+  for (const [from, to, hint] of [
+    ["name: a, region: eu-west }", "name: a, region: eu-west", /close it with }/],
+    ["name: c, region: eu-north }", "name: c, region: [eu-north }", /close it with ]/],
+    ["- { name: c", "  { name: c", /begin each element/],
+    ["name: a, region", "name: a region", /commas/],
+    ["  members:", "  members", /write "key: value"/],
+  ] as const) {
+    const reported = problemsOf(edit(text, from, to));
+    const line = text.slice(0, text.indexOf(from)).split("\n").length;
+    assert.equal(reported.length, 1, JSON.stringify(reported));
+    assert.equal(reported[0]?.line, line, to);
+    assert.match(reported[0]?.hint ?? "", hint);
   }
 });
 

@@ -19,6 +19,8 @@ export interface Problem extends SourceSpan {
   readonly hint: string;
   /** Further locations of the problem, such as the first of two equal names. */
   readonly related: readonly Related[];
+  /** A syntax error after the first of its document, which probably causes it. It only helps to judge a repair. */
+  readonly isFollowUp?: true;
 }
 
 export interface Related extends SourceSpan {

@@ -15,7 +15,7 @@ import {
   visit,
 } from "yaml";
 import { countLines } from "./lines.ts";
-import type { Problem, Related, SourceSpan } from "./problem.ts";
+import type { Problem, SourceSpan } from "./problem.ts";
 import { variable, variableHint } from "./scalar.ts";
 
 /** 2,000 services in 30 regions each are 3 MB, read in 4 s and 340 MB of memory. */
@@ -50,8 +50,11 @@ export function readText(text: string, file: string): ParsedText {
     return { ...lines.position(from), length: Math.max(1, to - from) };
   };
   const problems: Problem[] = [];
-  const reportError = (range: Range, message: string, hint: string, related: readonly Related[] = []) =>
-    problems.push({ severity: "error", file, path: "", message, hint, related, ...spanOf(range) });
+  const errorAt = (span: SourceSpan, message: string, hint: string): Problem => {
+    return { severity: "error", file, path: "", message, hint, related: [], ...span };
+  };
+  const reportError = (range: Range, message: string, hint: string) =>
+    problems.push(errorAt(spanOf(range), message, hint));
 
   if (text.length > textMax) {
     reportError([0, 1], `the file has ${text.length} characters`, `a topology has ${textMax} at most`);
@@ -73,18 +76,20 @@ export function readText(text: string, file: string): ParsedText {
   }
   const documents = parsed.map((document): TextDocument => {
     let firstInvalidLine = Number.POSITIVE_INFINITY;
-    for (const error of [...document.errors, ...document.warnings]) {
+    const errors = [...document.errors, ...document.warnings].sort((a, b) => a.pos[0] - b.pos[0]);
+    for (const error of errors) {
       const [end, to] = error.pos;
-      const from = error.message.includes("quote") ? (openingQuoteOffset(document, end) ?? end) : end;
+      const from = openingOffset(document, error.message, end) ?? end;
       const word = /^[^\s:,}]*/.exec(text.slice(from, from + 80))?.[0] ?? "";
       const line = text.slice(text.lastIndexOf("\n", from - 1) + 1).split("\n", 1)[0] ?? "";
       const [message, hint] = variable.test(line)
         ? ["this line contains a variable", variableHint]
         : explain(error.code, error.message, word);
-      reportError([from, Math.max(to, from + word.length)], message, hint);
-      if (error.code !== "TAG_RESOLVE_FAILED") {
-        firstInvalidLine = Math.min(firstInvalidLine, spanOf(error.pos).line);
-      }
+      const isSyntax = error.code !== "TAG_RESOLVE_FAILED";
+      const isFollowUp = isSyntax && Number.isFinite(firstInvalidLine) && hint !== variableHint;
+      const span = spanOf([from, Math.max(to, from + word.length)]);
+      problems.push({ ...errorAt(span, message, hint), ...(isFollowUp && { isFollowUp }) });
+      if (isSyntax) firstInvalidLine = Math.min(firstInvalidLine, span.line);
     }
     return {
       content: document.contents,
@@ -123,12 +128,22 @@ function aliasTargetsOf(document: Document.Parsed): Map<Node, Node> {
   return targets;
 }
 
-/** The parser reports an open quote at the end of the text. Users need to know where it begins. */
-function openingQuoteOffset(document: Document.Parsed, end: number): number | null {
+/** The parser's message for a bracket that is not closed. Its code is that of a wrong indentation. */
+const unclosedBracket = /end with a ([}\]])$/;
+
+/** The parser reports an open quote or bracket where it gives up. Users need to know where it begins. */
+function openingOffset(document: Document.Parsed, message: string, end: number): number | null {
+  const [isQuote, closer] = [message.includes("quote"), unclosedBracket.exec(message)?.[1]];
+  if (!isQuote && closer === undefined) return null;
   let offset: number | null = null;
   visit(document, {
     Scalar(_key, { type, range }) {
-      if (type?.startsWith("QUOTE") && range && range[0] <= end && end <= range[2]) offset = range[0];
+      if (isQuote && type?.startsWith("QUOTE") && range && range[0] <= end && end <= range[2])
+        offset = range[0];
+    },
+    Collection(_key, node) {
+      if (node.flow && closer === (isMap(node) ? "}" : "]") && node.range?.[1] === end)
+        offset ??= node.range[0];
     },
   });
   return offset;
@@ -175,24 +190,30 @@ function catchStackOverflow<T>(action: () => T): T | null {
 }
 
 function explain(code: string, message: string, token: string): readonly [message: string, hint: string] {
+  const closer = unclosedBracket.exec(message)?.[1];
+  if (closer)
+    return ["this bracket is never closed", `close it with ${closer}, and indent the lines that continue it`];
   switch (code) {
     case "TAB_AS_INDENT":
       return ["a tab indents this line", "YAML indents with spaces"];
     case "BAD_INDENT":
-      return [message, "indent all lines of a mapping equally, and close all brackets"];
+      return [message, "indent all lines of a mapping equally"];
+    case "BLOCK_IN_FLOW":
+      return [message, "separate the values in brackets with commas"];
     case "TAG_RESOLVE_FAILED":
       return [`the tag ${token} is not supported`, "remove it"];
     case "MISSING_CHAR":
+      if (message.includes("- indicator")) return [message, 'begin each element of a list with "- "'];
       if (!message.includes("quote"))
         return [message, 'write "key: value", and close all brackets and braces'];
       return ["this quote is never closed", "close the quote, or remove both quotes"];
     case "BLOCK_AS_IMPLICIT_KEY":
       return [
         message,
-        'indent the next line no further than this one, and put text that contains ": " in quotes',
+        'indent lines that belong together equally, and put text that contains ": " in quotes',
       ];
     case "MULTILINE_IMPLICIT_KEY":
-      return [message, 'write "key: value", and indent the next line no further than this one'];
+      return [message, 'write "key: value", and indent lines that belong together equally'];
     default:
       return [message, "this is a syntax error in YAML: see https://yaml.org/spec/1.2.2"];
   }
