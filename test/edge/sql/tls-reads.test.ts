@@ -52,6 +52,19 @@ test("a paused socket stops reading when its buffer is full", async (t) => {
   assert.ok(receiver.readableLength < 1_000_000);
 });
 
+test("a reader that pauses after every record does not let the buffer grow", async (t) => {
+  const { sender, receiver } = await connectedPair(t);
+  let bufferedMax = 0;
+  receiver.on("data", () => {
+    bufferedMax = Math.max(bufferedMax, receiver.readableLength);
+    receiver.pause();
+    setImmediate(() => setImmediate(() => receiver.resume()));
+  });
+  sender.end(Buffer.alloc(10_000_000));
+  await once(receiver, "end");
+  assert.ok(bufferedMax < 1_000_000, `${bufferedMax} bytes`);
+});
+
 test("a paused socket notices that its peer has left", async (t) => {
   const { sender, receiver } = await connectedPair(t);
   receiver.on("data", () => undefined).pause();

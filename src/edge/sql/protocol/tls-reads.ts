@@ -24,6 +24,9 @@ export function shareReadBuffer(socket: TLSSocket): TLSSocket {
     [callback]: (length: number) => deliver(socket, length),
     // With a shared buffer, Node's `pause` would stop reading at once, and a held session would not notice that its peer has left.
     pause: Duplex.prototype.pause,
+    // Its `resume` and `read` would start reading even with a full buffer, which would then grow without a limit.
+    resume: Duplex.prototype.resume,
+    read: Duplex.prototype.read,
   });
 }
 
