@@ -6,7 +6,16 @@
  * temporary directory to write to. It stops at the first thing that it may not do, when its modules have been loaded.
  */
 import { execFile } from "node:child_process";
-import { accessSync, constants, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  accessSync,
+  chmodSync,
+  constants,
+  mkdtempSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { replaceFile } from "../files/atomic-file.ts";
@@ -46,7 +55,8 @@ export async function writeCodeCaches(build: string): Promise<void> {
 async function train(programs: string, name: string, args: readonly string[]): Promise<void> {
   const file = join(programs, `${name}.js`);
   if (compileBundle(file).isCached) return;
-  const cwd = mkdtempSync(join(tmpdir(), "holdfast-training-"));
+  // The permission model compares paths as text, and a process sees its working directory without symbolic links.
+  const cwd = mkdtempSync(join(realpathSync(tmpdir()), "holdfast-training-"));
   try {
     writeFileSync(join(cwd, "holdfast.yaml"), readFileSync(example));
     writeFileSync(join(cwd, "token"), "0".repeat(64), { mode: 0o600 });
@@ -55,6 +65,8 @@ async function train(programs: string, name: string, args: readonly string[]): P
     const options = { cwd, env: { HOME: cwd }, timeout: 60_000, killSignal: "SIGKILL" } as const;
     await new Promise((resolve) => execFile(process.execPath, command, options, resolve));
     replaceFile(cacheFileOf(file), readFileSync(join(cwd, "cache")), 0o644);
+    // The services run as other accounts, and a hardened host has the umask 077.
+    chmodSync(cacheFileOf(file), 0o644);
   } finally {
     rmSync(cwd, { recursive: true, force: true });
   }

@@ -1,7 +1,7 @@
 /** The bundled programs: their code caches, and their stack traces. Each test changes its own copy of the runner's build. */
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
-import { cpSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, rmSync, statSync, symlinkSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { fencerArguments } from "../../../src/adapters/fencer/fencer-command.ts";
@@ -59,6 +59,26 @@ test("a cache of other code, or a damaged or missing one, is ignored and can be 
     assert.equal(compileBundle(bundle).isCached, true);
     assert.match(help(), /Other-region high/);
   }
+});
+
+/** Lets another process write a missing cache, and returns its mode. */
+function modeOfNewCache(t: TestContext, { umask = 0o022, env = {} }): number {
+  const copy = copyOfBuild(t);
+  const cache = join(copy, "programs/cli-help.cache");
+  rmSync(cache);
+  const script = `process.umask(${umask}); require(process.argv[1]).writeCodeCaches(process.argv[2])`;
+  node(["-e", script, join(packageDirectory, "src/host/bundles/code-caches.ts"), copy], env);
+  return statSync(cache).mode & 0o777;
+}
+
+test("the services' accounts can read a cache that was written with the umask of a hardened host", (t) => {
+  assert.equal(modeOfNewCache(t, { umask: 0o077 }), 0o644);
+});
+
+test("caches are written if the temporary directory is a symbolic link", (t) => {
+  const link = join(temporaryDirectory(t), "link");
+  symlinkSync(temporaryDirectory(t), link);
+  assert.equal(modeOfNewCache(t, { env: { TMPDIR: link } }), 0o644);
 });
 
 test("a stack trace names the source's line, unless an upgrade has replaced the map", (t) => {
