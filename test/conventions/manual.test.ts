@@ -75,7 +75,7 @@ function commandLines(page: string): string[] {
 }
 
 test("every command and option that the manual shows exists", () => {
-  const shown = files("{README.md,docs/{guide,reference,concepts,benchmarks}/*.md}").flatMap((file) =>
+  const shown = files("{README.md,{contributing,docs/{guide,reference,concepts,benchmarks}}/*.md}").flatMap((file) =>
     commandLines(read(file)).map((line) => ({ file, line })),
   );
   assert.ok(300 < shown.length);
@@ -103,7 +103,7 @@ test("every command that a message suggests exists, and has its required options
 });
 
 test("the manual spells each command as --help does", () => {
-  const shown = files("{README.md,docs/**/*.md}").flatMap((file) => commandLines(read(file)));
+  const shown = files("{README.md,{contributing,docs}/**/*.md}").flatMap((file) => commandLines(read(file)));
   const paths = shown.map((line) => line.slice("holdfast ".length));
   assert.deepEqual(
     paths.filter((path) => spellingOf(path) !== path),

@@ -27,7 +27,7 @@ const callsPage = "docs/guide/service-calls.md";
 const mariadbPage = "docs/guide/external-databases.md";
 const outboxPage = "docs/guide/transactional-outbox.md";
 
-const examples = globSync("{README.md,docs/**/*.md}", { cwd: root })
+const examples = globSync("{README.md,{contributing,docs}/**/*.md}", { cwd: root })
   .sort()
   .flatMap((page) => {
     const blocks = readFileSync(join(root, page), "utf8").matchAll(/^ *```(\w+)\n([\s\S]*?)^ *```/gm);
@@ -58,7 +58,7 @@ test("every program in the docs is run by a test", () => {
   assert.deepEqual(
     programs.map(({ page, language }) => [page, language]),
     [
-      ["docs/concepts/history.md", "ts"],
+      ["contributing/history.md", "ts"],
       [replicasPage, "python"],
       [replicasPage, "python"],
       [replicasPage, "ruby"],
