@@ -1,5 +1,5 @@
 #!/bin/sh
-# Announces the anycast prefix while the edge on this host can serve (docs/guide/anycast.md).
+# Announces the anycast prefix while the edge on this host can serve (docs/guide/dns-failover.md#anycast-and-load-balancer-health-checks).
 #
 #     announce.sh http://127.0.0.1:8080/.holdfast/servez [BIRD's control socket]
 url=${1:?usage: announce.sh URL [SOCKET]}

@@ -1,6 +1,6 @@
 #!/bin/sh
 # PREVIEW: tested with the AWS CLI against moto and PostgreSQL, and never run against AWS.
-# The commands of an external data store for Aurora Global Database with PostgreSQL: docs/guide/external-databases-aws.md.
+# The commands of an external data store for Aurora Global Database with PostgreSQL: docs/guide/external-databases.md#fail-over-rds-or-aurora-preview.
 # Usage: aurora.sh DIRECTORY, which holds settings. aws.sh must be beside this file.
 set -eu
 . "$(dirname "$0")/aws.sh"

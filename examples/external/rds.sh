@@ -1,6 +1,6 @@
 #!/bin/sh
 # PREVIEW: tested with the AWS CLI against moto and MariaDB, and never run against AWS.
-# The commands of an external data store for RDS for MariaDB: docs/guide/external-databases-aws.md.
+# The commands of an external data store for RDS for MariaDB: docs/guide/external-databases.md#fail-over-rds-or-aurora-preview.
 # Usage: rds.sh DIRECTORY, which holds client.cnf. aws.sh and mariadb.sh must be beside this file.
 set -eu
 . "$(dirname "$0")/aws.sh"

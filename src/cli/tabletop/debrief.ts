@@ -128,7 +128,10 @@ function missingSteps(exercise: Exercise, conduct: Conduct, hasLoss: boolean): r
         ([key, `a step that says ${text} (docs/guide/runbooks.md)`] as const),
     ),
     hasLoss &&
-      !hasManualStep && ["lost-writes", "a step that reviews the lost writes (docs/guide/lost-writes.md)"],
+      !hasManualStep && [
+        "lost-writes",
+        "a step that reviews the lost writes (docs/guide/failover-and-switchover.md#recover-writes-lost-in-a-failover)",
+      ],
     !dataStore.checks &&
       exercise.hasMoved && [
         "checks",

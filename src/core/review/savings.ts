@@ -21,7 +21,7 @@ export function savingsOf(
       advice:
         saved < 50
           ? "archive.fullBackupEvery helps only with a shorter backupEvery"
-          : "set archive.fullBackupEvery, which needs PostgreSQL 17.13, 18.8 or 19.1 (docs/guide/incremental-backups.md)",
+          : "set archive.fullBackupEvery, which needs PostgreSQL 17.13, 18.8 or 19.1 (docs/guide/backups.md#incremental-backups)",
     };
   });
 }

@@ -140,7 +140,7 @@ export async function newHost(site: Site): Promise<void> {
   await site.join(host, await site.invite("west-b"));
 }
 
-/** secret-rotation.md and tls.md */
+/** tls.md */
 export async function rotations(site: Site): Promise<void> {
   for (const secret of ["app", "replicator", "holdfast", "token", "signing-key"])
     await site.any.run(`holdfast secrets rotate ${secret}`);

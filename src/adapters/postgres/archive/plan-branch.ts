@@ -109,7 +109,7 @@ export async function planOnBranch(
     if (whySuspect(history, backup) && !choice.acceptsSuspect)
       throw new HoldfastError(
         "HOLDFAST_RESTORE_IMPOSSIBLE",
-        `only a suspect backup in ${place.title} reaches that time: ${flaw}${failure ? `. The other backups fail: ${failure.message}` : ""}. To restore from it, add "--accept suspect-backup", and then check the data: docs/guide/incremental-backups.md#check-restored-data`,
+        `only a suspect backup in ${place.title} reaches that time: ${flaw}${failure ? `. The other backups fail: ${failure.message}` : ""}. To restore from it, add "--accept suspect-backup", and then check the data: docs/guide/backups.md#check-restored-data`,
       );
     const newer = early.slice(early.indexOf(backup) + 1).map((one) => whyFailed(found, one) ?? flawOf(one));
     const skipped = newer.findLast((because) => because !== null);

@@ -132,7 +132,7 @@ export const archiveKind = object({
   ),
   fullBackupEvery: optional(
     duration("7d", 7_200_000),
-    "Interval between full base backups, counted like `backupEvery`, which then defaults to a day. The backups in between are [incremental](../guide/incremental-backups.md), which needs PostgreSQL 17.13, 18.8, 19.1 or later. Absent: every base backup is full.",
+    "Interval between full base backups, counted like `backupEvery`, which then defaults to a day. The backups in between are [incremental](../guide/backups.md#incremental-backups), which needs PostgreSQL 17.13, 18.8, 19.1 or later. Absent: every base backup is full.",
   ),
   keep: byDefault(
     duration("14d", 3_600_000),

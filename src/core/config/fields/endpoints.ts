@@ -56,11 +56,11 @@ export const endpointFields = {
       }),
       1,
     ),
-    "Instances of the service. Entries with the same region and version [share that region's requests](../guide/multiple-instances.md). If a region lists several versions, the first one gets the requests.",
+    "Instances of the service. Entries with the same region and version [share that region's requests](../guide/load-balancing.md#run-several-instances-per-region). If a region lists several versions, the first one gets the requests.",
   ),
   protocol: optional(
     choice("http1", "http2", "grpc"),
-    "Protocol between edges and the instances. `http2`: also without TLS, for an `http://` URL. `grpc`: HTTP/2 with [gRPC health checks](../guide/grpc.md). Absent: `http1`.",
+    "Protocol between edges and the instances. `http2`: also without TLS, for an `http://` URL. `grpc`: HTTP/2 with [gRPC health checks](../guide/load-balancing.md#route-grpc-through-the-edge). Absent: `http1`.",
   ),
   grpc: optional(
     object({

@@ -20,7 +20,7 @@ export const hostsField = optional(
     }),
     1,
   ),
-  "Its [hosts](../guide/hosts-and-zones.md), instead of `agent`. Together they have one vote. Absent: the region is one host, named like it.",
+  "Its [hosts](../guide/replication.md#run-several-hosts-and-availability-zones-in-a-region), instead of `agent`. Together they have one vote. Absent: the region is one host, named like it.",
 );
 
 export const hostField = optional(
