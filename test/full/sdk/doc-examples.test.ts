@@ -106,7 +106,7 @@ test("the history checker's example compiles, and finds no anomaly on a single P
   symlinkSync(join(root, "node_modules"), join(folder, "node_modules"));
   const { text = "" } = examples.find(({ language }) => language === "ts") ?? {};
   const here = `places: ["${postgres.url}"], operationsMax: 300, forMs: 60_000`;
-  const source = text.replaceAll("../../", root).replace(/places: \[.*?\]/, here);
+  const source = text.replaceAll("../", root).replace(/places: \[.*?\]/, here);
   assert.ok(source.includes(here));
   writeFileSync(join(folder, "history.mts"), source);
   const options = ["--strict", "--noEmit", "--module", "nodenext", "--types", "node", "--skipLibCheck"];
