@@ -57,7 +57,7 @@ test("each definition states its rule in complete sentences", () => {
   );
 });
 
-const places = [...sources, ...globSync("{*.md,{test,docs,bench}/**/*.{ts,md}}", { cwd: root })];
+const places = [...sources, ...globSync("{*.md,{test,docs,contributing,bench}/**/*.{ts,md}}", { cwd: root })];
 
 /** `LEASE-4`, and each of `LEASE-1 to LEASE-4`, where they are not defined. */
 const quotes = places.flatMap((file) => {
