@@ -134,14 +134,10 @@ async function buildDeb(architecture: Architecture, folder: string): Promise<voi
   for (const script of ["postinst", "prerm", "postrm"]) chmodSync(join(control, script), 0o755);
   const file = join(process.cwd(), `holdfast_${version}_${architecture}.deb`);
   // In one thread, so that the number of processors is not seen in the file.
-  execFileSync(
-    "dpkg-deb",
-    ["--root-owner-group", "-Zzstd", "-z9", "--threads-max=1", "--build", folder, file],
-    {
-      env: { ...process.env, SOURCE_DATE_EPOCH: madeAt },
-      stdio: ["ignore", "ignore", "inherit"],
-    },
-  );
+  execFileSync("dpkg-deb", ["--root-owner-group", "-Zxz", "--threads-max=1", "--build", folder, file], {
+    env: { ...process.env, SOURCE_DATE_EPOCH: madeAt },
+    stdio: ["ignore", "ignore", "inherit"],
+  });
   process.stdout.write(
     `${file}  ${(statSync(file).size / 1e6).toFixed(1)} MB, installed ${(sizeKb / 1024).toFixed(0)} MB\n`,
   );

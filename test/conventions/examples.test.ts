@@ -21,7 +21,9 @@ interface Example {
   readonly text: string;
 }
 
-const examples: readonly Example[] = globSync("{README.md,{contributing,docs}/**/*.md}", { cwd: root }).flatMap((file) => {
+const examples: readonly Example[] = globSync("{README.md,{contributing,docs}/**/*.md}", {
+  cwd: root,
+}).flatMap((file) => {
   const page = readFileSync(`${root}${file}`, "utf8");
   return [...page.matchAll(/^( *)```ya?ml\n([\s\S]*?)^ *```/gm)].map(
     ({ index, 1: indent, 2: text = "" }) => ({

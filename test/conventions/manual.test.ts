@@ -75,8 +75,8 @@ function commandLines(page: string): string[] {
 }
 
 test("every command and option that the manual shows exists", () => {
-  const shown = files("{README.md,{contributing,docs/{guide,reference,concepts,benchmarks}}/*.md}").flatMap((file) =>
-    commandLines(read(file)).map((line) => ({ file, line })),
+  const shown = files("{README.md,{contributing,docs/{guide,reference,concepts,benchmarks}}/*.md}").flatMap(
+    (file) => commandLines(read(file)).map((line) => ({ file, line })),
   );
   assert.ok(300 < shown.length);
   assert.deepEqual(
