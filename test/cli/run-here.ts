@@ -3,19 +3,19 @@
  * busy machine.
  */
 import { Command } from "commander";
+import { commands } from "../../src/cli/command-groups.ts";
 import { orReportError } from "../../src/cli/failure.ts";
+import { withoutNoun } from "../../src/cli/help/nouns.ts";
 import type { Run } from "./run.ts";
 
 /** Run one at a time, because all output meanwhile counts as the command's. `onText` is called with the output so far. */
 export async function runHere(
-  args: readonly string[],
+  words: readonly string[],
   env: Readonly<Record<string, string | undefined>> = {},
   onText: (text: string) => void = () => undefined,
 ): Promise<Run> {
-  const folder = new URL("../../src/cli/commands/", import.meta.url);
-  const { register } = (await import(new URL(`${args[0]}.ts`, folder).href)) as {
-    register: (program: Command) => void;
-  };
+  const args = withoutNoun(words);
+  const { register } = await commands[args[0] as keyof typeof commands]();
   const program = new Command("holdfast").exitOverride();
   program.enablePositionalOptions(args[0] === "upgrade" && args[1] === "postgres");
   register(program);

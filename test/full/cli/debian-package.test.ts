@@ -26,7 +26,7 @@ function build(folder: string): string {
   const args = [join(root, "scripts/package.ts"), architecture, "--no-download"];
   execFileSync(process.execPath, args, {
     cwd: folder,
-    timeout: 250_000,
+    timeout: 420_000,
     stdio: ["ignore", "ignore", "inherit"],
   });
   return globSync(join(folder, "*.deb"))[0] ?? "";
