@@ -230,7 +230,7 @@ export class ServiceBackend {
 
   /** OVERLOAD-5. Records a request that was at `target` for `tookMs`. */
   checkBenefit(target: Upstream, outcome: RequestOutcome, tookMs: SpanMs, now: InstantMs): void {
-    const verdict = this.benefit.record(outcome, tookMs, target.concurrency.fit, now);
+    const verdict = this.benefit.record(outcome, tookMs, target.concurrency.meetsTarget, now);
     if (verdict === null) return;
     this.overload.end(now);
     for (const { concurrency } of this.upstreams)

@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { BenefitCheck } from "../../../src/core/traffic/admission/benefit-check.ts";
-import type { TargetFit } from "../../../src/core/traffic/admission/concurrency.ts";
 import { Overload } from "../../../src/core/traffic/admission/overload.ts";
 
 test("OVERLOAD-4: refusals begin only once the service has stopped reporting unconfirmed commits", () => {
@@ -18,14 +17,14 @@ test("OVERLOAD-4: refusals begin only once the service has stopped reporting unc
 });
 
 interface Service {
-  readonly fit: TargetFit;
+  readonly meetsTarget: boolean;
   /** The responses a second, each after 1 s. `second` counts from the start. */
   limited(second: number): number;
   unlimited(second: number): number;
 }
 
 /** Returns the lengths of the pauses in seconds, and their early ends. The limits hold requests back whenever they are not paused. */
-function verdictsOf({ fit, limited, unlimited }: Service, seconds: number): (number | "resume")[] {
+function verdictsOf({ meetsTarget, limited, unlimited }: Service, seconds: number): (number | "resume")[] {
   const check = new BenefitCheck();
   const verdicts: (number | "resume")[] = [];
   let pausedUntil = 0;
@@ -33,7 +32,7 @@ function verdictsOf({ fit, limited, unlimited }: Service, seconds: number): (num
     if (pausedUntil <= now) check.withheld(now);
     const perSecond = (now < pausedUntil + 1000 ? unlimited : limited)(now / 1000);
     const verdict =
-      now % (1000 / perSecond) === 0 && 0 < perSecond ? check.record("served", 1000, fit, now) : null;
+      now % (1000 / perSecond) === 0 && 0 < perSecond ? check.record("served", 1000, meetsTarget, now) : null;
     if (verdict === null) continue;
     pausedUntil = verdict === "resume" ? now : verdict.until;
     verdicts.push(verdict === "resume" ? verdict : (verdict.until - now) / 1000);
@@ -41,7 +40,7 @@ function verdictsOf({ fit, limited, unlimited }: Service, seconds: number): (num
   return verdicts;
 }
 
-const slow: Service = { fit: "missed", limited: () => 2, unlimited: () => 40 };
+const slow: Service = { meetsTarget: false, limited: () => 2, unlimited: () => 40 };
 
 test("OVERLOAD-5: a limit that lowers the timely responses stays off for twice as long each time, up to 16 minutes", () => {
   assert.deepEqual(verdictsOf(slow, 2000), [60, 120, 240, 480, 960, 960]);
@@ -52,11 +51,7 @@ test("OVERLOAD-5: a limit stays if it keeps the rate, also through a stall, or i
     verdictsOf({ ...slow, limited: (second) => (20 < second && second < 28 ? 0 : 40) }, 100),
     [],
   );
-  assert.deepEqual(verdictsOf({ ...slow, fit: "met" }, 100), []);
-});
-
-test("OVERLOAD-5: a limit that cannot reach its target pauses, also if the earlier rate is unknown", () => {
-  assert.deepEqual(verdictsOf({ ...slow, fit: "unreachable", unlimited: () => 0 }, 21), [60]);
+  assert.deepEqual(verdictsOf({ ...slow, meetsTarget: true }, 100), []);
 });
 
 test("OVERLOAD-5: a pause ends early if the service collapses without the limit", () => {

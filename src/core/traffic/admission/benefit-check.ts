@@ -7,7 +7,6 @@
  * admits only 6 and then 2 a second, and still misses its target, the service is merely slow. The limits then pause for a minute.
  */
 import type { InstantMs, SpanMs } from "../../model/time.ts";
-import type { TargetFit } from "./concurrency.ts";
 import { parameters } from "./parameters.ts";
 
 const { benefit, terms } = parameters;
@@ -27,7 +26,8 @@ export class BenefitCheck {
   /** The rate of timely responses without a limit. */
   #unlimitedPerMs = 0;
   #period = newPeriod(0);
-  #evidence = { missing: 0, futileMs: 0 };
+  /** How many responses the limits have cost, as far as that is evident. */
+  #missing = 0;
   #pause = { ms: 0, until: Number.NEGATIVE_INFINITY };
 
   /** An enforced limit has held a request back. */
@@ -40,13 +40,13 @@ export class BenefitCheck {
       }
       this.#state = "comparing";
       this.#period = newPeriod(now);
-      this.#evidence = { missing: 0, futileMs: 0 };
+      this.#missing = 0;
     }
     if (this.#state === "comparing") this.#until = now + terms.lastsMs;
   }
 
-  /** Records a request that was in its instance for `tookMs`. `fit` is that of the instance. */
-  record(outcome: RequestOutcome, tookMs: SpanMs, fit: TargetFit, now: InstantMs): BenefitVerdict {
+  /** Records a request that was in its instance for `tookMs`. `meetsTarget` is that of the instance. */
+  record(outcome: RequestOutcome, tookMs: SpanMs, meetsTarget: boolean, now: InstantMs): BenefitVerdict {
     if (this.#until <= now) return null;
     const before = this.#before;
     const isFromBefore = now - tookMs < before.beganAt;
@@ -60,21 +60,20 @@ export class BenefitCheck {
     if (spanMs < Math.max(benefit.periodMs, tookMs)) return null;
     if (this.#state === "paused") return this.#checkPause(spanMs, now);
     // Only a response to an admitted request completes a period, so that a stall or an earlier backlog falls into a single one.
-    return isFromBefore || outcome === "abandoned" ? null : this.#checkLimit(spanMs, fit, now);
+    return isFromBefore || outcome === "abandoned" ? null : this.#checkLimit(spanMs, meetsTarget, now);
   }
 
-  #checkLimit(spanMs: SpanMs, fit: TargetFit, now: InstantMs): BenefitVerdict {
-    const [{ served, abandoned, sumMs }, evidence] = [this.#period, this.#evidence];
+  #checkLimit(spanMs: SpanMs, meetsTarget: boolean, now: InstantMs): BenefitVerdict {
+    const { served, abandoned, sumMs } = this.#period;
     this.#period = newPeriod(now);
     const missing = benefit.rateShare * this.#unlimitedPerMs * spanMs - served - abandoned;
-    evidence.missing = Math.max(0, evidence.missing + Math.min(benefit.missingPerPeriod, missing));
-    evidence.futileMs = fit === "unreachable" ? evidence.futileMs + Math.min(spanMs, terms.lastsMs) : 0;
+    this.#missing = Math.max(0, this.#missing + Math.min(benefit.missingPerPeriod, missing));
     // A limit that meets its target has shortened a queue. The edge's share of the service may then drift, so only a steep fall counts.
-    if (fit === "met") {
+    if (meetsTarget) {
       this.#unlimitedPerMs = Math.min(this.#unlimitedPerMs, (benefit.keptShare * served) / spanMs);
-      evidence.missing = 0;
+      this.#missing = 0;
     }
-    if (evidence.missing < benefit.missingMin && evidence.futileMs < benefit.futileMs) return null;
+    if (this.#missing < benefit.missingMin) return null;
     const { minMs, maxMs } = benefit.pause;
     const ms = now < this.#pause.until + maxMs ? Math.min(maxMs, 2 * this.#pause.ms) : minMs;
     this.#state = "paused";

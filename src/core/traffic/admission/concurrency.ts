@@ -36,9 +36,6 @@ const { benefit, limit, queue, target, terms } = parameters;
  */
 export type LimitState = "open" | "enforced" | "paused";
 
-/** Whether the latency meets the target of an enforced limit. It is `unreachable` if clients give up even under the lowest limit. */
-export type TargetFit = "met" | "missed" | "unreachable";
-
 export interface ConcurrencyRules {
   /** The bounds of the limit, named after the fields of an edge's `concurrency` setting. */
   readonly least: number;
@@ -146,10 +143,10 @@ export class ConcurrencyLimit {
     return this.isEnforced(now) && queue.saturatedShare < this.#lateShare && isRecent;
   }
 
-  get fit(): TargetFit {
-    if (benefit.abandonedShare <= this.#patience.abandonedShare)
-      return this.#limit < this.#enforcedMin + benefit.places ? "unreachable" : "missed";
-    return this.#meanMs <= limit.sameFactor * this.#meanTargetMs ? "met" : "missed";
+  /** Whether the latency meets the target of an enforced limit, and few clients give up. */
+  get meetsTarget(): boolean {
+    const isTimely = this.#meanMs <= limit.sameFactor * this.#meanTargetMs;
+    return isTimely && this.#patience.abandonedShare < benefit.abandonedShare;
   }
 
   /** Whether the requests of this route would wait in a queue, unless they are long polls. */

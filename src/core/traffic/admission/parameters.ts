@@ -104,11 +104,8 @@ export const parameters = {
     missingPerPeriod: 3,
     /** Once a limit has met its target, the earlier rate counts as at most this share of the current one. */
     keptShare: 0.5,
-    /** A limit is futile if its target is unreachable for this long. Behind a queue, that ends with the abandoned work. */
-    futileMs: 20_000,
-    /** The target is unreachable if this share of the clients give up, and the limit is within `places` of its minimum. */
+    /** A limit misses its target if this share of the clients give up. */
     abandonedShare: 0.25,
-    places: 2,
     pause: { minMs: 60_000, maxMs: 960_000 },
     /** A pause ends early if the service serves less than this share of `collapseOver` expected responses. */
     collapseShare: 0.3,
