@@ -73,7 +73,7 @@ test("no spelling of a path bypasses its limit", () => {
   assert.equal(plainPath("/a/b/../c?d=/../..", true), "/a/c");
 });
 
-test("adding anything to a request never widens its allowed regions", async () => {
+test("LIMITS-1: adding anything to a request never widens its allowed regions", async () => {
   const markArb = fc.constantFrom(...limits.map(({ when }) => when));
   const limitArb = fc.record({ when: markArb, regions: fc.subarray(["west", "central", "east"]) });
   const fieldArb = fc.tuple(
