@@ -1,6 +1,5 @@
 /**
- * Lets TLS sockets decrypt into one shared buffer. Node otherwise allocates memory outside its heap for each record, which costs a
- * tenth of the rate of an SQL session with two hops.
+ * Lets TLS sockets decrypt into one shared buffer. Node otherwise allocates memory outside its heap for each record.
  *
  * Unlike with plain sockets (SLAB-1), listeners get a copy, and the socket stays an ordinary stream. One read from the kernel may
  * hold several records, so a paused socket must still be able to buffer.
