@@ -1,4 +1,4 @@
-# Holdfast with PostgreSQL and etcd. Run "npm run package" first: it builds the Debian package. See docs/reference/containers.md.
+# Holdfast with PostgreSQL and etcd. Run "npm run package" first: it builds the Debian package. See docs/guide/kubernetes.md#the-image.
 # BASE is a Debian or Ubuntu image whose package sources have this major version of PostgreSQL.
 ARG BASE=debian:bookworm-slim
 

@@ -46,7 +46,7 @@ site.set(
 const packed = [...site].map(([path, content]) => [path, gzipSync(content).toString("base64")]);
 process.stdout.write(JSON.stringify(Object.fromEntries(packed)));
 
-/** `docs/guide/etcd.md` is `guide/etcd.html`, and `SECURITY.md` is `project/SECURITY.html`. */
+/** `docs/guide/tls.md` is `guide/tls.html`, and `SECURITY.md` is `project/SECURITY.html`. */
 function pathOf(source: string): string {
   const path = source.startsWith("docs/") ? source.slice("docs/".length) : `project/${source}`;
   return path.replace(/README\.md$/, "index.md").replace(/\.md$/, ".html");

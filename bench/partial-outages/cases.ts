@@ -119,7 +119,7 @@ const inOneRegion = (name: string, fault: ServiceFault): Case => ({
   run: (stage) => failing(stage, (asked) => (asked.region === faultyRegion ? fault(asked) : null)),
 });
 
-/** docs/reference/benches.md has their sources. */
+/** contributing/benchmarks.md has their sources. */
 export const postMortems: readonly Round[] = [
   {
     seconds: 40,

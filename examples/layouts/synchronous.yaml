@@ -53,9 +53,9 @@ spec:
   walCopy: # the newest WAL: while one member is away, a commit is still on two hosts
     region: north
     folder: "/var/lib/holdfast/wal"
-  # Without a primary, serve reads from the local member. They can be stale: docs/guide/read-only-service.md
+  # Without a primary, serve reads from the local member. They can be stale: docs/guide/read-replicas.md#read-only-service-without-a-primary
   # readOnlyFallback: { maxAge: 1h }
-  # true: busy SQL sessions survive a failover too, by replay of their statements. Its risks: docs/guide/session-continuity.md
+  # true: busy SQL sessions survive a failover too, by replay of their statements. Its risks: docs/guide/sql-connections.md#session-continuity
   sessionContinuity: false
   databases: [{ name: "shop" }]
   # Other settings, such as shared_buffers, default to what suits each host's memory.

@@ -46,9 +46,9 @@ metadata: { name: shop-db }
 spec:
   replication: # a commit waits for another zone; the loss of the whole region costs at most the last rpo of writes
     synchronous: { acknowledgements: 1, survive: zone, rpo: 5s }
-  # Without a primary, serve reads from the local member. They can be stale: docs/guide/read-only-service.md
+  # Without a primary, serve reads from the local member. They can be stale: docs/guide/read-replicas.md#read-only-service-without-a-primary
   readOnlyFallback: { maxAge: 1h }
-  # true: busy SQL sessions survive a failover too, by replay of their statements. Its risks: docs/guide/session-continuity.md
+  # true: busy SQL sessions survive a failover too, by replay of their statements. Its risks: docs/guide/sql-connections.md#session-continuity
   sessionContinuity: false
   databases: [{ name: "shop" }]
   # Other settings, such as shared_buffers, default to what suits each host's memory.

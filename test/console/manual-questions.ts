@@ -3,24 +3,25 @@
 export const tuningQuestions: Readonly<Record<string, string>> = {
   "how do I silence an alert?": "guide/alerting.html#silence-alerts",
   "how long does a failover take?": "guide/failover-and-switchover.html#how-long-a-failover-takes",
-  "the primary is down and nothing is failing over, why?": "guide/blocked-failover.html#",
+  "the primary is down and nothing is failing over, why?":
+    "guide/troubleshooting.html#diagnose-a-blocked-failover",
   "someone dropped a table, how do I get it back?": "guide/point-in-time-recovery.html#restore-tables",
   "my standby won't rejoin": "guide/troubleshooting.html#a-standby-does-not-rejoin",
   "how do I replace a dead host?": "guide/add-a-region.html#replace-a-lost-host",
   "we lost etcd, what now?": "guide/etcd-recovery.html#",
   "how do I rotate the app's database password?": "guide/tls.html#rotate-the-application-password",
   "how do I evacuate a region?": "guide/runbooks.html#",
-  "how do I cancel a running operation?": "guide/concurrent-operations.html#cancel-an-operation",
+  "how do I cancel a running operation?": "guide/maintenance.html#cancel-an-operation",
   "the edge is returning 503 errors": "guide/troubleshooting.html#http-errors-from-an-edge",
   "the primary keeps failing over again and again": "guide/troubleshooting.html#repeated-failovers",
   "how do I check that the backups are good?": "guide/backups.html#verify-the-archive",
-  "how do I start everything after a power outage?": "guide/power-and-clocks.html#a-cold-start",
+  "how do I start everything after a power outage?": "guide/etcd-recovery.html#a-cold-start",
   "send alerts to PagerDuty": "guide/alerting.html#",
-  "who ran this command?": "guide/rbac.html#audit-log",
+  "who ran this command?": "guide/authentication.html#audit-log",
   "how do I drain traffic from a region?": "guide/maintenance.html#drain-traffic-only",
   "how do I upgrade Holdfast without downtime?": "guide/upgrades.html#rolling-upgrade-of-holdfast",
-  "how much error budget is left?": "guide/slos.html#the-error-budget",
-  "how do I override a change freeze?": "guide/rbac.html#guardrails-and-change-freezes",
+  "how much error budget is left?": "guide/alerting.html#the-error-budget",
+  "how do I override a change freeze?": "guide/authentication.html#guardrails-and-change-freezes",
 };
 
 /** The ranking must not be tuned on these. */
@@ -29,7 +30,7 @@ export const heldOutQuestions: Readonly<Record<string, string>> = {
   "how do I switch the primary back after a failover?":
     "guide/failover-and-switchover.html#switchover-and-failback",
   "how can I force a failover and accept losing data?":
-    "guide/blocked-failover.html#force-a-failover-with-data-loss",
+    "guide/troubleshooting.html#force-a-failover-with-data-loss",
   "restore the database to a point in time": "guide/point-in-time-recovery.html#",
   "why is the replica lagging?": "guide/troubleshooting.html#replication-lag",
   "how do I take a host down for maintenance?": "guide/maintenance.html#",
@@ -38,12 +39,12 @@ export const heldOutQuestions: Readonly<Record<string, string>> = {
   "can I recover the writes we lost in the failover?":
     "guide/failover-and-switchover.html#recover-writes-lost-in-a-failover",
   "how do I roll back a config change?": "guide/configuration.html#confirm-or-roll-back",
-  "how do I disable overload protection?": "guide/overload.html#turn-it-off",
+  "how do I disable overload protection?": "guide/overload.html#turn-overload-protection-off",
   "I think the data is corrupted": "guide/troubleshooting.html#data-corruption",
   "the backup bucket is unreachable": "guide/backups.html#when-a-destination-fails",
-  "the clock on one host is wrong": "guide/power-and-clocks.html#a-wrong-clock",
+  "the clock on one host is wrong": "guide/etcd-recovery.html#a-wrong-clock",
   "where are the logs?": "guide/monitoring.html#logs",
-  "how do I write a postmortem?": "guide/incident-reviews.html#",
+  "how do I write a postmortem?": "guide/monitoring.html#incident-reviews-and-postmortems",
   "why was my SQL connection closed?": "guide/sql-connections.html#why-a-session-was-closed",
   "a key leaked, how do I revoke its certificate?": "guide/tls.html#revoke-a-certificate",
   "can I just reboot a server?": "guide/maintenance.html#reboot-without-maintenance",

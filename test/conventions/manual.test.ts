@@ -116,15 +116,30 @@ test("a misspelt command, subcommand or option is found", () => {
   assert.deepEqual(commandLines(page).flatMap(unknownWords), ["rum", "--fro", "statsu"]);
 });
 
-test("every page that source code, units or alert rules name exists", () => {
+test("every page and entry that source code, units, examples or alert rules name exists", () => {
+  const hasEntry = (page: string, anchor: string) =>
+    [...read(page).matchAll(/^#+ (.+)$/gm)].some(
+      ([, heading = ""]) =>
+        heading
+          .toLowerCase()
+          .replace(/[^\w -]/g, "")
+          .replaceAll(" ", "-") === anchor,
+    );
   const missing = files(
-    "{src/**/*.{ts,txt},{systemd,monitoring,scenarios}/**/*.{service,timer,conf,yml,yaml}}",
+    "{src/**/*.{ts,txt},{systemd,monitoring,scenarios,examples,charts}/**/*.{service,timer,conf,yml,yaml,sh}}",
   ).flatMap((file) =>
-    [...read(file).matchAll(/(?<![\w.]\/)docs\/[\w/-]+\.md/g)]
-      .filter(([page]) => !existsSync(`${root}${page}`))
-      .map(([page]) => `${file}: ${page}`),
+    [...read(file).matchAll(/(?<![\w.]\/)(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)]
+      .filter(([, page = "", anchor]) => !existsSync(`${root}${page}`) || (anchor && !hasEntry(page, anchor)))
+      .map(([link]) => `${file}: ${link}`),
   );
   assert.deepEqual(missing, []);
+});
+
+test("no page links to the contributors' documents, which are neither packaged nor served", () => {
+  assert.deepEqual(
+    files("docs/**/*.md").filter((page) => /\]\([./]*contributing\//.test(read(page))),
+    [],
+  );
 });
 
 test("the index links every page of the manual", () => {

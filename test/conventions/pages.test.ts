@@ -25,9 +25,7 @@ test("every condition's code is listed, and each that pages has its own entry", 
 });
 
 test("the status in the guides is that of the transcript", () => {
-  const shown = ["troubleshooting", "blocked-failover"].flatMap(
-    (page) => read(`docs/guide/${page}.md`).match(/^(OK|CRITICAL): [^`]*/gm) ?? [],
-  );
+  const shown = read("docs/guide/troubleshooting.md").match(/^(OK|CRITICAL): [^`]*/gm) ?? [];
   assert.equal(shown.length, 2);
   for (const text of shown) assert.ok(read("test/cli/status-text.txt").includes(text), text);
 });

@@ -58,7 +58,7 @@ export function syncSecrets(from: string, configDir: string, hasAgent: boolean):
     notes.push(
       isCopied
         ? `copied the mounted secret ${name}`
-        : `ignored the mounted secret ${name}, which differs from the volume's: see docs/reference/containers.md#secrets`,
+        : `ignored the mounted secret ${name}, which differs from the volume's: see docs/guide/kubernetes.md#secrets`,
     );
   }
   if (!hasAgent && renewalKeyFile in mounted) rmSync(join(target, authorityKey), { force: true });

@@ -30,7 +30,7 @@ export async function restrictSecrets(options: ConnectOptions): Promise<readonly
   }
   await awaitPropagation(allAgents);
   process.stdout.write(
-    "only database hosts can now sign topologies and users, and issue certificates. Make a new recovery kit, and replace the secrets that witnesses had: see docs/guide/least-privilege.md\n",
+    "only database hosts can now sign topologies and users, and issue certificates. Make a new recovery kit, and replace the secrets that witnesses had: see docs/guide/tls.md#least-privilege\n",
   );
   return [];
 }

@@ -98,7 +98,7 @@ export function installedFilesOf(
     ...[...databases].flatMap((dataDir) => [
       {
         path: dataDir,
-        what: "a database; to start the last primary's database without Holdfast, see docs/guide/uninstall.md#run-the-database-without-holdfast",
+        what: "a database; to start the last primary's database without Holdfast, see docs/guide/add-a-region.md#run-the-database-without-holdfast",
       },
       {
         path: `${dataDir}.holdfast`,

@@ -204,9 +204,9 @@ function dataStoreDocument(starter: Starter): readonly string[] {
   const { name, stateDir, readOnlyMaxAge } = starter;
   return document("DataStore", `${name}-db`, [
     ...replicationLines(starter),
-    "  # Without a primary, serve reads from the local member. They can be stale: docs/guide/read-only-service.md",
+    "  # Without a primary, serve reads from the local member. They can be stale: docs/guide/read-replicas.md#read-only-service-without-a-primary",
     `  ${readOnlyMaxAge ? "" : "# "}readOnlyFallback: { maxAge: ${readOnlyMaxAge ?? defaultReadOnlyMaxAge} }`,
-    "  # true: busy SQL sessions survive a failover too, by replay of their statements. Its risks: docs/guide/session-continuity.md",
+    "  # true: busy SQL sessions survive a failover too, by replay of their statements. Its risks: docs/guide/sql-connections.md#session-continuity",
     `  sessionContinuity: ${starter.sessionContinuity === true}`,
     ...archiveLines(starter),
     `  databases: [{ name: "${name}" }]`,
@@ -292,7 +292,9 @@ function serviceDocument(starter: Starter, port: number): readonly string[] {
   return document("Service", name, [
     `  objectives: { availability: 99.9%, rto: 15s, rpo: ${rpoOf(starter) ?? "0s"} }`,
     ...(starter.postgres === false ? [] : [`  dataStores: [${name}-db]`]),
-    ...(balance ? [`  balance: { regions: ${balance} } # docs/guide/distant-regions.md`] : []),
+    ...(balance
+      ? [`  balance: { regions: ${balance} } # docs/guide/traffic-failover.md#where-a-request-goes`]
+      : []),
     "  endpoints: # each must answer 200 on /healthz while it can serve",
     ...databaseHosts(starter).map(
       ({ region, address }) =>

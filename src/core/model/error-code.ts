@@ -333,7 +333,7 @@ export const errorCodes = {
     means: "The request names an older epoch than the one stored on the member's disk.",
     retryable: false,
     advice:
-      "No action is needed if an outdated request arrived late. If you restored the control store from a snapshot, see docs/guide/blocked-failover.md.",
+      "No action is needed if an outdated request arrived late. If you restored the control store from a snapshot, see docs/guide/troubleshooting.md#diagnose-a-blocked-failover.",
   },
   HOLDFAST_PG_FOLDER: {
     means: "The member's data directory cannot be used.",
@@ -588,7 +588,8 @@ export const errorCodes = {
   HOLDFAST_UPGRADE_REFUSED: {
     means: "This step of a major upgrade of PostgreSQL cannot start now. Nothing was changed.",
     retryable: false,
-    advice: "The message names the reason. See docs/guide/major-upgrades.md.",
+    advice:
+      "The message names the reason. See docs/guide/upgrades.md#upgrade-postgresql-to-a-new-major-version.",
   },
   HOLDFAST_VERSION_SKIPPED: {
     means: "An upgraded agent found a running agent from before the previous release.",

@@ -89,7 +89,7 @@ function shortfallOf(
   if (sharing <= edgeCapacity) return null;
   return {
     text: `${sharing} requests wait at the peak, and the smallest edge holds ${edgeCapacity}`,
-    advice: "give the edges more memory, file descriptors and connections (docs/concepts/routing.md#holds)",
+    advice: "give the edges more memory, file descriptors and connections (docs/reference/edge.md#holds)",
   };
 }
 

@@ -2,7 +2,7 @@
 import { isLockFree } from "../../edge/sql/continuity/replay-rules.ts";
 import { classify, type Statement } from "../../edge/sql/continuity/statement.ts";
 
-/** For a transaction that is in flight when the primary fails (docs/guide/session-continuity.md). */
+/** For a transaction that is in flight when the primary fails (docs/guide/sql-connections.md#session-continuity). */
 export type Outlook =
   "continues" | "generated-values" | "not-replayed" | "locks" | "function" | "closes" | "listens";
 

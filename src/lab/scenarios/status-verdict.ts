@@ -43,7 +43,7 @@ export interface StatusEvidence extends ClientEvidence {
 const windowMs: SpanMs = 10_000;
 /** From an edge's counter to the agent of another region. */
 const delayMs: SpanMs = 5000;
-/** A client that leaves earlier has not been failed (docs/guide/slos.md). */
+/** A client that leaves earlier has not been failed (docs/guide/alerting.md#slos-and-error-budgets). */
 const abandonedFromMs: SpanMs = 900;
 /** A busy edge sees a request or its end this much later than the client. */
 const edgeLagMs: SpanMs = 600;

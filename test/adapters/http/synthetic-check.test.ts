@@ -23,7 +23,7 @@ function serviceWith(fields: object, baseDir = "/") {
 
 test("a synthetic check logs in with a form's token, a cookie and a secret, and notices a wrong page", async (t) => {
   using directory = mkdtempDisposableSync(join(tmpdir(), "holdfast-check-"));
-  const guide = readFileSync(new URL("../../../docs/guide/slos.md", import.meta.url), "utf8");
+  const guide = readFileSync(new URL("../../../docs/guide/alerting.md", import.meta.url), "utf8");
   const example = /```yaml\n( *journeys:[^`]*)/.exec(guide)?.[1]?.replace("/etc/holdfast/secrets/", "") ?? "";
   const steps = serviceWith(parse(example), directory.path)?.journeys[0]?.steps ?? [];
   let page = "Signed in as check";

@@ -49,7 +49,7 @@ test("the reference prints the table", () => {
     "",
     "<!-- Generated from src/core/model/operations/ by `npm run test:update`. -->",
     "",
-    "A new operation is refused while one that its row names is open. All other pairs may overlap. See [several operators at once](../guide/concurrent-operations.md).",
+    "A new operation is refused while one that its row names is open. All other pairs may overlap. See [several operators at once](../guide/maintenance.md#several-operators-at-once).",
     "",
     "| New operation | Anywhere | On the same data store | In the same region or host |",
     "|---|---|---|---|",

@@ -96,7 +96,7 @@ async function answerQuestions(terminal: Terminal): Promise<string> {
   return terminal.until(/Ctrl-C ends only this view/, 300);
 }
 
-/** ports.md. All later steps run behind these rules. */
+/** docs/reference/hosts.md. All later steps run behind these rules. */
 async function firewall(site: LayoutSite): Promise<void> {
   const reachesEtcd = async () => (await probeListener({ host: addresses.west, port: 2379 }, "tcp", 2000)).ok;
   assert.equal(await reachesEtcd(), true);

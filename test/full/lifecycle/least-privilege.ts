@@ -1,4 +1,4 @@
-/** least-privilege.md: hardening an existing installation, and the permissions of a hardened one. */
+/** tls.md: hardening an existing installation, and the permissions of a hardened one. */
 import assert from "node:assert/strict";
 import { build } from "esbuild";
 import { packageDirectory } from "../../../src/host/program-file.ts";

@@ -7,7 +7,7 @@ import { applyArchive, createArchiveDirectory, defineCommands, installPostgres18
 import { joinCommands, packagedMajor, type Site } from "./site.ts";
 import { within } from "./within.ts";
 
-/** major-upgrades.md */
+/** upgrades.md */
 export async function majorUpgrade(site: Site): Promise<void> {
   site.beforeUpgrade = site.restorePoint();
   await site.onDatabaseHosts(installPostgres18);

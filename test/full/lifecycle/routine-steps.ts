@@ -167,7 +167,7 @@ export async function removedHost(site: Site): Promise<void> {
   });
 }
 
-/** uninstall.md. The checks cannot run afterwards, so this step reads the rows from a plain PostgreSQL. */
+/** add-a-region.md. The checks cannot run afterwards, so this step reads the rows from a plain PostgreSQL. */
 export async function uninstall(site: Site): Promise<void> {
   await site.host("north").run("apt-get purge -qq holdfast");
   const hosts = site.running;

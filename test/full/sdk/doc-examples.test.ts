@@ -25,7 +25,7 @@ const python = "/usr/bin/python3";
 const replicasPage = "docs/guide/read-replicas.md";
 const callsPage = "docs/guide/service-calls.md";
 const mariadbPage = "docs/guide/external-databases.md";
-const outboxPage = "docs/guide/transactional-outbox.md";
+const outboxPage = "docs/guide/application-requirements.md";
 
 const examples = globSync("{README.md,{contributing,docs}/**/*.md}", { cwd: root })
   .sort()
@@ -33,7 +33,10 @@ const examples = globSync("{README.md,{contributing,docs}/**/*.md}", { cwd: root
     const blocks = readFileSync(join(root, page), "utf8").matchAll(/^ *```(\w+)\n([\s\S]*?)^ *```/gm);
     return [...blocks].map(([, language = "", text = ""]) => ({ page, language, text }));
   })
-  .filter(({ page }) => !["docs/guide/sdk.md", "docs/guide/application-requirements.md"].includes(page));
+  // Other tests run the SDK's examples, and the tables of the example services.
+  .filter(
+    ({ page, language }) => page !== "docs/guide/sdk.md" && !(page === outboxPage && language === "sql"),
+  );
 
 const exampleIn = (page: string, language: string) =>
   (examples.find((one) => one.page === page && one.language === language) ?? assert.fail(page)).text;
@@ -59,12 +62,12 @@ test("every program in the docs is run by a test", () => {
     programs.map(({ page, language }) => [page, language]),
     [
       ["contributing/history.md", "ts"],
+      [outboxPage, "js"],
       [replicasPage, "python"],
       [replicasPage, "python"],
       [replicasPage, "ruby"],
       [callsPage, "js"],
       [callsPage, "python"],
-      [outboxPage, "js"],
     ],
   );
 });

@@ -1,9 +1,17 @@
-/** The guide's example services in each language: compiled, started, sent retries, and shut down. */
+/** The services of examples/minimal, with the guide's tables: compiled, started, sent retries, and shut down. */
 import assert from "node:assert/strict";
 import { execFile, spawn, spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  copyFileSync,
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
@@ -41,7 +49,7 @@ const python = "/usr/bin/python3";
 const hasPython = spawnSync(python, ["-c", "import psycopg2"]).status === 0;
 const hasGo = spawnSync("go", ["version"]).status === 0 && existsSync(join(goPath, "src/github.com/lib/pq"));
 
-/** The language of a code block -> its missing requirements, and how to run its file. */
+/** A language -> its missing requirements, and how to run its file. */
 const languages = {
   ts: {
     skip: false,
@@ -79,9 +87,9 @@ for (const [language, { skip, build }] of Object.entries(languages))
   test(`the service in ${language} executes each order once, and shuts down gracefully`, {
     skip,
   }, async () => {
-    const [, source = ""] = new RegExp(`\`\`\`${language}\n([\\s\\S]*?)\`\`\``).exec(page) ?? [];
-    const file = join(folder, `service.${language === "python" ? "py" : language}`);
-    writeFileSync(file, source);
+    const name = `service.${language === "python" ? "py" : language}`;
+    const file = join(folder, name);
+    copyFileSync(join(root, "examples/minimal", name), file);
     const [program = "", ...given] = await build(file);
     const port = await freePort();
     const service = spawn(program, given, {

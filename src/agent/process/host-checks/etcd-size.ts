@@ -26,7 +26,7 @@ export async function checkEtcdSize(
       subject: host,
       severity: percent < 80 ? "warning" : "error",
       text: `etcd on ${host} uses ${percent} % of its quota of ${describeSize(quotaBytes)}, at which it refuses all writes`,
-      advice: "defragment it: see docs/guide/etcd.md#size-and-defragmentation",
+      advice: "defragment it: see docs/guide/manual-installation.md#size-and-defragmentation",
     },
   ];
 }

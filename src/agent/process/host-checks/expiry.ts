@@ -16,7 +16,7 @@ export async function checkExpiry(
 ): Promise<readonly HostProblem[]> {
   // The etcd client reports files that it cannot use.
   const etcd = (await readEtcdSecrets(secretsDir).catch(() => null))?.tls;
-  const etcdAdvice = "renew it: see docs/guide/etcd.md#certificates";
+  const etcdAdvice = "renew it: see docs/guide/manual-installation.md#certificates-of-etcd";
   const groups = [
     {
       name: "trust",

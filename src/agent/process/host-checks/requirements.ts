@@ -97,7 +97,7 @@ async function check(
       if (!refusal) return null;
       const fix =
         installation.major < 17
-          ? "upgrade the data store (docs/guide/major-upgrades.md)"
+          ? "upgrade the data store (docs/guide/upgrades.md#upgrade-postgresql-to-a-new-major-version)"
           : "update PostgreSQL on that host";
       return {
         text: `${host.name} can take only full backups of ${name}: ${refusal}`,

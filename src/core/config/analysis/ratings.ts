@@ -180,7 +180,7 @@ export function rateCores(cores: number, others: number): Verdict {
   return {
     fit: "warning",
     fits,
-    advice: "use a larger host, or let services degrade (docs/concepts/routing.md)",
+    advice: "use a larger host, or let services degrade (docs/guide/overload.md)",
   };
 }
 

@@ -51,7 +51,7 @@ export const endpointFields = {
         ),
         version: optional(
           { kind: "value", example: "2.1" },
-          "Version of the service that runs there. Entries with another version than the first of their region get requests only when a [plan](../guide/canary-releases.md) or an operator routes them there.",
+          "Version of the service that runs there. Entries with another version than the first of their region get requests only when a [plan](../guide/runbooks.md#canary-releases-and-blue-green-deployments) or an operator routes them there.",
         ),
       }),
       1,

@@ -83,7 +83,7 @@ const trafficClass = object({
   ),
   longRunning: optional(
     flag,
-    "The requests wait on purpose, as long polls and exports do. They never count as [slow, waiting or abandoned](../guide/slos.md#declare-long-running-and-read-only-routes).",
+    "The requests wait on purpose, as long polls and exports do. They never count as [slow, waiting or abandoned](../guide/alerting.md#declare-long-running-and-read-only-routes).",
   ),
   readOnly: optional(
     flag,

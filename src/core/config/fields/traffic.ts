@@ -263,7 +263,7 @@ export const trafficFields = {
         "Maximum number of evacuations of the service in 24 hours.",
       ),
     }),
-    "When traffic leaves a region that serves users worse than another ([guide](../guide/gray-failures.md)). Absent: on, with these defaults.",
+    "When traffic leaves a region that serves users worse than another ([guide](../guide/traffic-failover.md#traffic-failover-on-errors-and-latency)). Absent: on, with these defaults.",
   ),
 } as const;
 

@@ -8,7 +8,7 @@ import { readSandboxPolicy, type SandboxPolicy } from "../process/sandbox.ts";
 import type { Settings } from "../settings/settings.ts";
 import { tablespacesRoot } from "../storage/tablespaces.ts";
 
-export const sandboxGuide = "docs/reference/privileges.md#postgresqls-sandbox";
+export const sandboxGuide = "docs/reference/hosts.md#postgresqls-sandbox";
 
 interface Use {
   readonly setting: string;

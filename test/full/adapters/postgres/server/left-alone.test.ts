@@ -23,7 +23,7 @@ test("a primary with blocked commits and lost secrets can continue without Holdf
   for (const name of ["pgpass", "tls.pem", "socket"])
     rmSync(`${dataDir}.holdfast/${name}`, { recursive: true, force: true });
 
-  const guide = readFileSync(new URL("../../../../../docs/guide/uninstall.md", import.meta.url), "utf8");
+  const guide = readFileSync(new URL("../../../../../docs/guide/add-a-region.md", import.meta.url), "utf8");
   const [, typed = ""] = /```sh\n(cd \/var\/lib\/holdfast\/pg-REGION\n[^`]*)```/.exec(guide) ?? [];
   const script = typed
     .replace("/var/lib/holdfast/pg-REGION", dataDir)
