@@ -22,10 +22,6 @@ export const tuningQuestions: Readonly<Record<string, string>> = {
   "how do I upgrade Holdfast without downtime?": "guide/upgrades.html#rolling-upgrade-of-holdfast",
   "how much error budget is left?": "guide/alerting.html#the-error-budget",
   "how do I override a change freeze?": "guide/authentication.html#guardrails-and-change-freezes",
-};
-
-/** The ranking must not be tuned on these. */
-export const heldOutQuestions: Readonly<Record<string, string>> = {
   "how do I acknowledge a page?": "guide/alerting.html#acknowledge-an-alert",
   "how do I switch the primary back after a failover?":
     "guide/failover-and-switchover.html#switchover-and-failback",
@@ -49,4 +45,31 @@ export const heldOutQuestions: Readonly<Record<string, string>> = {
   "a key leaked, how do I revoke its certificate?": "guide/tls.html#revoke-a-certificate",
   "can I just reboot a server?": "guide/maintenance.html#reboot-without-maintenance",
   "what does the status output mean?": "guide/troubleshooting.html#read-the-status",
+};
+
+/** The ranking and the headings must not be tuned on these. */
+export const heldOutQuestions: Readonly<Record<string, string>> = {
+  "the disk on the primary is almost full": "guide/pages.html#disk",
+  "postgres says too many connections": "guide/troubleshooting.html#warnings-under-a-member",
+  "a bad migration wrecked the data, how do I rewind the whole database?":
+    "guide/point-in-time-recovery.html#restore-in-place",
+  "all our database servers are gone, how do I rebuild from backup?":
+    "guide/point-in-time-recovery.html#recover-from-the-loss-of-all-members",
+  "two of our three regions are down for good": "guide/etcd-recovery.html#continue-on-the-survivors",
+  "how do I move the primary to another region?":
+    "guide/failover-and-switchover.html#switchover-and-failback",
+  "how do I turn off automatic failover?": "guide/failover-and-switchover.html#failover-modes",
+  "how do I increase max_connections?": "guide/dba-tasks.html#settings",
+  "how do I get a psql shell as superuser?": "guide/dba-tasks.html#everyday",
+  "etcd is running out of space": "guide/manual-installation.html#size-and-defragmentation",
+  "one of our servers was hacked": "guide/tls.html#compromised-host",
+  "how do I give a new colleague access?": "guide/authentication.html#",
+  "which firewall ports need to be open?": "reference/hosts.html#ports",
+  "a runbook is stuck on a failed step": "guide/runbooks.html#how-a-plan-runs",
+  "traffic spike, how do I shed load?": "guide/overload.html#graceful-degradation-and-load-shedding",
+  "debezium stopped after the failover": "guide/dba-tasks.html#change-data-capture-and-logical-replication",
+  "how do I apply a postgres security patch?": "guide/upgrades.html#minor-upgrade-of-postgresql",
+  "will a switchover kill my long running query?": "guide/failover-and-switchover.html#long-running-sql",
+  "one region is throwing errors but still gets traffic": "guide/traffic-failover.html#when-traffic-stays",
+  "could we have two primaries at the same time?": "concepts/failover.html#fencing-and-split-brain",
 };
