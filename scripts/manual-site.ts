@@ -28,9 +28,11 @@ const sources = [
 
 const site = new Map<string, string | Uint8Array>();
 const sections: Section[] = [];
+/** For each URL, the words with which the manual leads to it. */
+const mentions = new Map<string, Set<string>>();
 for (const source of sources)
   site.set(pathOf(source), source.endsWith(".md") ? renderPage(source) : readFileSync(source));
-site.set("search.json", JSON.stringify(sections));
+site.set("search.json", JSON.stringify(sections.map(withMentions)));
 site.set("search.js", await searchScript());
 site.set("style.css", readFileSync("src/console/manual/style.css"));
 site.set(
@@ -77,6 +79,8 @@ function renderPage(source: string): string {
     if (name !== undefined) sections.push({ url: `${path}#${name}`, page: title, heading, text });
   }
 
+  if (source.startsWith("docs/guide/")) noteMentions(source, tokens);
+
   marked.use({
     renderer: {
       tablerow({ text }) {
@@ -104,6 +108,26 @@ function renderPage(source: string): string {
   // Wide tables and code scroll by themselves, which a keyboard can do only if they take the focus.
   const body = marked.parser(tokens).replace(/<(pre|table)>/g, '<$1 tabindex="0">');
   return layout(path, title, body);
+}
+
+/** Notes the label of each link. In a table, the row's first cell counts too, because it names the symptom or the task. */
+function noteMentions(source: string, tokens: readonly Token[], symptom = ""): void {
+  new Marked().walkTokens([...tokens], (token) => {
+    if (token.type === "table")
+      for (const [first, second] of (token as Tokens.Table).rows)
+        noteMentions(source, second?.tokens.slice(0, 1) ?? [], textOf(first?.tokens ?? []));
+    if (token.type !== "link") return;
+    const [file, anchor] = (token as Tokens.Link).href.split("#");
+    const page = pathOf(file ? posix.join(posix.dirname(source), file) : source);
+    const url = anchor === undefined ? page : `${page}#${anchor}`;
+    mentions.set(url, (mentions.get(url) ?? new Set()).add(symptom || textOf([token])));
+  });
+}
+
+/** A link without an anchor leads to the first section of its page. */
+function withMentions(section: Section) {
+  const urls = [section.url, ...(section.heading === section.page ? section.url.split("#", 1) : [])];
+  return { ...section, mentions: urls.flatMap((url) => [...(mentions.get(url) ?? [])]).join(" ") };
 }
 
 /** GitHub's anchors, so that a link works in both places. A repeated heading gets a number. */

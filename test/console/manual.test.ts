@@ -78,7 +78,7 @@ test("the entry for most plain questions is among the first three results", asyn
           .slice(0, 3)
           .some(({ url }) => url.startsWith(entry)),
     );
-    assert.ok(missed.length <= 4, missed.join("\n"));
+    assert.ok(missed.length <= 3, missed.join("\n"));
   }
 });
 

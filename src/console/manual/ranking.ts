@@ -7,6 +7,8 @@ export interface Section {
   readonly page: string;
   readonly heading: string;
   readonly text: string;
+  /** What the guides call this section: the labels of their links, and the symptoms that lead here. */
+  readonly mentions: string;
 }
 
 /** The words of a question that say nothing about its subject. */
@@ -15,8 +17,8 @@ const stopWords = new Set(
   so someone t that the there think this to was we were what when where which who why will with`.split(/\s+/),
 );
 
-/** "Fails over" is indexed as "failover", and "roll back" as "rollback". */
-const verbWithParticle = /\b(fail|switch|roll)(?:s|es|ed|ing)? (over|back)\b/gi;
+/** "Fails over" is indexed as "failover", "roll back" as "rollback", and "log in" as "login". */
+const verbWithParticle = /\b(?:(fail|switch|roll)(?:s|es|ed|ing)? (over|back)|(log) (in|out))\b/gi;
 
 /** An operator looks for a task before a table of fields, and for today's behaviour before its history and its reasons. */
 const weightByDirectory: Readonly<Record<string, number>> = { guide: 1, concepts: 0.6, reference: 0.4 };
@@ -25,8 +27,8 @@ const backgroundWeight = 0.2;
 /** Returns a search that lists the best section first. A section need not have every word. */
 export function indexSections(sections: readonly Section[]): (query: string) => readonly Section[] {
   const index = new MiniSearch({
-    fields: ["heading", "page", "text"],
-    tokenize: (text) => text.replace(verbWithParticle, "$1$2").split(/[^\p{L}\p{N}]+/u),
+    fields: ["heading", "page", "text", "mentions"],
+    tokenize: (text) => text.replace(verbWithParticle, "$1$2$3$4").split(/[^\p{L}\p{N}]+/u),
     processTerm: (word) => (stopWords.has(word.toLowerCase()) ? null : stemOf(word.toLowerCase())),
   });
   index.addAll(sections.map((section, id) => ({ id, ...section })));
@@ -36,6 +38,8 @@ export function indexSections(sections: readonly Section[]): (query: string) => 
         prefix: (term) => 3 < term.length,
         fuzzy,
         boost: { heading: 3, page: 1.5 },
+        // By default each matching word has a minimum score, which favours long sections that name everything once.
+        bm25: { k: 3, b: 0.75, d: 0 },
         boostDocument: (id: number) => weightOf(sections[id]?.url ?? ""),
       })
       .flatMap(({ id }) => sections[id as number] ?? []);
