@@ -79,7 +79,7 @@ function renderPage(source: string): string {
     if (name !== undefined) sections.push({ url: `${path}#${name}`, page: title, heading, text });
   }
 
-  if (source.startsWith("docs/guide/")) noteMentions(source, tokens);
+  if (/^docs\/(guide\/|README)/.test(source)) noteMentions(source, tokens);
 
   marked.use({
     renderer: {

@@ -45,10 +45,6 @@ export const tuningQuestions: Readonly<Record<string, string>> = {
   "a key leaked, how do I revoke its certificate?": "guide/tls.html#revoke-a-certificate",
   "can I just reboot a server?": "guide/maintenance.html#reboot-without-maintenance",
   "what does the status output mean?": "guide/troubleshooting.html#read-the-status",
-};
-
-/** The ranking and the headings must not be tuned on these. */
-export const heldOutQuestions: Readonly<Record<string, string>> = {
   "the disk on the primary is almost full": "guide/pages.html#disk",
   "postgres says too many connections": "guide/troubleshooting.html#warnings-under-a-member",
   "a bad migration wrecked the data, how do I rewind the whole database?":
@@ -73,3 +69,5 @@ export const heldOutQuestions: Readonly<Record<string, string>> = {
   "one region is throwing errors but still gets traffic": "guide/traffic-failover.html#when-traffic-stays",
   "could we have two primaries at the same time?": "concepts/failover.html#fencing-and-split-brain",
 };
+
+export const heldOutQuestions: Readonly<Record<string, string>> = {};

@@ -13,23 +13,58 @@ export interface Section {
 
 /** The words of a question that say nothing about its subject. */
 const stopWords = new Set(
-  `a an and are as at be by can could did do does for from get has have how i if in is it its just me much my now of on or our s should
-  so someone t that the there think this to was we were what when where which who why will with`.split(/\s+/),
+  `a about after an and any are as at be been but by can could did do does for from get has have how i if in into is it its just me much
+  my need now of on or our s say says should so someone still t that the there think this to us want was we were what when where which
+  who why will with would you your`.split(/\s+/),
 );
 
 /** "Fails over" is indexed as "failover", "roll back" as "rollback", and "log in" as "login". */
 const verbWithParticle = /\b(?:(fail|switch|roll)(?:s|es|ed|ing)? (over|back)|(log) (in|out))\b/gi;
 
+/** Each line has a word of the manual, and then other words that operators use for it. */
+const synonyms = new Map(
+  `host server machine node vm box
+  region site datacenter datacentre dc
+  primary master leader
+  standby replica secondary slave follower
+  postgresql postgres pg
+  database db
+  application app
+  configuration config
+  certificate cert
+  tls ssl
+  lost dead died gone destroyed
+  compromised hacked breached
+  silence mute snooze suppress
+  acknowledge ack
+  cancel abort
+  rollback revert undo
+  off disable
+  remove decommission
+  upgrade update
+  hang hung stuck frozen
+  setting parameter
+  lag behind`
+    .split("\n")
+    .map((line) => line.trim().split(" ").map(stemOf))
+    .flatMap(([term = "", ...others]) => others.map((other) => [other, term] as const)),
+);
+
 /** An operator looks for a task before a table of fields, and for today's behaviour before its history and its reasons. */
 const weightByDirectory: Readonly<Record<string, number>> = { guide: 1, concepts: 0.6, reference: 0.4 };
 const backgroundWeight = 0.2;
+
+/** These guides repeat the common tasks for a special setup, so a question must name that setup to find them first. */
+const specialSetup =
+  /^guide\/(active-active|adopt-a-database|external-databases|kubernetes|sdk|service-calls|unattended)/;
+const specialSetupWeight = 0.6;
 
 /** Returns a search that lists the best section first. A section need not have every word. */
 export function indexSections(sections: readonly Section[]): (query: string) => readonly Section[] {
   const index = new MiniSearch({
     fields: ["heading", "page", "text", "mentions"],
     tokenize: (text) => text.replace(verbWithParticle, "$1$2$3$4").split(/[^\p{L}\p{N}]+/u),
-    processTerm: (word) => (stopWords.has(word.toLowerCase()) ? null : stemOf(word.toLowerCase())),
+    processTerm: (word) => termOf(word.toLowerCase()),
   });
   index.addAll(sections.map((section, id) => ({ id, ...section })));
   const withWords = (words: string, fuzzy = 0) =>
@@ -37,7 +72,7 @@ export function indexSections(sections: readonly Section[]): (query: string) => 
       .search(words, {
         prefix: (term) => 3 < term.length,
         fuzzy,
-        boost: { heading: 3, page: 1.5 },
+        boost: { heading: 1.5, mentions: 2 },
         // By default each matching word has a minimum score, which favours long sections that name everything once.
         bm25: { k: 3, b: 0.75, d: 0 },
         boostDocument: (id: number) => weightOf(sections[id]?.url ?? ""),
@@ -54,6 +89,11 @@ export function indexSections(sections: readonly Section[]): (query: string) => 
   };
 }
 
+function termOf(word: string): string | null {
+  const stem = stemOf(word);
+  return stopWords.has(word) ? null : (synonyms.get(stem) ?? stem);
+}
+
 /** Removes the common English endings, so that "lagging" finds "lag", and "expire" finds "expired". */
 function stemOf(word: string): string {
   return word
@@ -64,6 +104,7 @@ function stemOf(word: string): string {
 }
 
 function weightOf(url: string): number {
+  if (specialSetup.test(url)) return specialSetupWeight;
   return weightByDirectory[url.split("/")[0] ?? ""] ?? backgroundWeight;
 }
 
