@@ -70,4 +70,31 @@ export const tuningQuestions: Readonly<Record<string, string>> = {
   "could we have two primaries at the same time?": "concepts/failover.html#fencing-and-split-brain",
 };
 
-export const heldOutQuestions: Readonly<Record<string, string>> = {};
+/** The ranking and the headings must not be tuned on these. */
+export const heldOutQuestions: Readonly<Record<string, string>> = {
+  "the failover is waiting for approval, what do I type?": "guide/troubleshooting.html#approval-or-policy",
+  "inserts are blocked because the async replica is too far behind":
+    "guide/replication.html#when-the-remote-standby-is-lost-or-lags",
+  "the old datacenter is back online, how do I rejoin its machines?":
+    "guide/etcd-recovery.html#bring-the-lost-hosts-back",
+  "not enough disk space to re-clone the standby":
+    "guide/replication.html#a-clone-on-a-disk-that-is-over-half-full",
+  "the weekly restore test failed": "guide/backups.html#when-the-archive-is-damaged",
+  "I need to look at yesterday's data without touching production":
+    "guide/point-in-time-recovery.html#restore-a-copy",
+  "our Let's Encrypt cert didn't renew": "guide/load-balancing.html#lets-encrypt-and-acme",
+  "how do I clear the edge cache?": "reference/edge.html#caching",
+  "database CPU is at 100 percent, should I fail over?": "guide/pages.html#saturated",
+  "how do I add another read replica host?": "guide/add-a-region.html#add-a-host",
+  "the command says it needs a second person": "guide/authentication.html#two-person-approval",
+  "my ssh session dropped in the middle of a switchover": "guide/maintenance.html#after-a-lost-connection",
+  "my edits to postgresql.conf keep disappearing": "guide/dba-tasks.html#manual-edits",
+  "how do I abort the drill that is running?": "guide/drills.html#live-drills",
+  "can we keep serving reads while there is no primary?":
+    "guide/read-replicas.html#read-only-service-without-a-primary",
+  "the postgres 18 upgrade went wrong, can I go back?": "guide/upgrades.html#roll-back-a-major-upgrade",
+  "the agent won't start because a disk isn't mounted": "guide/etcd-recovery.html#a-missing-volume",
+  "how do I open the web dashboard?": "guide/monitoring.html#web-console",
+  "users don't see what they just saved": "guide/read-replicas.html#in-a-web-application",
+  "the auditors want a report of last year's outages": "guide/authentication.html#compliance-evidence",
+};
