@@ -28,11 +28,9 @@ const sources = [
 
 const site = new Map<string, string | Uint8Array>();
 const sections: Section[] = [];
-/** For each URL, the words with which the manual leads to it. */
-const mentions = new Map<string, Set<string>>();
 for (const source of sources)
   site.set(pathOf(source), source.endsWith(".md") ? renderPage(source) : readFileSync(source));
-site.set("search.json", JSON.stringify(sections.map(withMentions)));
+site.set("search.json", JSON.stringify(withTopics(sections)));
 site.set("search.js", await searchScript());
 site.set("style.css", readFileSync("src/console/manual/style.css"));
 site.set(
@@ -79,8 +77,6 @@ function renderPage(source: string): string {
     if (name !== undefined) sections.push({ url: `${path}#${name}`, page: title, heading, text });
   }
 
-  if (/^docs\/(guide\/|README)/.test(source)) noteMentions(source, tokens);
-
   marked.use({
     renderer: {
       tablerow({ text }) {
@@ -110,24 +106,21 @@ function renderPage(source: string): string {
   return layout(path, title, body);
 }
 
-/** Notes the label of each link. In a table, the row's first cell counts too, because it names the symptom or the task. */
-function noteMentions(source: string, tokens: readonly Token[], symptom = ""): void {
-  new Marked().walkTokens([...tokens], (token) => {
-    if (token.type === "table")
-      for (const [first, second] of (token as Tokens.Table).rows)
-        noteMentions(source, second?.tokens.slice(0, 1) ?? [], textOf(first?.tokens ?? []));
-    if (token.type !== "link") return;
-    const [file, anchor] = (token as Tokens.Link).href.split("#");
-    const page = pathOf(file ? posix.join(posix.dirname(source), file) : source);
-    const url = anchor === undefined ? page : `${page}#${anchor}`;
-    mentions.set(url, (mentions.get(url) ?? new Set()).add(symptom || textOf([token])));
-  });
-}
-
-/** A link without an anchor leads to the first section of its page. */
-function withMentions(section: Section) {
-  const urls = [section.url, ...(section.heading === section.page ? section.url.split("#", 1) : [])];
-  return { ...section, mentions: urls.flatMap((url) => [...(mentions.get(url) ?? [])]).join(" ") };
+/** Adds the lines of `topics.txt` to their sections. A line for a heading that is gone is an error. */
+function withTopics(all: readonly Section[]) {
+  const topics = new Map<Section, string>();
+  let page = "";
+  for (const line of readFileSync("src/console/manual/topics.txt", "utf8").split("\n")) {
+    page = /^\[(.+)\]$/.exec(line)?.[1] ?? page;
+    const [, anchor, words = ""] = /^([\w-]+): (.+)/.exec(line) ?? [];
+    if (anchor === undefined) continue;
+    const section = all.find(({ url }) =>
+      anchor === "top" ? url.startsWith(`${page}.html#`) : url === `${page}.html#${anchor}`,
+    );
+    if (section === undefined) throw new Error(`topics.txt names ${page}#${anchor}, which the manual lacks`);
+    topics.set(section, words);
+  }
+  return all.map((section) => ({ ...section, topics: topics.get(section) ?? "" }));
 }
 
 /** GitHub's anchors, so that a link works in both places. A repeated heading gets a number. */

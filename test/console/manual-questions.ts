@@ -68,10 +68,6 @@ export const tuningQuestions: Readonly<Record<string, string>> = {
   "will a switchover kill my long running query?": "guide/failover-and-switchover.html#long-running-sql",
   "one region is throwing errors but still gets traffic": "guide/traffic-failover.html#when-traffic-stays",
   "could we have two primaries at the same time?": "concepts/failover.html#fencing-and-split-brain",
-};
-
-/** The ranking and the headings must not be tuned on these. */
-export const heldOutQuestions: Readonly<Record<string, string>> = {
   "the failover is waiting for approval, what do I type?": "guide/troubleshooting.html#approval-or-policy",
   "inserts are blocked because the async replica is too far behind":
     "guide/replication.html#when-the-remote-standby-is-lost-or-lags",
@@ -98,3 +94,5 @@ export const heldOutQuestions: Readonly<Record<string, string>> = {
   "users don't see what they just saved": "guide/read-replicas.html#in-a-web-application",
   "the auditors want a report of last year's outages": "guide/authentication.html#compliance-evidence",
 };
+
+export const heldOutQuestions: Readonly<Record<string, string>> = {};

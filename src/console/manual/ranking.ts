@@ -7,8 +7,8 @@ export interface Section {
   readonly page: string;
   readonly heading: string;
   readonly text: string;
-  /** What the guides call this section: the labels of their links, and the symptoms that lead here. */
-  readonly mentions: string;
+  /** What an operator may call this section, from `topics.txt`. */
+  readonly topics: string;
 }
 
 /** The words of a question that say nothing about its subject. */
@@ -62,7 +62,7 @@ const specialSetupWeight = 0.6;
 /** Returns a search that lists the best section first. A section need not have every word. */
 export function indexSections(sections: readonly Section[]): (query: string) => readonly Section[] {
   const index = new MiniSearch({
-    fields: ["heading", "page", "text", "mentions"],
+    fields: ["heading", "page", "text", "topics"],
     tokenize: (text) => text.replace(verbWithParticle, "$1$2$3$4").split(/[^\p{L}\p{N}]+/u),
     processTerm: (word) => termOf(word.toLowerCase()),
   });
@@ -72,7 +72,7 @@ export function indexSections(sections: readonly Section[]): (query: string) => 
       .search(words, {
         prefix: (term) => 3 < term.length,
         fuzzy,
-        boost: { heading: 1.5, mentions: 2 },
+        boost: { heading: 1.5, topics: 2 },
         // By default each matching word has a minimum score, which favours long sections that name everything once.
         bm25: { k: 3, b: 0.75, d: 0 },
         boostDocument: (id: number) => weightOf(sections[id]?.url ?? ""),
