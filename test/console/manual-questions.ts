@@ -95,4 +95,38 @@ export const tuningQuestions: Readonly<Record<string, string>> = {
   "the auditors want a report of last year's outages": "guide/authentication.html#compliance-evidence",
 };
 
-export const heldOutQuestions: Readonly<Record<string, string>> = {};
+/**
+ * The ranking, the headings and `topics.txt` must not be tuned on these. Their entries were drawn at random from the
+ * sections of `topics.txt`. The model that wrote that file also wrote them, so a stranger's questions may do worse.
+ */
+export const heldOutQuestions: Readonly<Record<string, string>> = {
+  "all our websocket clients got kicked off": "guide/load-balancing.html#websockets-and-server-sent-events",
+  "this database has no backups, how do I turn them on?": "guide/backups.html#backups-and-wal-archiving",
+  "the volume hung for a few seconds and the primary got moved":
+    "guide/failover-and-switchover.html#failover-on-stalled-slow-or-full-storage",
+  "some customers are still hitting the IP of the region that went down":
+    "guide/dns-failover.html#failover-time",
+  "people lose their shopping cart session when requests land on another instance":
+    "guide/load-balancing.html#sticky-sessions",
+  "what address should the app use to reach postgres?": "guide/sql-connections.html#sql-connections-pooling",
+  "I want a fresh backup before a risky change": "guide/backups.html#schedule-and-retention",
+  "config apply exits with 5 and shows a diff I didn't make":
+    "guide/configuration.html#two-users-edit-at-once",
+  "the VM came up with a new IP and the others can't reach it": "guide/etcd-recovery.html#a-changed-address",
+  "which systemd service runs postgres?": "guide/manual-installation.html#processes-and-systemd-units",
+  "sudo -u postgres psql doesn't work here": "guide/dba-tasks.html#everyday",
+  "one app server is misbehaving, how do I pull it from the pool?":
+    "guide/load-balancing.html#restart-or-remove-an-instance",
+  "how can I sanity check the data on the new primary?": "guide/runbooks.html#data-checks",
+  "I need a list of the requests that failed with their paths and status codes":
+    "reference/edge.html#access-log",
+  "our main site burned down and the second one only serves reads":
+    "guide/choose-a-layout.html#after-the-loss-of-the-home-region",
+  "somebody booted a copy of the standby's VM": "guide/etcd-recovery.html#a-cloned-host",
+  "the job queue stalled for three seconds right after the failover":
+    "concepts/failover.html#locks-in-a-failover",
+  "west can't talk to east, but both reach north":
+    "guide/traffic-failover.html#when-a-link-or-a-region-fails",
+  "holdfast join rejects my token": "guide/installation.html#5-join-the-other-hosts",
+  "which role do I need to run a switchover?": "guide/authentication.html#role-based-access-control",
+};
