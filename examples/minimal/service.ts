@@ -14,7 +14,7 @@ const isOutage = (error: unknown) =>
 
 async function takeOrder(request: IncomingMessage, response: ServerResponse) {
   const [key, item] = [request.headers["idempotency-key"], await text(request)];
-  if (key === undefined) return response.writeHead(400).end("send an Idempotency-Key");
+  if (key === undefined) return void response.writeHead(400).end("send an Idempotency-Key");
   let retry = "nothing-done"; // until COMMIT is sent
   let session: pg.PoolClient | undefined;
   let isUnavailable = false; // only an error of the database sets it, not a bug or a failed call to another service
@@ -38,7 +38,7 @@ async function takeOrder(request: IncomingMessage, response: ServerResponse) {
     if (rows[0].request !== item) {
       await sql("ROLLBACK");
       session?.release();
-      return response.writeHead(422).end("this key belongs to another request");
+      return void response.writeHead(422).end("this key belongs to another request");
     }
     if (answer === null) {
       const made = await sql("INSERT INTO orders (item) VALUES ($1) RETURNING id", [item]);
@@ -51,7 +51,7 @@ async function takeOrder(request: IncomingMessage, response: ServerResponse) {
     response.writeHead(201, { "content-type": "application/json" }).end(answer);
   } catch {
     session?.release(true);
-    if (!isUnavailable) return response.writeHead(500).end();
+    if (!isUnavailable) return void response.writeHead(500).end();
     response.writeHead(503, { "x-holdfast-retry": retry, "retry-after": "1" }).end();
   }
 }
