@@ -146,7 +146,16 @@ export {
 } from "./system/certificate-authority.ts";
 export { systemClock } from "./system/clock.ts";
 export { findFreePorts, freePort } from "./system/free-port.ts";
-export { findCommand, openHostCommands, runCommand } from "./system/host-commands.ts";
+export {
+  accountFor,
+  type CommandDefinition,
+  findCommand,
+  openHostCommands,
+  ownerAdvice,
+  parseCommands,
+  runCommand,
+  socketOf,
+} from "./system/host-commands.ts";
 export { HostTrust } from "./system/host-trust.ts";
 export { FileJournal } from "./system/journal.ts";
 export { createLogger } from "./system/logger.ts";

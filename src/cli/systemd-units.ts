@@ -86,19 +86,26 @@ export function makeUnits(name: UnitName, places: UnitPaths): Unit[] {
       .map((part) => readFileSync(part, "utf8"))
       .join("");
     const text = template.replace(/@([A-Z_]+)@/g, (_, key: string) => withinLine(values[key] as string));
-    return { file, text: `${markOf(file, text)}\n${text}` };
+    return markedUnit(file, text);
   });
+}
+
+export function markedUnit(file: string, text: string): Unit {
+  return { file, text: `${markOf(file, text)}\n${text}` };
 }
 
 /** The directory for an administrator's units. */
 export const unitDirectory = "/etc/systemd/system";
 
 /** Lists the unit files that Holdfast wrote, including those edited since. */
-export function installedUnits(directory: string): readonly string[] {
+export function installedUnits(
+  directory: string,
+  names = /^holdfast-\w+\.(service|timer)$/,
+): readonly string[] {
   const files = existsSync(directory) ? readdirSync(directory) : [];
   return files.filter(
     (file) =>
-      /^holdfast-\w+\.(service|timer)$/.test(file) &&
+      names.test(file) &&
       readFileSync(join(directory, file), "utf8").startsWith(`# ${file}, written by "holdfast units"`),
   );
 }
@@ -136,7 +143,7 @@ function word(text: string): string {
 }
 
 /** Every value of a unit passes through here. A line feed would add a setting, and not every setting has an escape for it. */
-function withinLine(value: string): string {
+export function withinLine(value: string): string {
   if (!/\p{Cc}/u.test(value)) return value;
   throw new HoldfastError(
     "HOLDFAST_FILE_UNWRITABLE",

@@ -16,7 +16,7 @@ import { startHangMonitor } from "../host/hang-monitor.ts";
 import { monotonicNow } from "../host/monotonic.ts";
 import { raiseOwnPriority } from "../host/priority.ts";
 import { setProcessName } from "../host/process-name.ts";
-import { findSingletons, killSingletons } from "../host/singleton-processes.ts";
+import { findSingletons, findSingletonUnits, killSingletons } from "../host/singleton-processes.ts";
 import { type FencerConfig, readFencerFile } from "./config.ts";
 import { createLog, flushLogs } from "./log.ts";
 import { MemberFencer } from "./member-fencer.ts";
@@ -86,7 +86,7 @@ async function guardMember(config: FencerConfig, boot: string): Promise<GuardedM
   const { stateFile, saved } = await FencerStateFile.open(config.stateFile);
   // A singleton either predates this process, or starts after a call of `canSeeSingleton` (SINGLETON-1). If there is none,
   // fencing can skip the search.
-  let hasSingletons = findSingletons(config.dataDir).length > 0;
+  let hasSingletons = findSingletons(config.dataDir).length + findSingletonUnits(config.dataDir).length > 0;
   const fencer = new MemberFencer(
     {
       now: monotonicNow,

@@ -4,11 +4,17 @@
  * A singleton inherits a deleted file as descriptor 9, and the name of that file identifies it. So no pid file can be stale, and the
  * search reads no disk. Workers that set their process title overwrite their environment, which rules out a variable as the marker.
  * A process belongs to a singleton if it has the marker, is in the session of a leader that has it, or descends from such a process.
+ *
+ * A singleton of another account runs in a systemd unit, which kills it when its connection closes. Only processes with the marker hold
+ * that connection, so killing them is enough. The unit's runtime directory has a file with the marker's name until its cgroup is empty.
  */
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { crc32 } from "node:zlib";
 
 export const markerDescriptor = 9;
+
+/** Has the sockets and the runtime directories of the units that run commands under other accounts. */
+export const commandUnitsDirectory = "/run/holdfast-commands";
 
 export interface SingletonProcess {
   readonly pid: number;
@@ -51,6 +57,24 @@ export function findSingletons(dataDir: string): readonly SingletonProcess[] {
   });
 }
 
+/** Names of the member's singletons that still have processes in a unit. Throws if that cannot be known. */
+export function findSingletonUnits(dataDir: string, directory = commandUnitsDirectory): readonly string[] {
+  const prefix = markerName(dataDir, "");
+  return namesIn(directory)
+    .flatMap((unit) => namesIn(`${directory}/${unit}`))
+    .flatMap((file) => (file.startsWith(prefix) ? [file.slice(prefix.length)] : []));
+}
+
+/** A socket, a unit that has just stopped, and a directory that its account has closed all count as empty. */
+function namesIn(directory: string): readonly string[] {
+  try {
+    return readdirSync(directory);
+  } catch (error) {
+    if (["ENOENT", "ENOTDIR", "EACCES"].includes((error as NodeJS.ErrnoException).code ?? "")) return [];
+    throw error;
+  }
+}
+
 /**
  * Kills all singletons of the member, or the one named `only`. Resolves with the number of killed processes when none is left. Rejects if
  * a process cannot be signalled, or if the signal aborts first.
@@ -77,6 +101,11 @@ export async function killSingletons(dataDir: string, signal: AbortSignal, only?
       if (signal.aborted) throw new Error("processes of a singleton were sent SIGKILL and still exist");
       await new Promise((wake) => setTimeout(wake, 1));
     }
+  }
+  while (findSingletonUnits(dataDir).some((name) => only === undefined || name === only)) {
+    if (signal.aborted)
+      throw new Error(`the unit of a singleton has not stopped: see systemctl status "holdfast-command-*"`);
+    await new Promise((wake) => setTimeout(wake, 1));
   }
   return found.size;
 }

@@ -20,7 +20,7 @@ export interface Singletons {
   stop(name: string, timeoutMs: SpanMs): Promise<void>;
   /** Sends SIGKILL to all. Resolves when no process is left, and rejects if the signal aborts first. */
   kill(signal: AbortSignal): Promise<void>;
-  /** The file with the command's output. */
+  /** The file with the command's output, or the command that shows it. */
   logFile(name: string): string;
   /** Rotates that file if it has grown too large. Never rejects. */
   rotateLog(name: string): Promise<void>;

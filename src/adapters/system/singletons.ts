@@ -3,16 +3,18 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { copyFile, mkdir, open, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { getPriority, setPriority } from "node:os";
-import { dirname, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   findSingletons,
+  findSingletonUnits,
   killSingletons,
   markerDescriptor,
   markerName,
   signalProcess,
 } from "../../host/singleton-processes.ts";
 import type { Singletons } from "../../ports/singletons.ts";
+import { connectToUnit, relayArguments, unitLog } from "./command-unit.ts";
 import { type AllowedCommand, findCommand, spawnOptions } from "./host-commands.ts";
 
 /**
@@ -24,6 +26,8 @@ trap : TERM
 "$@" </dev/null
 echo "holdfast: the command exited with status $?"
 while :; do kill -STOP $$; done`;
+
+const relayOptions = { cwd: "/", detached: true, env: {} };
 
 const logBytesMax = 16 * 2 ** 20;
 const killWithinMs = 2000;
@@ -42,13 +46,17 @@ export function openSingletons({ commandsFile, directory, dataDir }: SingletonCo
   const workersOf = (name: string) =>
     findSingletons(dataDir).filter(({ singleton, isLeader }) => singleton === name && !isLeader);
   return {
-    logFile,
+    logFile(name) {
+      const command = findCommand(commandsFile, name);
+      return typeof command === "string" || command.socket === undefined ? logFile(name) : unitLog(name);
+    },
     whyNotAllowed: (name) => singletonRefusal(commandsFile, name),
     list() {
       const states = new Map<string, "running" | "exited">();
       for (const { singleton, isLeader, isStopped } of findSingletons(dataDir))
         if (isLeader && !isStopped) states.set(singleton, "running");
         else if (!states.has(singleton)) states.set(singleton, "exited");
+      for (const name of findSingletonUnits(dataDir)) if (!states.has(name)) states.set(name, "exited");
       return states;
     },
     async start(name, variables, checkStart) {
@@ -101,7 +109,7 @@ function findSingleton(commandsFile: string, name: string, agentUid?: number): A
   if (process.platform !== "linux") return "singletons need Linux";
   const command = findCommand(commandsFile, name, agentUid);
   if (typeof command === "string" || command.namesUser) return command;
-  return `${name} in ${commandsFile} would run as the agent's user, which can read Holdfast's secrets and the database's files: to allow that for a singleton, name this user with "as:"`;
+  return `${name} in ${commandsFile} would run as the agent's user, which can read Holdfast's secrets and the database's files: name its account with "as:"`;
 }
 
 async function spawnLeader(
@@ -120,14 +128,21 @@ async function spawnLeader(
   await (marker === first ? second : first).close();
   await rm(markerFile);
   const unused = Array<"ignore">(markerDescriptor - 3).fill("ignore");
-  const leader = spawn(
-    "/bin/sh",
-    ["-c", leaderScript, "holdfast-singleton", command.program, ...command.args],
-    {
-      ...spawnOptions(command, variables),
-      stdio: ["pipe", log.fd, log.fd, ...unused, marker.fd],
-    },
-  );
+  const connection = command.socket === undefined ? null : await connectToUnit(command.socket);
+  let leader: ChildProcess;
+  try {
+    // Node makes only the descriptors 0 to 2 blocking, so the connection is passed as 1, and moved to 3.
+    const [script, run, options] = connection
+      ? [`exec 3>&1 >&2\n${leaderScript}`, relayArguments(basename(markerFile), variables), relayOptions]
+      : [leaderScript, [command.program, ...command.args], spawnOptions(command, variables)];
+    leader = spawn("/bin/sh", ["-c", script, "holdfast-singleton", ...run], {
+      ...options,
+      stdio: ["pipe", connection ?? log.fd, log.fd, ...unused, marker.fd],
+    });
+  } finally {
+    // The fencer could not close a connection that a frozen agent holds.
+    connection?.destroy();
+  }
   await once(leader, "spawn");
   leader.stdin?.on("error", () => undefined); // The fencer may kill it at any time.
   leader.unref();

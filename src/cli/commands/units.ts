@@ -2,6 +2,7 @@
 import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { Argument, type Command } from "commander";
+import { installCommandUnits } from "../command-units.ts";
 import { exit, reportError } from "../exit.ts";
 import { requireHost } from "../host-options.ts";
 import { installPackageSettings } from "../package-settings.ts";
@@ -134,7 +135,12 @@ function install(units: readonly Unit[], { folder, force, region, user }: Option
     }
     console.log(`${state === "current" ? "unchanged" : "written  "}  ${path}`);
   }
-  if (isRoot() && folder === unitDirectory) installPackageSettings();
+  if (isRoot() && folder === unitDirectory) {
+    installPackageSettings();
+    const { changes, problems } = installCommandUnits(user);
+    for (const line of changes) console.log(line);
+    for (const problem of problems) reportError(problem, exit.invalid);
+  }
   const closed = user === "root" ? null : findInaccessibleDirectory();
   if (closed !== null)
     process.stderr.write(

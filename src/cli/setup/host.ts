@@ -2,6 +2,7 @@
 import { execFileSync } from "node:child_process";
 import {
   accessSync,
+  chmodSync,
   chownSync,
   constants,
   existsSync,
@@ -20,7 +21,7 @@ import { readAccounts } from "../../host/accounts.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import { makeDirectorySync, syncFileSystem } from "../../host/files/durable.ts";
 import { readEnvironment } from "../../host/files/text-file.ts";
-import { absolutePath } from "../host-options.ts";
+import { absolutePath, defaultCommandsFile } from "../host-options.ts";
 import { networkFile } from "../topology/host-network.ts";
 
 export interface HostDirectories {
@@ -185,6 +186,12 @@ export function chownToServiceUser({ configDir, stateDir }: HostDirectories): vo
 export function chownTree(path: string, owner: ServiceUser, former?: number): void {
   const found = lstatSync(path, { throwIfNoEntry: false });
   if (found === undefined || found.isSymbolicLink()) return;
+  // Only a list of commands that stays root's can name other accounts. The owner's group may read it.
+  if (path === defaultCommandsFile && found.uid === 0) {
+    if ((found.mode & 0o004) !== 0) return;
+    chownSync(path, 0, owner.gid);
+    return chmodSync(path, 0o640);
+  }
   if (found.uid !== owner.uid && (former ?? found.uid) === found.uid) chownSync(path, owner.uid, owner.gid);
   if (found.isDirectory()) for (const name of readdirSync(path)) chownTree(join(path, name), owner, former);
 }

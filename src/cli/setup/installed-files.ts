@@ -12,6 +12,8 @@ import { membersIn, walCopiesIn } from "../../agent/units.ts";
 import { volumesFile } from "../../agent/volumes.ts";
 import { hostOf } from "../../core/model/hosts.ts";
 import type { HostLocation, Topology } from "../../core/model/topology.ts";
+import { commandUnitsDirectory } from "../../host/singleton-processes.ts";
+import { installedCommandUnits } from "../command-units.ts";
 import { loginFiles } from "../login/login-file.ts";
 import { packageSettings } from "../package-settings.ts";
 import { isInVault, vaultDirectory } from "../secrets-vault.ts";
@@ -117,7 +119,7 @@ export function installedFilesOf(
     listed(directory).filter((path) => names[kind].test(basename(path).replace(unfinished, "")));
   const logins = topology === null ? [] : loginFiles(topology.name);
   const generated = [
-    ...unitsOf(host).map((file) => join(unitDirectory, file)),
+    ...[...unitsOf(host), ...commandUnitsOf(host)].map((file) => join(unitDirectory, file)),
     ...unitsOf(host).map((file) => `/var/lib/systemd/timers/stamp-${file}`),
     ...(configDir === defaultConfigDir && !existsSync(filesOfPackage) ? Object.keys(packageSettings) : []),
     files.topology,
@@ -155,6 +157,7 @@ export function installedFilesOf(
     generated: isLinkUnused ? [...generated, files.secrets] : generated,
     servers: [...members.map(({ dataDir }) => dataDir), ...restoredData],
     directories: [
+      ...(configDir === defaultConfigDir ? [commandUnitsDirectory] : []),
       ...vault,
       files.secrets,
       configDir,
@@ -176,6 +179,9 @@ export function installedFilesOf(
 /** The units use the default configuration directory. */
 export const unitsOf = ({ configDir }: HostDirectories) =>
   configDir === defaultConfigDir ? installedUnits(unitDirectory) : [];
+
+export const commandUnitsOf = ({ configDir }: HostDirectories) =>
+  configDir === defaultConfigDir ? installedCommandUnits() : [];
 
 /**
  * Operators may give a database any name, also one of ours, or keep a tablespace or backups below it. Links

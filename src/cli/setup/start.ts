@@ -6,6 +6,7 @@ import { setTiming } from "../../agent/process/etcd-settings.ts";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { syncFileSystem } from "../../host/files/durable.ts";
+import { installCommandUnits } from "../command-units.ts";
 import { installPackageSettings } from "../package-settings.ts";
 import {
   findInstalled,
@@ -54,6 +55,8 @@ export function startHost(topology: Topology, region: string, host: HostOptions)
   }
   const units = unitsFor(names, region, host);
   for (const unit of units.filter(needsInstalling)) installUnit(unit, unitDirectory);
+  for (const problem of installCommandUnits(host.user).problems)
+    process.stderr.write(`warning: ${problem}\n`);
   const files = units.map(({ file }) => file);
   systemctl("daemon-reload");
   // etcd's unit stays in its start until the member has reached the others. The caller waits for that, and reports it.

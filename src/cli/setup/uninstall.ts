@@ -24,7 +24,7 @@ import { installedPaths, unitDirectory } from "../systemd-units.ts";
 import { effectiveTopology } from "../topology/effective-topology.ts";
 import { runningIn, stopRunning } from "./background.ts";
 import { defaultConfigDir, filesIn, type HostDirectories, regionOf, whyUnwritable } from "./host.ts";
-import { type InstalledFiles, installedFilesOf, unitsOf } from "./installed-files.ts";
+import { commandUnitsOf, type InstalledFiles, installedFilesOf, unitsOf } from "./installed-files.ts";
 import { printStep } from "./print-step.ts";
 import { canAsk } from "./questions.ts";
 import { hasSystemd } from "./survey.ts";
@@ -64,7 +64,10 @@ export async function uninstall(given: UninstallArguments): Promise<void> {
     : null;
   // The topology may be unreadable. Running processes are stopped regardless.
   process.exitCode = exit.ok;
-  const units = inOrder(unitsOf(host));
+  const units = inOrder([
+    ...unitsOf(host),
+    ...commandUnitsOf(host).filter((file) => file.endsWith(".socket")),
+  ]);
   const belongings = installedFilesOf(host, topology, region);
   const dataDirs = belongings.servers;
   if (topology !== null && !dryRun && canAsk()) {
@@ -75,7 +78,8 @@ export async function uninstall(given: UninstallArguments): Promise<void> {
   const view = topology === null ? null : await statusOfAll(topology, filesIn(configDir).token);
   const isForced = given.force === true;
   // No other host depends on a host whose processes have all stopped.
-  const hasProcesses = runningIn(host.stateDir) !== null || units.some((unit) => is("is-active", unit));
+  const hasProcesses =
+    runningIn(host.stateDir) !== null || unitsOf(host).some((unit) => is("is-active", unit));
   const runsHere = view !== null && (hasProcesses || isAlive(view, hostScope(view, region)));
   const quorums = runsHere && topology ? await quorumsNeeded(topology, view, region, configDir) : [];
   if (dryRun) {
@@ -195,12 +199,12 @@ async function handOver(
 
 /** The agent goes first, then PostgreSQL, and its guards after both. */
 function inOrder(units: readonly string[]): readonly string[] {
-  const order = ["backup.timer", "backup", "agent", "edge", "fencer", "etcd"];
+  const order = ["backup.timer", "backup", "agent", "command", "edge", "fencer", "etcd"];
   const rank = (unit: string) => order.findIndex((name) => unit.startsWith(`holdfast-${name}`));
   return [...units].sort((a, b) => rank(a) - rank(b));
 }
 
-const isGuard = (unit: string) => !/-(backup|agent)\./.test(unit);
+const isGuard = (unit: string) => !/^holdfast-(backup\.|agent\.|command-)/.test(unit);
 
 async function endAll(
   units: readonly string[],
@@ -212,6 +216,9 @@ async function endAll(
   if (because !== "") reportError(because, exit.failed);
   else if (pid !== null) printStep("ended", "all background processes");
   end(units.filter((unit) => !isGuard(unit)));
+  // Commands of other accounts, which outlive their sockets.
+  if (hasSystemd() && units.some((unit) => unit.endsWith(".socket")))
+    spawnSync("systemctl", ["stop", "holdfast-command-*@*.service"]);
   for (const dataDir of dataDirs)
     if (await terminateServer(dataDir)) printStep("ended", `PostgreSQL in ${dataDir}`);
   end(units.filter(isGuard));

@@ -10,7 +10,7 @@ import { identityFile } from "../../host/witness-secrets.ts";
 import { packageSettings } from "../package-settings.ts";
 import { runningIn } from "../setup/background.ts";
 import { filesIn, type HostDirectories } from "../setup/host.ts";
-import { unitsOf } from "../setup/installed-files.ts";
+import { commandUnitsOf, unitsOf } from "../setup/installed-files.ts";
 import { serviceManagerOf } from "../setup/start.ts";
 import { unitDirectory } from "../systemd-units.ts";
 
@@ -22,7 +22,9 @@ export function footprintOf(host: HostDirectories): string {
   const lasting = units.filter((unit) => !unit.startsWith("holdfast-backup."));
   const show = ["show", "--property=ActiveState,UnitFileState", ...lasting];
   return JSON.stringify([
-    [...files, ...units.map((unit) => join(unitDirectory, unit))].map((file) => textIn(file)),
+    [...files, ...[...units, ...commandUnitsOf(host)].map((unit) => join(unitDirectory, unit))].map((file) =>
+      textIn(file),
+    ),
     units.length > 0 ? spawnSync("systemctl", show, { encoding: "utf8" }).stdout : runningIn(host.stateDir),
     readStoredTopology(host.stateDir)?.text,
     statSync(host.stateDir, { throwIfNoEntry: false })?.uid,

@@ -179,7 +179,7 @@ export async function uninstall(site: Site): Promise<void> {
     await host.run("holdfast uninstall --force; apt-get purge -qq holdfast");
   for (const host of hosts) {
     const leftovers =
-      "find /etc/systemd/system -name 'holdfast*'; find /etc /var/lib -name holdfast.key; pgrep -a 'postgres|pg_|etcd|node|MainThread|holdfast|sleep' || true";
+      "find /etc/systemd/system -name 'holdfast*'; find /run -path '/run/holdfast-commands/*'; find /etc /var/lib -name holdfast.key; pgrep -a 'postgres|pg_|etcd|node|MainThread|holdfast|sleep' || true";
     assert.equal(await host.read(leftovers), "");
   }
   const output = await primary.run(`cd /var/lib/holdfast/pg-${primary.name}

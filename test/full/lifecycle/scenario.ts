@@ -6,6 +6,7 @@ import { pipeline } from "node:stream";
 import { startS3 } from "../../adapters/objects/s3-server.ts";
 import { checkHealthy } from "./checks.ts";
 import { checkPermissions, harden, newCommand } from "./least-privilege.ts";
+import { ownAccounts } from "./own-accounts.ts";
 import { majorUpgrade, replacedHost, restore, totalLoss } from "./recovery-steps.ts";
 import {
   backups,
@@ -32,6 +33,7 @@ const optionalSteps = {
   "replaced-host": replacedHost,
   "total-loss": totalLoss,
   "new-command": newCommand,
+  "own-accounts": ownAccounts,
   uninstall,
 };
 /**
