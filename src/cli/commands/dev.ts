@@ -31,6 +31,7 @@ interface Options {
   readonly header?: Readonly<Record<string, string>>;
   readonly health?: string;
   readonly dump?: readonly string[];
+  readonly ignoreFiles?: readonly string[];
   readonly distance?: number;
   readonly rate: number;
   readonly json?: string;
@@ -89,6 +90,11 @@ export function register(program: Command): void {
       "SQL file that initializes the database, optionally compressed; repeat it for several. Default: those that docker-compose.yml names",
       (file, others?: readonly string[]) => [...(others ?? []), resolve(file)],
     )
+    .option(
+      "--ignore-files <path>",
+      "file, directory or glob that your service writes, and that is replicated or disposable; may be repeated. Logs, caches and temporary files are always ignored",
+      (path, others?: readonly string[]) => [...(others ?? []), path],
+    )
     .addOption(
       distanceOption(
         "Prints the response time of each route from each region, and delays database queries between regions during faults",
@@ -111,7 +117,8 @@ Examples:
 Your service gets PORT, REGION and DATABASE_URL. Each fault ends with a verdict: which requests failed and
 which waited, what was lost or done twice, and which route is to blame. Everything is removed at the end.
 
-With --once and --check, the exit code is 0 if your service survived, 7 if it did not, 130 after Ctrl-C.`,
+With --once and --check, the exit code is 0 if your service survived, 7 if it did not, 130 after Ctrl-C.
+The loss of a region is not survived if your service wrote local files that rows of the database refer to.`,
     )
     .action(run);
 }
@@ -151,6 +158,7 @@ async function run(command: readonly string[], options: Options): Promise<void> 
       dumps: options.dump ?? [],
       requests: options.request ?? [],
       headers: options.header ?? {},
+      ignoredFiles: options.ignoreFiles ?? [],
       perSecond: options.rate,
       withDisks,
       roundTripMs: options.distance,

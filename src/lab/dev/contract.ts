@@ -1,11 +1,10 @@
 /** Checks a service against the requirements for surviving a regional outage, and reports what would fail. */
-import { type Dirent, readdirSync, statSync } from "node:fs";
 import { connect } from "node:net";
-import { join, relative } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { responseTimeoutOf } from "../../core/model/traffic/rules.ts";
 import type { Dev } from "./dev.ts";
 import { type DevFault, drill } from "./drill.ts";
+import { filesWrittenSince } from "./local-files.ts";
 import { unloggedTables } from "./marked-rows.ts";
 import { isWrite, type RequestTemplate, routeOf } from "./request-template.ts";
 import { isGood, type Route } from "./routes.ts";
@@ -79,7 +78,7 @@ export async function checkContract(dev: Dev, fault: DevFault): Promise<Verdict>
       : []),
   ];
   const watch = health === null ? null : watchHealth(dev, health);
-  const verdict = await drill(dev, fault);
+  const verdict = await drill(dev, fault, { checksFiles: false });
   findings.push(...(watch?.stop() ?? []), ...verdict.findings, ...(await checkShutdown(dev, routes, other)));
   const survived = verdict.survived && findings.every(({ kind }) => kind !== "hurt");
   const order = ["hurt", "note", "good"];
@@ -284,31 +283,9 @@ async function checkSessions(dev: Dev, routes: readonly Route[]): Promise<readon
   }
 }
 
-const ignoredNames =
-  /^(node_modules|vendor|target|dist|build|out|coverage|__pycache__|log|logs|tmp|cache|venv)$|^\.|\.(log|pyc|pid|lock|map)$/;
-const filesMax = 20_000;
-
-/** Finds files that the service wrote to its own directory. Other regions would not have them. */
-function checkLocalFiles(dev: Dev): readonly Finding[] {
-  const { folder } = dev.options;
-  const found: string[] = [];
-  let seen = 0;
-  const walk = (path: string) => {
-    let entries: readonly Dirent[] = [];
-    try {
-      entries = readdirSync(path, { withFileTypes: true });
-    } catch {
-      // The directory belongs to another user.
-    }
-    for (const entry of entries) {
-      if (ignoredNames.test(entry.name) || filesMax < ++seen) continue;
-      const at = join(path, entry.name);
-      if (entry.isDirectory()) walk(at);
-      else if (entry.isFile() && dev.startedAt < (statSync(at, { throwIfNoEntry: false })?.mtimeMs ?? 0))
-        found.push(relative(folder, at));
-    }
-  };
-  walk(folder);
+/** Stricter than a drill: any file since the start fails the check. */
+function checkLocalFiles({ options, startedAt }: Dev): readonly Finding[] {
+  const found = filesWrittenSince(options.folder, startedAt, options.ignoredFiles).map(({ path }) => path);
   if (found.length === 0)
     return [
       note(
@@ -319,7 +296,7 @@ function checkLocalFiles(dev: Dev): readonly Finding[] {
   const shown = `${found.slice(0, 3).join(", ")}${found.length > 3 ? `, and ${found.length - 3} more` : ""}`;
   return [
     failure(
-      `the service has written files (${shown}), and on real hosts each region has its own: keep what users need in the database, or in an object store`,
+      `the service has written files (${shown}), and on real hosts each region has its own: keep what users need in the database, or in an object store. If these files are replicated or disposable, add --ignore-files PATH`,
     ),
   ];
 }

@@ -48,6 +48,8 @@ export interface DevOptions {
   /** The requests to send. If empty, routes are discovered. */
   readonly requests: readonly RequestTemplate[];
   readonly headers: Readonly<Record<string, string>>;
+  /** Paths and globs of files that are replicated or disposable. */
+  readonly ignoredFiles?: readonly string[];
   readonly perSecond: number;
   /** The round-trip time between the primary and other regions' instances during a fault. */
   readonly roundTripMs?: number | undefined;

@@ -6,6 +6,7 @@ import { faultDurationMs } from "../faults.ts";
 import { grayFaultMs, isGrayFault, untilEvacuated } from "../gray-faults.ts";
 import { type Dev, DevError, newRunId } from "./dev.ts";
 import { externalRequestsSince } from "./external-requests.ts";
+import { type FileObservations, filesWrittenSince, namesPattern } from "./local-files.ts";
 import { countRows, markersOf } from "./marked-rows.ts";
 import { overloadDrill } from "./overload.ts";
 import { transactionFindings } from "./sql-findings.ts";
@@ -31,7 +32,7 @@ const actions = {
   switchover: "a switchover of the primary",
 } as const;
 
-export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
+export async function drill(dev: Dev, fault: DevFault, { checksFiles = true } = {}): Promise<Verdict> {
   if (fault === "overload") return overloadDrill(dev);
   const { observer, topology, world, options } = dev;
   const { report, signal, perSecond, roundTripMs: linkRoundTripMs = defaultRoundTripMs } = options;
@@ -51,6 +52,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
   await using _distance = keepDistance(dev, fault === "link-slow" ? undefined : options.roundTripMs);
   const sqlBefore = await dev.sqlSnapshot();
   const beganAt = monotonicNow();
+  const clockOffsetMs = Date.now() - beganAt;
   // Only a region's own edge judges its latency, and the edge in front belongs to no region.
   const regionalClients =
     fault === "region-slow"
@@ -121,6 +123,7 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
       visits,
       routes,
       rows: await countRows(dev.databaseUrls, pattern),
+      ...(checksFiles && { files: await observeFiles(dev, beganAt, clockOffsetMs) }),
       ended: dev.ended,
       keepsData,
       transactions: transactionFindings(sqlBefore, await dev.sqlSnapshot(), isContinuityOn),
@@ -132,6 +135,13 @@ export async function drill(dev: Dev, fault: DevFault): Promise<Verdict> {
     for (const visitor of regionalClients ?? []) visitor.close();
     dev.setQuiet(false);
   }
+}
+
+async function observeFiles(dev: Dev, since: number, clockOffsetMs: number): Promise<FileObservations> {
+  const written = filesWrittenSince(dev.options.folder, since + clockOffsetMs, dev.options.ignoredFiles);
+  const pattern = namesPattern(written);
+  const referenced = new Set(pattern === null ? [] : (await countRows(dev.databaseUrls, pattern)).keys());
+  return { written, referenced, clockOffsetMs };
 }
 
 /** Delays the database traffic of every region but the primary's, in its service proxy. */

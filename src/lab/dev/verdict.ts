@@ -1,6 +1,7 @@
 /** Evaluates a drill from responses and rows alone, and reports which routes the fault affected. */
 import { percentile } from "../../core/model/primitives/percentile.ts";
 import type { GrayFault } from "../gray-faults.ts";
+import { type FileObservations, fileFindings } from "./local-files.ts";
 import { isWrite } from "./request-template.ts";
 import { isGood, type Route } from "./routes.ts";
 import type { Visit } from "./traffic.ts";
@@ -29,6 +30,8 @@ export interface DrillObservations {
   readonly troubles: ReadonlyMap<string, string>;
   /** What a failover would do to the transactions that the service has sent, if known. */
   readonly transactions?: readonly Finding[];
+  /** Omitted if the caller reports the files itself. */
+  readonly files?: FileObservations;
   /** Instances that exited in a region without a fault. */
   readonly ended: readonly { readonly region: string; readonly how: string; readonly lastWords: string }[];
 }
@@ -55,7 +58,16 @@ export function judge(raw: DrillObservations): Verdict {
     fault === "region-errors" && visit.region === region && visit.status === 500;
   const others = { ...observations, visits: visits.filter((visit) => !isInjected(visit)) };
   const judged = during.filter((visit) => !isInjected(visit));
+  const { files } = observations;
+  const lostRegion = fault === "region-kill" || fault === "region-freeze" ? region : null;
   const findings = [
+    ...(files
+      ? fileFindings(
+          files,
+          lostRegion,
+          visits.filter(({ at }) => at < faultAt),
+        )
+      : []),
     ...[
       ...new Set([...observations.routes, ...visits].map((one) => ("route" in one ? one.route : one.name))),
     ].flatMap((route) => judgeRoute(route, judged, others)),
@@ -78,10 +90,12 @@ export function judge(raw: DrillObservations): Verdict {
     "region-errors": "errors in",
     "region-slow": "slow responses in",
   }[fault];
+  const caveat =
+    survived && lostRegion !== null && files?.written.length ? ", but its local files would not" : "";
   const headline =
     during.length === 0
       ? `${what} ${region} is inconclusive: no request was sent meanwhile`
-      : `your service ${survived ? "survived" : "DID NOT SURVIVE"} ${what} ${region}`;
+      : `your service ${survived ? "survived" : "DID NOT SURVIVE"} ${what} ${region}${caveat}`;
   const order = ["hurt", "note", "good"];
   return {
     survived,
@@ -309,7 +323,7 @@ function rowFindings(
     found.push({
       kind: "good",
       route: null,
-      text: `writes acknowledged: ${written.length}; lost: none; done twice: none`,
+      text: `no database write was lost or done twice (${written.length} acknowledged)`,
     });
   if (during.length > 0 && !during.some(({ route }) => isWrite({ method: route.split(" ")[0] ?? "" })))
     found.push({

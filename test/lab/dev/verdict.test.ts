@@ -62,11 +62,35 @@ test("a service whose requests wait and succeed has survived", () => {
   assert.deepEqual(
     verdict.findings.map(({ kind, text }) => [kind, text]),
     [
-      ["good", "writes acknowledged: 1; lost: none; done twice: none"],
+      ["good", "no database write was lost or done twice (1 acknowledged)"],
       ["good", "successful requests: 1 of 1; 1 waited, 5.0 s at most"],
       ["good", "the database had a new primary after 4.8 s, in eu-north"],
     ],
   );
+});
+
+test("local files fail the loss of a region only if rows refer to them, and otherwise qualify the headline", () => {
+  const written = [
+    { path: "media/2027/a/photo-of-tea.png", at: 5205 },
+    { path: "media/2027/b/photo-of-milk.png", at: 6105 },
+  ];
+  const verdictOf = (referenced: readonly string[], more: Partial<DrillObservations> = {}) =>
+    judge(
+      story([visit("POST /todos", 1100, { status: 201, region: "eu-north" })], {
+        files: { written, referenced: new Set(referenced), clockOffsetMs: 5000 },
+        ...more,
+      }),
+    );
+  const uploads = verdictOf(["photo-of-tea.png"]);
+  assert.equal(uploads.survived, false);
+  assert.match(
+    uploads.findings[0]?.text ?? "",
+    /2 files in media\/2027\/.* about 1 would be lost with eu-west/,
+  );
+  const unknown = verdictOf([]);
+  assert.deepEqual([unknown.survived, unknown.findings[0]?.kind], [true, "note"]);
+  assert.match(unknown.headline, /local files/);
+  assert.equal(verdictOf(["photo-of-tea.png"], { fault: "switchover" }).survived, true);
 });
 
 test("a drill without requests during the fault is inconclusive", () => {

@@ -88,7 +88,7 @@ test("holdfast dev reports the effect of a region's loss per HTTP route, and rem
   assert.match(run.stderr, /requests for a drill: POST \/orders, GET \/, GET \/count/);
   const hurt = new Set(verdict.findings.filter(({ kind }) => kind === "hurt").map(({ route }) => route));
   assert.deepEqual([run.code, [...hurt]], verdict.survived ? [0, []] : [7, ["GET /count"]], reported);
-  assert.match(run.stdout, /writes acknowledged: \d+; lost: none; done twice: none/);
+  assert.match(run.stdout, /no database write was lost or done twice \(\d+ acknowledged\)/);
   // Its startup and first request, which may run migrations, must run without other instances.
   assert.match(readFileSync(join(folder, "order.log"), "utf8"), /^started (\S+)\nasked \1\n/);
   assert.match(run.stderr, /its database is at postgresql:\/\/shop:secret@127\.0\.0\.1:\d+\/shop\n/);
