@@ -55,21 +55,19 @@ export function installCommandUnits(agent: string): {
   };
   const switchSockets = (verb: "enable" | "disable", files: readonly string[]) => {
     const sockets = files.filter((file) => file.endsWith(".socket"));
-    if (sockets.length > 0) systemctl(verb, "--no-reload", ...(isRunning ? ["--now"] : []), ...sockets);
+    if (sockets.length > 0) systemctl(verb, ...(isRunning ? ["--now"] : []), ...sockets);
   };
   // A socket must stop while systemd still knows its old path.
   const replaced = changed.map(({ file }) => file).filter((file) => existsSync(join(unitDirectory, file)));
   switchSockets("disable", [...removed, ...replaced]);
   for (const file of removed) rmSync(join(unitDirectory, file));
   for (const unit of changed) installUnit(unit, unitDirectory);
-  if (removed.length + units.length > 0) {
-    if (isRunning) systemctl("daemon-reload");
-    switchSockets(
-      "enable",
-      units.map(({ file }) => file),
-    );
-    syncFileSystem(unitDirectory);
-  }
+  if (isRunning && removed.length + changed.length > 0) systemctl("daemon-reload");
+  switchSockets(
+    "enable",
+    units.map(({ file }) => file),
+  );
+  if (removed.length + units.length > 0) syncFileSystem(unitDirectory);
   return {
     changes: [
       ...changed.map(({ file }) => `written    ${join(unitDirectory, file)}`),

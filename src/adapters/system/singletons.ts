@@ -146,7 +146,8 @@ async function spawnLeader(
   await once(leader, "spawn");
   leader.stdin?.on("error", () => undefined); // The fencer may kill it at any time.
   leader.unref();
-  await dropPrivileges(leader.pid ?? 0);
+  // A relay keeps the agent's priority, because its unit is killed only when the relay has had a CPU to exit.
+  if (connection === null) await dropPrivileges(leader.pid ?? 0);
   return leader;
 }
 

@@ -8,7 +8,7 @@ import { queryMember, type Site } from "./site.ts";
 import { within } from "./within.ts";
 
 /** Characters that a unit file or a shell could take for their own. */
-const awkward = "a 'b' \"c\" $HOME ${x} %n \\n ;";
+const awkward = `a 'b' "c" $HOME \${x} %n \\n ;`;
 
 /** Its child writes the epoch ten times a second, and needs a second to finish. All hosts append to the same files. */
 const worker = `trap 'echo "term $HOLDFAST_EPOCH" >>/share/shop/stops; touch stopping' TERM
