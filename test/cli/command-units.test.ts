@@ -75,5 +75,5 @@ test("each change of a definition changes its socket", () => {
 test("the agent refuses a command of another account that has no unit", () => {
   unitsFor({ job });
   const agent = ownUid || (readAccounts().find(({ name }) => name === "nobody")?.uid ?? 0);
-  assert.match(String(findCommand(file, "job", agent)), /no current unit that runs it as daemon/);
+  assert.match(JSON.stringify(findCommand(file, "job", agent)), /no current unit that runs it as daemon/);
 });
