@@ -10,6 +10,7 @@ import type { SpanMs } from "../../core/model/time.ts";
 import { errorIn } from "../../host/postgres-messages.ts";
 import { reset } from "../clients/reset.ts";
 import { type BorrowedBytes, concatBytes, copyIfShared } from "../clients/shared-read-buffer.ts";
+import { startupMaxBytes } from "./protocol/startup-packet.ts";
 import { stateReportType } from "./state-report.ts";
 
 /** For this long, input is read and discarded after a close. Unread input would turn the close into a reset. */
@@ -55,6 +56,17 @@ export const sequenceValueLost = fatal(
 export const unloggedDataLost = fatal(
   "the primary has changed during this session, which has emptied all unlogged tables: the statement may use one, and was not executed",
   "Connect again, and load the unlogged tables again.",
+);
+/** SIGNAL-2. */
+export const outdatedProcessId = fatal(
+  "the statement names a process ID from before the primary changed, which may now belong to another session: it was not executed",
+  "Send a cancel request instead, or read pg_backend_pid() in the session before its query.",
+  "22023",
+);
+export const startupTooLong = fatal(
+  `the startup packet is longer than ${startupMaxBytes} bytes`,
+  "Shorten the options or the application name of the connection.",
+  "08P01",
 );
 export const noPrimary = fatal(
   "no primary accepts connections at present: this session was not started",

@@ -250,7 +250,8 @@ export type FirstPacket =
   | { readonly kind: "cancel"; readonly bytes: number }
   /** StartupMessage. */
   | { readonly kind: "start"; readonly bytes: number }
-  | { readonly kind: "invalid" };
+  /** `isTooLong`: a StartupMessage that exceeds the limit, as opposed to another protocol. */
+  | { readonly kind: "invalid"; readonly isTooLong?: boolean };
 
 /** The request codes that replace the protocol version in a first packet. */
 const SSL_REQUEST = 80877103;
@@ -261,7 +262,8 @@ export function readFirstPacket(bytes: Buffer): FirstPacket {
   if (bytes[0] === tlsHandshake) return { kind: "handshake" };
   if (bytes.length < 8) return { kind: "incomplete" };
   const length = bytes.readUInt32BE(0);
-  if (length < 8 || startupMaxBytes < length) return { kind: "invalid" };
+  if (length < 8) return { kind: "invalid" };
+  if (startupMaxBytes < length) return { kind: "invalid", isTooLong: bytes.readUInt16BE(4) === 3 };
   if (bytes.length < length) return { kind: "incomplete" };
   const request = bytes.readUInt32BE(4);
   if (length === 8 && (request === SSL_REQUEST || request === GSS_REQUEST))

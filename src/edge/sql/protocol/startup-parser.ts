@@ -10,7 +10,7 @@ import { type Encryption, type FirstPacket, readFirstPacket } from "./postgres-w
 export type StartupStep =
   | { readonly kind: "incomplete" }
   /** The client violates the protocol. */
-  | { readonly kind: "invalid" }
+  | Extract<FirstPacket, { readonly kind: "invalid" }>
   /** The client began a direct handshake, and TLS is not configured. */
   | { readonly kind: "no-tls" }
   /** An encryption request is declined, and the client may continue in plain text. */

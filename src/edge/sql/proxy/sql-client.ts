@@ -13,7 +13,7 @@ import { silentPeers } from "../protocol/silent-peers.ts";
 import { encryptionDeclined, handshakeFailureAlert, type SqlTls, tlsAccepted } from "../protocol/sql-tls.ts";
 import { StartupParser } from "../protocol/startup-parser.ts";
 import { send } from "../send.ts";
-import { closeGracefully, tlsRequired } from "../session-end.ts";
+import { closeGracefully, startupTooLong, tlsRequired } from "../session-end.ts";
 
 /** The timeout for TLS and the startup packet. PostgreSQL gives a client 60 s for these and its password. */
 const startupTimeoutMs: SpanMs = 10_000;
@@ -110,6 +110,7 @@ export class SqlClient {
       case "incomplete":
         return;
       case "invalid":
+        if (step.isTooLong) this.#socket.write(startupTooLong);
         return this.closeGracefully();
       case "no-tls":
         this.#socket.write(handshakeFailureAlert);

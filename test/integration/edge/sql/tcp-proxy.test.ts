@@ -89,6 +89,12 @@ test("a client that pg_hba.conf rejects gets advice in the error", async () => {
   });
 });
 
+test("a client whose startup packet is too long gets an error that names the limit", async (t) => {
+  const { edge } = await startProxy(t);
+  const client = clientOf(tcpPort(edge), { options: `-c search_path=${"a".repeat(10_000)}` });
+  await assert.rejects(client.connect(), { code: "08P01", message: /10000 bytes/ });
+});
+
 test("an edge for SQL only needs no service and no HTTP listener", async () => {
   using state = folder();
   await using writer = await startWireServer("one");
