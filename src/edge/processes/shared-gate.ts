@@ -15,6 +15,7 @@ import type { Address } from "../../core/model/topology.ts";
 import { type GateCommand, isRenewal } from "../../core/sql/gate.ts";
 import { monotonicNow } from "../../host/monotonic.ts";
 import { listen } from "../listen.ts";
+import type { Signal, SignalOutcome } from "../sql/gate/backend-signals.ts";
 import { MemberGate } from "../sql/gate/gate.ts";
 import type {
   GateConfig,
@@ -142,6 +143,14 @@ export class SharedGate implements GateControl {
     const call = { member: this.config.member, method: "cancel", args: [request] } as const;
     const found = await findSession(this.#workers(), (worker, timeoutMs) => worker.callGate(call, timeoutMs));
     return found === undefined ? null : ((found as Buffer | null) ?? request);
+  }
+
+  /** SIGNAL-1, SIGNAL-2 */
+  async announceSignal(signal: Signal): Promise<SignalOutcome> {
+    const call = { member: this.config.member, method: "noteSignal", args: [signal] } as const;
+    const found = await findSession(this.#workers(), (worker, timeoutMs) => worker.callGate(call, timeoutMs));
+    if (found === undefined) return "unheard";
+    return found ? "outdated" : "announced";
   }
 
   async close(): Promise<void> {

@@ -1,6 +1,7 @@
 /** The gates in one worker. The main process opens them and passes on their orders (`shared-gate.ts`). */
 import type { MemberName } from "../../core/model/id.ts";
 import type { LiveTrust } from "../../host/trust/live-trust.ts";
+import type { SignalOutcome } from "../sql/gate/backend-signals.ts";
 import { MemberGate } from "../sql/gate/gate.ts";
 import type { GateSiblings } from "../sql/gate/gate-control.ts";
 import type { SqlTls } from "../sql/protocol/sql-tls.ts";
@@ -70,6 +71,9 @@ export class WorkerGates {
     return {
       share: (update) => this.#send({ kind: "gate-update", member, update }),
       redirect: (request) => this.#ask((id) => ({ kind: "find-session", id, member, request })),
+      announceSignal: async (signal) =>
+        (await this.#ask<SignalOutcome>((id) => ({ kind: "announce-signal", id, member, signal }))) ??
+        "unheard",
       readPosition: () => this.#ask((id) => ({ kind: "read-position", id, member })),
     };
   }

@@ -6,6 +6,7 @@ import type { PathsView } from "../../core/traffic/distance/link-health.ts";
 import type { WorkerShare } from "../../core/traffic/worker-share.ts";
 import type { TrustTexts } from "../../host/trust/credentials.ts";
 import type { EdgeConfig } from "../config.ts";
+import type { Signal } from "../sql/gate/backend-signals.ts";
 import type { GateStates } from "../sql/gate/gate.ts";
 import type { GateConfig, GateUpdate } from "../sql/gate/gate-control.ts";
 import type { ExpectedPrimary } from "../sql/proxy/session-listener.ts";
@@ -67,6 +68,7 @@ export type GateMethod =
   | "counts"
   | "sessions"
   | "cancel"
+  | "noteSignal"
   | "learn"
   | "close";
 
@@ -85,7 +87,7 @@ export type ToGates =
 /** A worker handles these at once too: a table would release the statement that is to be cancelled. */
 export type CancelMessage =
   | { readonly kind: "cancel"; readonly id: number; readonly request: Buffer }
-  /** The response to `find-session` or `read-position`. */
+  /** The response to `find-session`, `announce-signal` or `read-position`. */
   | { readonly kind: "reply"; readonly id: number; readonly value: unknown };
 
 /** Messages that the main process relays to the other workers, or to the agent. */
@@ -93,6 +95,12 @@ export type ToSiblings =
   | { readonly kind: "busy"; readonly instance: number }
   | { readonly kind: "gate-update"; readonly member: string; readonly update: GateUpdate }
   | { readonly kind: "read-position"; readonly member: string; readonly id: number }
+  | {
+      readonly kind: "announce-signal";
+      readonly member: string;
+      readonly id: number;
+      readonly signal: Signal;
+    }
   /** `member`: the member whose gate received the cancel request; null if an SQL listener received it. */
   | {
       readonly kind: "find-session";

@@ -192,6 +192,7 @@ export class WorkerProcess {
       case "busy":
       case "gate-update":
       case "read-position":
+      case "announce-signal":
       case "find-session":
         return owner.relayToSiblings(this, message);
       case "load-report":

@@ -372,6 +372,10 @@ export class Workers implements Frontend, WorkerOwner {
     const reply = (value: unknown) => worker.send({ kind: "reply", id: message.id, value: value ?? null });
     if (message.kind === "read-position")
       return void Promise.resolve(this.#gates.get(message.member)?.positions.read()).then(reply);
+    if (message.kind === "announce-signal")
+      return void Promise.resolve(this.#gates.get(message.member)?.announceSignal(message.signal)).then(
+        reply,
+      );
     const { member, request } = message;
     const found =
       member === null

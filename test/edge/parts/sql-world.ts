@@ -7,7 +7,7 @@ import type { SessionMoveSettings } from "../../../src/core/model/session.ts";
 import type { Address } from "../../../src/core/model/topology.ts";
 import type { EdgeConfig } from "../../../src/edge/config.ts";
 import { monotonicNow } from "../../../src/host/monotonic.ts";
-import { type EdgeHere, edgeConfig, type Folder, folder, startHere } from "./edges.ts";
+import { type EdgeHere, edgeConfig, type Folder, folder, startHere, until } from "./edges.ts";
 import { clientOf, type Postgres, startPostgres } from "./postgres.ts";
 import { RepeatingGate } from "./repeating-gate.ts";
 import { adminToken, service, signed, table, target } from "./tables.ts";
@@ -208,6 +208,33 @@ export class SqlWorld {
     });
     await client.connect();
     return client;
+  }
+
+  /** `nobody`: no standby ever confirms a commit. */
+  async waitFor(standbys: "nobody" | ""): Promise<void> {
+    await this.observer.query(`alter system set synchronous_standby_names = '${standbys}'`);
+    await this.observer.query("select pg_reload_conf()");
+    const current = "select from pg_settings where name = 'synchronous_standby_names' and setting = $1";
+    await until(
+      async () => (await this.observer.query(current, [standbys])).rowCount === 1,
+      `commits wait for: ${standbys}`,
+    );
+    if (standbys === "nobody") await until(() => this.#doCommitsWait(), "commits wait");
+  }
+
+  /** PostgreSQL's checkpointer applies the setting some milliseconds after a session reports it. */
+  async #doCommitsWait(): Promise<boolean> {
+    const probe = clientOf(this.postgres.port);
+    await probe.connect();
+    let [isOver, hasWaited] = [false, false];
+    const written = probe
+      .query("select pg_logical_emit_message(true, 'probe', '')")
+      .finally(() => (isOver = true));
+    const cancel = "select pg_cancel_backend(pid) from pg_stat_activity where wait_event = 'SyncRep'";
+    while (!isOver) if ((await this.observer.query(cancel)).rowCount) hasWaited = true;
+    await written;
+    await probe.end();
+    return hasWaited;
   }
 
   async end(): Promise<void> {

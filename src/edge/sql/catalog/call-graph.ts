@@ -8,6 +8,7 @@ import { anyStatement, effectsOfBody, marker } from "../text/effects.ts";
 import {
   sessionChangingFunctions,
   sessionLockFunctions,
+  signalFunctions,
   transactionLockFunctions,
 } from "../text/functions.ts";
 import { isAscii, lowerCase } from "../text/tokens.ts";
@@ -130,6 +131,7 @@ export class CallGraph {
         commitsAsynchronously,
         ...sessionChangingFunctions,
       ]),
+      signalsBackend: this.#reaching(anyUseOfTableFires, ["pg_cancel_backend"]).union(signalFunctions),
       notifies: this.#reaching(anyWriteFires, ["notify", "pg_notify"]),
       modifies,
       // A replay requires that the client has seen no write but inserts, so only their triggers count (CONTINUITY-11).

@@ -10,7 +10,8 @@
  *   cancel request.
  * - PROOFSQL-2. Without that knowledge a session has one request in flight at a time, so that the gate can query it after each.
  * - PROOFSQL-3. No proof is possible inside a transaction block, on a replication connection, or for a role that may call none of the
- *   proof's functions. Such a session is closed if its client has sent a cancel request and warnings may be hidden.
+ *   proof's functions. Such a session is closed if warnings may be hidden, and its client has sent a cancel request, or it may have
+ *   committed a write while another session called `pg_cancel_backend` (SIGNAL-1).
  * - PROOFSQL-4. During a hold for the RPO (GATE-6), a transaction that may have written through a function counts as a read if it
  *   began after PostgreSQL was frozen and commits synchronously: a write would still be waiting.
  */
@@ -24,6 +25,7 @@ import { internalStatement, sync } from "../continuity/wire.ts";
 import { type InternalQuery, queryCancelled, retriesMax } from "../protocol/internal-query.ts";
 import type { StartupInfo } from "../protocol/startup-packet.ts";
 import { marker, messageLevelSetting } from "../text/effects.ts";
+import { setOf } from "../text/functions.ts";
 import type { StatementHistory } from "./statement-history.ts";
 
 /**
@@ -66,6 +68,11 @@ const proofTransactions = [
     "commit /* holdfast commit proof */",
   ),
 );
+/** These have the command tags of writes, but commit nothing. */
+const replicationCommands = setOf(
+  `identify_system timeline_history start_replication base_backup upload_manifest show create_replication_slot
+   alter_replication_slot read_replication_slot drop_replication_slot`,
+);
 const rollback = requestOf("rollback");
 
 export interface ProvenSession {
@@ -76,6 +83,8 @@ export interface ProvenSession {
   readonly needsCatalogFirst: boolean;
   /** GATE-6: whether writes are held now, and if so, whether the last transaction began after PostgreSQL was frozen. */
   readonly writeHold: "none" | "held" | "frozen";
+  /** SIGNAL-1. Whether a statement that signals backends has run during the current request. */
+  readonly mayBeSignalled: boolean;
   /** Forwards the held response. */
   resumeForwarding(): void;
   /** Resets the connection: the outcome of the last statement is unknown. */
@@ -136,8 +145,12 @@ export class CommitProof {
   }
 
   #mayHideWarnings(): boolean {
+    const session = this.#session;
+    if (this.#warnings !== "visible" || session.catalog.isInvalid) return true;
+    // A setting with a computed name may be the level. That is too rare to cost every such write a proof.
     return (
-      this.#warnings !== "visible" || this.#session.catalog.isInvalid || this.#mayHaveEffect("hidesWarnings")
+      this.#mayHaveEffect("hidesWarnings") ||
+      (session.mayBeSignalled && this.#mayHaveEffect("setsHiddenState"))
     );
   }
 
@@ -166,10 +179,14 @@ export class CommitProof {
    * `hasWriteTag`, see `ServerMessageScanner`.
    */
   mayForward(hasWriteTag: boolean): boolean {
-    if (this.#startup.isReplication) return this.#mayForwardUnproven();
+    const { catalog, history, mayBeSignalled } = this.#session;
+    if (this.#startup.isReplication) {
+      const mayForward = this.#mayForwardUnproven(hasWriteTag);
+      history.endBusyPeriod();
+      return mayForward;
+    }
     const now = monotonicNow();
-    const { catalog, history } = this.#session;
-    const isLevelOld = this.#messageLevelReadAt + messageLevelValidForMs <= now;
+    const isLevelOld = mayBeSignalled || this.#messageLevelReadAt + messageLevelValidForMs <= now;
     const writeHold = this.#examineWrites();
     const needsCheck =
       (writeHold === "frozen" && this.mayHaveWritten) ||
@@ -182,10 +199,10 @@ export class CommitProof {
   }
 
   /** Checks a response that ends a transaction while the next one is open or in flight. Returns false if the session was closed. */
-  mayForwardWhileBusy(): boolean {
+  mayForwardWhileBusy(hasWriteTag: boolean): boolean {
     this.#examineWrites();
     this.#isCheckOverdue = this.#messageLevelReadAt + messageLevelValidForMs <= monotonicNow();
-    return this.#mayForwardUnproven();
+    return this.#mayForwardUnproven(hasWriteTag);
   }
 
   #examineWrites(): ProvenSession["writeHold"] {
@@ -203,10 +220,18 @@ export class CommitProof {
   }
 
   /** PROOFSQL-3. Closes the session, and returns false, if a cancelled wait for standbys could go unnoticed. */
-  #mayForwardUnproven(): boolean {
-    if (!this.#mayBeCancelled() || !this.#mayHideWarnings()) return true;
+  #mayForwardUnproven(hasWriteTag: boolean): boolean {
+    if (!(this.#mayBeCancelled() || this.#mayCommitBeSignalled(hasWriteTag)) || !this.#mayHideWarnings())
+      return true;
     this.#session.destroy();
     return false;
+  }
+
+  /** SIGNAL-1 */
+  #mayCommitBeSignalled(hasWriteTag: boolean): boolean {
+    const { mayBeSignalled, history } = this.#session;
+    if (!mayBeSignalled || (this.#startup.isReplication && history.uses(replicationCommands))) return false;
+    return hasWriteTag || this.#mayHaveEffect("writes");
   }
 
   #startProofTimeout(): void {
@@ -242,7 +267,8 @@ export class CommitProof {
     const mayBeHidden = !wasVisible || (!hasCatalog && hasWriteTag) || this.#mayHideWarnings();
     if (!mayBeCancelled && !(mayBeHidden && (hasWriteTag || this.#mayHaveEffect("writes")))) return true;
     const outcome = await this.#prove();
-    return outcome === "proven" || (outcome === "not-permitted" && !(mayBeCancelled && mayBeHidden));
+    const mayBeInterrupted = mayBeCancelled || this.#session.mayBeSignalled;
+    return outcome === "proven" || (outcome === "not-permitted" && !(mayBeInterrupted && mayBeHidden));
   }
 
   async #readMessageLevel(): Promise<void> {

@@ -16,6 +16,8 @@ export const forwarding = {
   closed: "cut",
 } as const satisfies Record<string, ForwardingMode>;
 
+import type { Signal, SignalOutcome } from "./backend-signals.ts";
+
 export interface GateConfig {
   readonly member: string;
   /** The member's data store. A routing table with a higher epoch for it closes the gate (SAFE-5). */
@@ -76,6 +78,7 @@ export interface GateControl {
 export type GateUpdate =
   | { readonly kind: "edge-heard"; readonly region: HostName }
   | { readonly kind: "dead-connection"; readonly address: string }
+  | { readonly kind: "signal-ended"; readonly sender: number }
   | { readonly kind: "functions-changed"; readonly database: string };
 
 /** The other processes that run the same gate. */
@@ -85,4 +88,6 @@ export interface GateSiblings {
   readPosition(): Promise<MemberPosition | null>;
   /** SHAREDGATE-3. Resolves with the cancel request for PostgreSQL, or with null if the request must not be forwarded. */
   redirect(cancelRequest: Buffer): Promise<Buffer | null>;
+  /** See `SessionOwner.announceSignal`. */
+  announceSignal(signal: Signal): Promise<SignalOutcome>;
 }

@@ -44,9 +44,11 @@ import {
   backendExited,
   closeGracefully,
   lingerMs,
+  outdatedProcessId,
   uncheckedWalPosition,
   unloggedDataLost,
 } from "../session-end.ts";
+import { announceEveryMs, BackendSignals } from "./backend-signals.ts";
 import { CommitProof } from "./commit-proof.ts";
 import { GateClient } from "./gate-client.ts";
 import { forwarding } from "./gate-control.ts";
@@ -76,7 +78,8 @@ export class GateSession implements ReportedSession, RespondingSession {
   readonly #client: GateClient;
   readonly #target: Address;
   #owner: SessionOwner<GateSession>;
-  readonly history = new StatementHistory();
+  readonly #signals = new BackendSignals(() => this.catalog.latest?.identifiersByEffect.signalsBackend);
+  readonly history = new StatementHistory(this.#signals);
   readonly query = new InternalQuery(this);
   readonly #protocol = new ProtocolState({ fromClient: this.history });
   proof: CommitProof | null = null;
@@ -90,8 +93,11 @@ export class GateSession implements ReportedSession, RespondingSession {
   #awaitsClientUntil: InstantMs = Number.POSITIVE_INFINITY;
   readonly identity: SessionIdentity;
   #reporter: StateReporter | null = null;
-  /** This connection carries a cancel request, which waits until its session is found. */
+  /** A cancel request waits until its session is found, or a statement until its signal is announced (SIGNAL-1). */
   #isRoutingCancel = false;
+  #announceTimer: NodeJS.Timeout | undefined;
+  /** When the oldest request in flight, or else the last one, was forwarded. */
+  #requestedAt: InstantMs = Number.POSITIVE_INFINITY;
   /** GATE-8. Null once locks need not wait any longer. */
   #lockWait: LockWait | null = new LockWait();
   /** When the current or last transaction began. */
@@ -253,6 +259,10 @@ export class GateSession implements ReportedSession, RespondingSession {
     return hold.frozenAt < this.startedAt ? "frozen" : "held";
   }
 
+  get mayBeSignalled(): boolean {
+    return this.#owner.signals.hasRunSince(this.#requestedAt);
+  }
+
   get isActive(): boolean {
     return this.#phase === "active";
   }
@@ -325,6 +335,7 @@ export class GateSession implements ReportedSession, RespondingSession {
   #markClosed(): void {
     this.#phase = "closed";
     this.#client.stopTimer();
+    clearInterval(this.#announceTimer);
     this.#reporter?.end();
     this.query.close();
     this.#owner.ended(this);
@@ -445,21 +456,49 @@ export class GateSession implements ReportedSession, RespondingSession {
       const isCheckDue = isIdle && this.proof?.hasCheckedCatalog === false && this.needsCatalogFirst;
       if ((isCheckDue && !this.proof?.mayForward(false)) || (!isPassword && this.#mustWait()))
         return void this.#client.socket.pause();
+      if (hasAllResponses || !isLoggedIn(this.#phase)) this.#requestedAt = monotonicNow();
       if (isIdle) {
         this.previousStartedAt = this.startedAt;
-        this.startedAt = monotonicNow();
+        this.startedAt = this.#requestedAt;
       }
       const chunk = this.#requests.take(this.#mustWait);
       const refusal = this.#refusal();
       if (refusal !== null) return this.close(hasAllResponses ? refusal : null);
       if (!isLoggedIn(this.#phase)) this.#awaitsClientUntil = Number.POSITIVE_INFINITY;
       if (this.#phase !== "active") this.#owner.awaitsServer(this);
+      const processIds = this.#signals.take();
+      if (processIds !== null) return void this.#forwardSignal(chunk, processIds, hasAllResponses);
       if (this.#server !== null && send(this.#server, chunk)) continue;
       this.#client.socket.pause();
       return;
     }
     if (this.#client.socket.readableEnded) this.#server?.end();
     else this.#client.socket.resume();
+  }
+
+  /** SIGNAL-1, SIGNAL-2. `mayRefuse`: no earlier request is in flight, whose response an error would replace. */
+  async #forwardSignal(chunk: Buffer, targets: readonly number[], mayRefuse: boolean): Promise<void> {
+    const sender = this.identity.processId ?? 0;
+    this.#announceTimer ??= setInterval(
+      () => void this.#owner.announceSignal({ sender, targets: [] }),
+      announceEveryMs,
+    );
+    this.#isRoutingCancel = true;
+    const outcome = await this.#owner.announceSignal({ sender, targets });
+    this.#isRoutingCancel = false;
+    if (this.isClosed) return;
+    if (outcome !== "announced") {
+      if (mayRefuse) this.#endSignal();
+      return this.close(outcome === "outdated" && mayRefuse ? outdatedProcessId : null);
+    }
+    this.#server?.write(chunk);
+    this.#flushToServer();
+  }
+
+  #endSignal(): void {
+    clearInterval(this.#announceTimer);
+    this.#announceTimer = undefined;
+    this.#owner.endSignal(this.identity.processId ?? 0);
   }
 
   /** STATEQUERY-2, SESSION-10. Returns the error for messages that were just taken and must not run, or null. */
@@ -580,6 +619,7 @@ export class GateSession implements ReportedSession, RespondingSession {
         this.#awaitsClientUntil = monotonicNow() + clientRespondsWithinMs;
       const wasBusy = this.#hasWorkInProgress();
       this.#protocol.fromServer(chunk);
+      if (this.#announceTimer && this.#protocol.hasAllResponses) this.#endSignal();
       if (this.#phase !== "active") this.#advanceLogin(chunk);
       hasBecomeIdle ||= wasBusy && !this.#hasWorkInProgress();
     }

@@ -25,6 +25,7 @@ import type { GatePosition } from "../position-wire.ts";
 import { silentPeers } from "../protocol/silent-peers.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import type { ReadOnlyOffer } from "../read-only-stores.ts";
+import type { Signal } from "./backend-signals.ts";
 import { EdgeTls } from "./edge-tls.ts";
 import {
   forwarding,
@@ -203,10 +204,16 @@ export class MemberGate implements GateControl {
     return this.writers.cancel(request) ?? this.#readers.cancel(request);
   }
 
+  /** See `SessionGroup.noteSignal`. */
+  noteSignal(signal: Signal): boolean {
+    return this.writers.noteSignal(signal) || this.#readers.noteSignal(signal);
+  }
+
   /** Applies an update from the same gate in another worker. */
   learn(update: GateUpdate): void {
     if (update.kind === "edge-heard") this.#edgeLiveness.recordLocally(update.region);
     else if (update.kind === "dead-connection") void silentPeers.checkQuickly(update.address);
+    else if (update.kind === "signal-ended") this.writers.signals.end(update.sender);
     else for (const group of [this.writers, this.#readers]) group.catalogOf(update.database).invalidate();
   }
 

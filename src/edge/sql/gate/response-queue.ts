@@ -109,7 +109,7 @@ export class ResponseQueue {
     const { history, proof } = session;
     if (history.hasChangedCatalog) session.catalogChanged();
     if (!this.#scanner.isIdle || !session.canQueryAfter(readyCount))
-      return proof?.mayForwardWhileBusy() ?? true;
+      return proof?.mayForwardWhileBusy(this.#scanner.hasWriteTag) ?? true;
     history.hasChangedCatalog = false;
     return proof?.mayForward(this.#scanner.takeWriteTag()) ?? true;
   }

@@ -29,6 +29,7 @@ import { CatalogCache } from "../catalog/catalog-cache.ts";
 import type { EdgeLiveness } from "../edge-heartbeat.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
 import { AbandonedBackends } from "./abandoned-backends.ts";
+import { RunningSignals, type Signal, type SignalOutcome } from "./backend-signals.ts";
 import { forwarding, type GateSiblings, type ReadersCommand } from "./gate-control.ts";
 import { GateSession } from "./gate-session.ts";
 import { IdleReports } from "./idle-reports.ts";
@@ -67,6 +68,7 @@ export class SessionGroup implements SessionOwner<GateSession> {
   readonly isForReaders: boolean;
   readonly isBeforePromotion: boolean;
   fallback: ReadersCommand["fallback"];
+  readonly signals = new RunningSignals();
   readonly #catalogs = new Map<string, CatalogCache>();
   #catalogsEpoch = closedGate.epoch;
   readonly #options: SessionGroupOptions;
@@ -320,6 +322,24 @@ export class SessionGroup implements SessionOwner<GateSession> {
       return redirected;
     }
     return null;
+  }
+
+  async announceSignal(signal: Signal): Promise<SignalOutcome> {
+    if (this.noteSignal(signal)) return "outdated";
+    return (await this.#options.siblings?.announceSignal(signal)) ?? "announced";
+  }
+
+  endSignal(sender: number): void {
+    this.signals.end(sender);
+    this.#options.siblings?.share({ kind: "signal-ended", sender });
+  }
+
+  /** SIGNAL-1. Returns whether one of its targets is outdated (SIGNAL-2). */
+  noteSignal({ sender, targets }: Signal): boolean {
+    // No commit waits on a standby.
+    if (!this.isForReaders) this.signals.add(sender);
+    const named = new Set(targets);
+    return this.#sessions.values().some(({ identity }) => named.has(identity.outdatedProcessId));
   }
 
   moved(server: Socket): void {

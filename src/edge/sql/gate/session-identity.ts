@@ -27,9 +27,20 @@ export class SessionIdentity {
     return this.origin.hostName ?? this.origin.region;
   }
 
+  /** The backend's process ID, or null before the login. */
+  get processId(): number | null {
+    return this.backendKey?.readUInt32BE(0) ?? null;
+  }
+
+  /** The process ID that the client received at its login, if the session has another one now; otherwise -1. */
+  get outdatedProcessId(): number {
+    const atLogin = Number.parseInt(this.clientCancelKey?.slice(0, 8) ?? "", 16);
+    return 0 < atLogin && atLogin !== this.processId ? atLogin : -1;
+  }
+
   summary(busy: boolean): SessionInfo {
     const forMs = Math.round(monotonicNow() - this.#connectedAt);
-    const backendPid = this.backendKey?.readUInt32BE(0) ?? null;
+    const backendPid = this.processId;
     // PostgreSQL also keeps only printable ASCII, and 63 bytes.
     const application = this.application.slice(0, 63).replace(/[^ -~]/g, "?");
     return { ...this.origin, backendPid, busy, forMs, ...(application !== "" && { application }) };

@@ -5,6 +5,7 @@ import type { InstantMs } from "../../../core/model/time.ts";
 import type { ForwardingMode } from "../../../core/sql/gate.ts";
 import type { CatalogCache } from "../catalog/catalog-cache.ts";
 import type { SqlTls } from "../protocol/sql-tls.ts";
+import type { RunningSignals, Signal, SignalOutcome } from "./backend-signals.ts";
 import type { ReadersCommand } from "./gate-control.ts";
 import type { ReporterOwner } from "./state-reporter.ts";
 
@@ -40,6 +41,10 @@ export interface SessionOwner<Session> extends ReporterOwner {
   releaseLoginPermit(session: Session): void;
   /** The cancel request with the current key of the session that it names, or null if it must not be forwarded. */
   redirectCancel(cancelRequest: Buffer): Promise<Buffer | null>;
+  readonly signals: RunningSignals;
+  /** SIGNAL-1. These two methods tell all processes of the gate that a statement is about to signal backends, and that it is over. */
+  announceSignal(signal: Signal): Promise<SignalOutcome>;
+  endSignal(sender: number): void;
   /** A session has moved to another member. The gate must close its connection to PostgreSQL. */
   moved(server: Socket): void;
   ended(session: Session): void;

@@ -27,6 +27,7 @@ import {
   unknownEffects,
 } from "../text/effects.ts";
 import { firstUserOid } from "../text/functions.ts";
+import { BackendSignals } from "./backend-signals.ts";
 
 const reportComment = `-- ${reportRequest}`;
 const settingNamesMax = 50;
@@ -67,6 +68,12 @@ export class StatementHistory implements MessageObserver {
   readonly #lsnSetters = new Map<string, "always" | "by-parameter">();
   /** Prepared statements that read no table, such as COMMIT. */
   readonly #nonReaders = new Set<string>();
+
+  readonly #signals: BackendSignals;
+
+  constructor(signals = new BackendSignals()) {
+    this.#signals = signals;
+  }
 
   /** The names of the custom settings that the statements have set. */
   get settingNames(): readonly string[] {
@@ -119,6 +126,7 @@ export class StatementHistory implements MessageObserver {
     if (this.#isBusyPeriodOver) this.#busyPeriod = (this.#busyPeriod + 1) % everyPeriod;
     this.#isBusyPeriodOver = false;
     const message = observedMessage(type, bytes, from, to, isComplete);
+    this.#signals.observe(message);
     if (message.type === "Q") {
       this.#unnamed = null;
       this.#add(message.effects, null);

@@ -61,7 +61,11 @@ export class ServerMessageScanner implements MessageObserver {
     return this.#isIdle && this.#splitter.isBetweenMessages;
   }
 
-  /** Whether a command other than a read has completed since the last call. */
+  /** Whether a command other than a read has completed since the last `takeWriteTag`. */
+  get hasWriteTag(): boolean {
+    return this.#hasWriteTag;
+  }
+
   takeWriteTag(): boolean {
     const hasWriteTag = this.#hasWriteTag;
     this.#hasWriteTag = false;

@@ -14,6 +14,8 @@ export const hiddenStateFunctions = setOf(
   "setseed isn_weak pg_backup_start pg_replication_origin_session_setup",
 );
 
+export const signalFunctions = setOf("pg_cancel_backend pg_terminate_backend");
+
 export const sessionLockFunctions = setOf(
   "pg_advisory_lock pg_advisory_lock_shared pg_try_advisory_lock pg_try_advisory_lock_shared",
 );

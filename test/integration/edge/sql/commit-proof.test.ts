@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { after, before, type TestContext, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
-import { Client } from "pg";
 import { until } from "../../../edge/parts/edges.ts";
 import { SqlWorld, sendCancel } from "../../../edge/parts/sql-world.ts";
 import { query } from "../../../edge/parts/wire-server.ts";
@@ -24,33 +23,6 @@ before(async () => {
       begin insert into t values ($1); commit; insert into t values ($1); end $$`);
 });
 after(() => world.end());
-
-/** `nobody`: no standby ever confirms a commit. */
-async function waitFor(standbys: "nobody" | ""): Promise<void> {
-  await world.observer.query(`alter system set synchronous_standby_names = '${standbys}'`);
-  await world.observer.query("select pg_reload_conf()");
-  await until(
-    async () =>
-      (await world.observer.query("show synchronous_standby_names")).rows[0].synchronous_standby_names ===
-      standbys,
-    `commits wait for: ${standbys}`,
-  );
-  if (standbys === "nobody") await until(doCommitsWait, "commits wait");
-}
-
-/** PostgreSQL's checkpointer applies the setting some milliseconds after SHOW reports it. */
-async function doCommitsWait(): Promise<boolean> {
-  const { host, port, user, database, password } = world.observer;
-  const probe = new Client({ host, port, user, database, password });
-  await probe.connect();
-  let [isOver, hasWaited] = [false, false];
-  const written = probe.query("insert into t values ('probe')").finally(() => (isOver = true));
-  while (!isOver)
-    if ((await world.observer.query(`select pg_cancel_backend(pid) ${waiting}`)).rowCount) hasWaited = true;
-  await written;
-  await probe.end();
-  return hasWaited;
-}
 
 const waiting = "from pg_stat_activity where wait_event = 'SyncRep'";
 
@@ -93,7 +65,7 @@ const sessions: Readonly<Record<string, readonly [more: object, ...does: string[
 
 /** The outcome that a client sees while each of its waits for standbys is cancelled. */
 async function outcomeOf(write: () => Promise<unknown>, cancel = cancelFromOutside): Promise<string> {
-  await waitFor("nobody");
+  await world.waitFor("nobody");
   try {
     let outcome = "";
     void write().then(
@@ -106,7 +78,7 @@ async function outcomeOf(write: () => Promise<unknown>, cancel = cancelFromOutsi
     }, "the client has an outcome");
     return outcome;
   } finally {
-    await waitFor("");
+    await world.waitFor("");
   }
 }
 
@@ -184,7 +156,7 @@ test("a change of client_min_messages by a reload is detected after a second", a
   await world.observer.query("alter system set client_min_messages = error");
   t.after(async () => {
     await world.observer.query("alter system reset client_min_messages");
-    await waitFor("");
+    await world.waitFor("");
   });
   await pause(1000);
   assert.equal(await outcomeOf(() => client.query(insert("after the reload"))), "unknown");
@@ -193,8 +165,8 @@ test("a change of client_min_messages by a reload is detected after a second", a
 test("reads of a session that hides warnings do not wait for standbys", async (t) => {
   const client = await world.connect(hidden);
   await client.query("select write('before the reads')");
-  await waitFor("nobody");
-  t.after(() => waitFor(""));
+  await world.waitFor("nobody");
+  t.after(() => world.waitFor(""));
   for (const sql of ["select count(*) from t", "discard all"]) await client.query(sql);
   await client.end();
 });
@@ -243,20 +215,20 @@ test("a replication connection, which accepts no function call, survives a slow 
 test("a commit that the client of a replication connection cancels is not acknowledged", async () => {
   await world.observer.query("alter role app replication");
   const client = await world.connect({ ...hidden, replication: "database" });
-  await waitFor("nobody");
+  await world.waitFor("nobody");
   try {
     const refused = assert.rejects(client.query(insert("by replication")));
     await until(async () => (await world.observer.query(`select ${waiting}`)).rowCount === 1, "it waits");
     await sendCancel(world, client);
     await refused;
   } finally {
-    await waitFor("");
+    await world.waitFor("");
   }
 });
 
 test("a session is closed if its backend crashes during the commit proof", async () => {
   const client = await world.connect({ ...hidden, query_timeout: 20_000 });
-  await waitFor("nobody");
+  await world.waitFor("nobody");
   const answer = client.query(insert("it crashes")).then(
     () => "done",
     ({ message }) => message,

@@ -93,7 +93,7 @@ function diagnosticsFor(roles: readonly Role[]): readonly MemberDiagnostic[] {
       `grant execute on current_setting, set_config, query_to_xml and pg_logical_emit_message to ${namesOf(rolesLackingFunctions)}`,
     );
   if (fixes.length === 0) return [];
-  const text = `a commit that pg_cancel_backend interrupts may be acknowledged before a standby has it: ${fixes.join("; ")}`;
+  const text = `a commit that pg_cancel_backend interrupts without passing a gate, as in a job of pg_cron, may be acknowledged before a standby has it: ${fixes.join("; ")}`;
   return [{ key: unfencedRolesKey, urgency: null, text }];
 }
 
