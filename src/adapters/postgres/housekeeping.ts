@@ -9,6 +9,7 @@ import type { Inspector } from "./inspect.ts";
 import type { Operations } from "./operations.ts";
 import { copySlots } from "./replication/logical-slot-sync.ts";
 import { restartWithRequiredSettings, unblockReplay } from "./replication/replay.ts";
+import { excludeFromDumps } from "./server/dump-exclusion.ts";
 import { ensureEpochRow, repairReplicatorPreloads } from "./server/epoch-row.ts";
 import type { Server } from "./server/server.ts";
 import type { RoleSettings } from "./server/settings/settings.ts";
@@ -83,7 +84,11 @@ export class Housekeeping {
     const retry = () => {
       this.#repairedEpoch = 0;
     };
-    setTimeout(() => void repairReplicatorPreloads(this.#server).catch(retry), settleAfterMs).unref();
+    const repair = async () => {
+      await repairReplicatorPreloads(this.#server);
+      await excludeFromDumps(this.#server);
+    };
+    setTimeout(() => void repair().catch(retry), settleAfterMs).unref();
   }
 
   /** Reverts changes to managed settings, and leaves user settings alone. */

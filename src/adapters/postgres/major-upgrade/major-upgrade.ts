@@ -10,6 +10,7 @@ import { syncTree } from "../../../host/files/durable.ts";
 import { noFollow } from "../../../host/files/no-follow.ts";
 import type { MajorUpgrade, ReadPiece, StepContext } from "../../../ports/major-upgrade.ts";
 import { readRecordEnd } from "../replication/wal-files.ts";
+import { includeInDumpsSql } from "../server/dump-exclusion.ts";
 import { readControlFile } from "../server/hot-standby-limits.ts";
 import { majorOf } from "../server/process/binaries.ts";
 import { hasSandbox } from "../server/process/landlock.ts";
@@ -178,7 +179,7 @@ export class PostgresUpgrade implements MajorUpgrade {
   async #finishCopy(position: Lsn, signal: AbortSignal): Promise<Lsn> {
     const { copy } = this.#requireCopy();
     const end = await copy.promote(position, signal);
-    if (this.#cluster) this.#userCode = await copy.namesIn(userCodeQuery, signal);
+    if (this.#cluster) this.#userCode = await copy.namesIn(`${includeInDumpsSql}; ${userCodeQuery}`, signal);
     await copy.stop(signal);
     return end;
   }

@@ -9,6 +9,7 @@ import { defaultDatabase, defaultRole, type PostgresConfig } from "../../../core
 import { messageOf } from "../../../core/model/error-code.ts";
 import { secondLoginOf } from "../../../core/model/secrets.ts";
 import type { SpanMs } from "../../../core/model/time.ts";
+import { excludeFromDumpsSql } from "./dump-exclusion.ts";
 import { revokeTerminateSql } from "./initialize.ts";
 import { matchesVerifier, mirrorRoleSql, verifierOf } from "./passwords.ts";
 import { quoteIdentifier, quoteText } from "./quote.ts";
@@ -192,7 +193,7 @@ async function setUpDatabase(
 ): Promise<void> {
   const session = server.openSession("holdfast-declared", database);
   try {
-    if (isNew) await query(session, revokeTerminateSql);
+    if (isNew) await query(session, `${revokeTerminateSql}; ${excludeFromDumpsSql}`);
     const installed = await query<{ name: string }>(session, "select extname as name from pg_extension");
     const [hasPublic] = await query(session, "select from pg_namespace where nspname = 'public'");
     const schema = hasPublic ? "schema public" : "";

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { defaultsOf, type LocaleSpec } from "../../../core/model/database/postgres.ts";
 import type { Epoch, Incarnation } from "../../../core/model/id.ts";
 import { DatabaseError } from "../database-error.ts";
+import { excludeFromDumpsSql } from "./dump-exclusion.ts";
 import { epochSchemaSql, writeEpochRow } from "./epoch-row.ts";
 import type { OsUser } from "./os-user.ts";
 import { runTool } from "./process/postmaster.ts";
@@ -180,7 +181,8 @@ async function createRoles(server: Server): Promise<void> {
       `revoke all on database ${database} from public;
      ${grants}
      ${revokeTerminateSql};
-     ${epochSchemaSql(conf.appRole)}`,
+     ${epochSchemaSql(conf.appRole)}
+     ${isDefault ? excludeFromDumpsSql : ""}`,
       [],
       30_000,
     );
