@@ -4,6 +4,7 @@ import type { AgentState } from "../../core/machine/state.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import { startAlerts } from "../../features/alerts/controller.ts";
 import { startArchiving } from "../../features/archive/controller.ts";
+import { searchForRecovery } from "../../features/archive/recovery-search.ts";
 import type { Clocks } from "../../features/clocks/controller.ts";
 import { createLiveDrills } from "../../features/drills/live-drills.ts";
 import { startExternalStores } from "../../features/external-store/controller.ts";
@@ -125,6 +126,11 @@ function startDataProtection(
     state: controller.state,
     isAgentAlive: wasSeenAlive,
     clocks,
+  });
+  searchForRecovery(runtime, {
+    state: controller.state,
+    openDestination: parts.openDestination,
+    onNoRecovery: () => controller.dispatch({ kind: "recovery-excluded" }),
   });
   if (parts.runArchiveTask)
     startRestoring(

@@ -8,6 +8,7 @@ import {
 import { initialState } from "../../core/machine/state.ts";
 import { ownVersionInfo } from "../../core/model/formats.ts";
 import type { HostName } from "../../core/model/id.ts";
+import { sharedDestinationsOf } from "../../core/model/topology.ts";
 import { startReadOnlyFallbacks } from "../../features/read-only/controller.ts";
 import { startSingletons } from "../../features/singletons/singletons.ts";
 import { startWarming } from "../../features/warming/controller.ts";
@@ -40,6 +41,7 @@ export function startMachine(wiring: Wiring) {
     alignsRenewals: true,
     stampsUptime: true,
     isCold: true,
+    mustReadArchive: topology.mode === "auto" && topology.dataStores.flatMap(sharedDestinationsOf).length > 0,
     reportsClock: true,
     ...(wiring.delays && { delays: wiring.delays }),
   };

@@ -116,6 +116,8 @@ export type AgentEventBody =
   | { readonly kind: "ports-probed"; readonly dataStore: StoreName; readonly report: ReachabilityReport }
   /** Whether all links from this host to other regions lose packets; null if they do not. */
   | { readonly kind: "links-judged"; readonly lossy: LossyLinks | null }
+  /** The archives show no primary of a later recovery (COLD-4). */
+  | { readonly kind: "recovery-excluded" }
   /** The result of a `validate` command: synthetic checks through this region's edge. */
   | { readonly kind: "validated"; readonly id: number; readonly ok: boolean; readonly because: string };
 

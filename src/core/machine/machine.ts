@@ -194,6 +194,9 @@ function handleEvent(context: TransitionContext, event: AgentEvent): void {
     case "links-judged":
       context.state.lossyLinks = event.lossy ?? undefined;
       return;
+    case "recovery-excluded":
+      context.state.mustReadArchive = false;
+      return forAll(context, () => undefined);
     case "validated": {
       const current = Object.values(context.state.dataStores).find(
         (candidate) => candidate.incident?.validating === event.id,

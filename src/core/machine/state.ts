@@ -92,6 +92,8 @@ export interface AgentState {
   readonly stampsUptime?: boolean;
   /** Whether another site may have taken over before this agent started (COLD-1). */
   readonly isCold?: boolean;
+  /** COLD-4. Whether the archives may still show such a takeover. */
+  readonly mustReadArchive?: boolean;
   /** Absent in recordings of versions whose heartbeats had no wall time. */
   readonly reportsClock?: boolean;
   readonly startedAt: InstantMs;
@@ -513,6 +515,7 @@ export function initialState(options: {
   readonly alignsRenewals?: boolean;
   readonly stampsUptime?: boolean;
   readonly isCold?: boolean;
+  readonly mustReadArchive?: boolean;
   readonly reportsClock?: boolean;
 }): AgentState {
   const { self, boot, speaks: versionInfo, topology, at } = options;
@@ -567,6 +570,7 @@ export function initialState(options: {
     ...(options.alignsRenewals && { alignsRenewals: true }),
     ...(options.stampsUptime && { stampsUptime: true }),
     ...(options.isCold && { isCold: true }),
+    ...(options.mustReadArchive && { mustReadArchive: true }),
     ...(options.reportsClock && { reportsClock: true }),
     startedAt: at,
     nextId: 1,

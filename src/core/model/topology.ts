@@ -303,6 +303,11 @@ export interface ArchiveDestination {
   readonly to: ArchiveDirectory | ArchiveBucket | ArchiveContainer;
 }
 
+/** The destinations that hosts of every site reach. */
+export function sharedDestinationsOf({ archive }: Pick<DataStore, "archive">): readonly ArchiveDestination[] {
+  return archive?.places.filter(({ to }) => to.kind !== "folder") ?? [];
+}
+
 export interface ArchiveDirectory extends HostLocation {
   readonly kind: "folder";
   /** The region of the member whose host has the directory. */

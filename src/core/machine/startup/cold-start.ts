@@ -7,6 +7,8 @@
  *   primary or a warm agent also proves that the store was not replaced, so a rolling restart never waits.
  * COLD-3. Only a host with a member can have recovered. In mode `auto`, only one without a vote is suspected, because recovery is
  *   its normal procedure: any two of three sites must start by themselves.
+ * COLD-4. If the topology has a bucket, a host with a vote is suspected too, until an agent has read the archive and found no primary
+ *   of a later recovery. A bucket that does not respond proves nothing, so the agent keeps waiting.
  */
 
 import { hostOf } from "../../model/hosts.ts";
@@ -67,8 +69,9 @@ function endColdStart(context: TransitionContext): void {
 }
 
 /** COLD-3. A host without a record has never joined, and an excluded one belongs to an older store. */
-function unheardHosts({ topology, agents, self }: AgentState): readonly HostName[] {
-  const exempt = topology.mode === "auto" ? votingHosts(topology).map(({ name }) => name) : [];
+function unheardHosts({ topology, agents, self, mustReadArchive }: AgentState): readonly HostName[] {
+  const exempt =
+    topology.mode === "auto" && !mustReadArchive ? votingHosts(topology).map(({ name }) => name) : [];
   const hosts = new Set(topology.dataStores.flatMap(({ members }) => members.map(hostOf)));
   return [...hosts].filter((host) => {
     const agent = agents[host];
