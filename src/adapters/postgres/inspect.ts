@@ -13,6 +13,7 @@ import type { ClockReadings } from "../../ports/clock.ts";
 import { stagedRestoreOf } from "./archive/restored.ts";
 import { RetainedData } from "./changes/retained-data.ts";
 import { BacklogWatch } from "./replication/backlog.ts";
+import { CloneWatch, type Sender } from "./replication/clones.ts";
 import { LocalTimeline } from "./replication/local-timeline.ts";
 import { ReplayWatch, settingsToRaise } from "./replication/replay.ts";
 import { onePerMember } from "./replication/replicas.ts";
@@ -65,7 +66,7 @@ interface Row {
   paused: boolean | null;
   has_requested_wal: boolean;
   replayed_ms_ago: number | null;
-  replicas: readonly { name: string; state: string; flushed: string | null }[] | null;
+  replicas: readonly Sender[] | null;
 }
 
 /**
@@ -97,7 +98,7 @@ const inspectQuery: PreparedQuery = {
     case when r.standby
       then greatest(0, round(extract(epoch from clock_timestamp() - pg_last_xact_replay_timestamp()) * 1000))::float8
       end as replayed_ms_ago,
-    (select json_agg(json_build_object('name', application_name, 'state', state, 'flushed', flush_lsn))
+    (select json_agg(json_build_object('pid', pid, 'name', application_name, 'address', host(client_addr), 'state', state, 'flushed', flush_lsn))
        from pg_stat_replication where not r.standby) as replicas
   from (select pg_is_in_recovery() as standby) as r`,
 };
@@ -131,6 +132,7 @@ export class Inspector {
   readonly settings: SettingsWatch;
   readonly #connections: ConnectionsWatch;
   readonly #unfenced: UnfencedRoles;
+  readonly #clones: CloneWatch;
   readonly #unlogged: UnloggedTables;
   readonly #replay: ReplayWatch;
   readonly #backlog: BacklogWatch;
@@ -171,6 +173,7 @@ export class Inspector {
     this.settings = new SettingsWatch(server);
     this.#connections = new ConnectionsWatch(server);
     this.#unfenced = new UnfencedRoles(server);
+    this.#clones = new CloneWatch(server);
     this.#unlogged = new UnloggedTables(server);
     this.#replay = new ReplayWatch(server);
     this.#backlog = new BacklogWatch(server);
@@ -318,6 +321,7 @@ export class Inspector {
       );
       await this.#checkSettings(row, timeoutMs);
       if (row.inserted !== null) {
+        this.#clones.refresh(row.replicas ?? [], parseLsn(row.inserted), state.epoch);
         this.#unlogged.refresh(row.inserted);
         this.#unfenced.refresh(`${row.inserted} ${row.loaded}`);
       }
@@ -457,7 +461,7 @@ export class Inspector {
     this.toRaise = isSettled ? await settingsToRaise(this.#server, timeoutMs) : "";
   }
 
-  #replica(each: { name: string; state: string; flushed: string | null }): ReplicaInspection[] {
+  #replica(each: Sender): ReplicaInspection[] {
     const member = membersAndWalCopy(this.#server.context.conf.store).find(
       (one) => standbyName(one.name, this.#file.state.epoch) === each.name,
     );

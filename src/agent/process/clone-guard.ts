@@ -1,6 +1,6 @@
 /**
- * Keeps a clone of this host out of the commit quorum. The clone has the standby's name and certificate, so the primary cannot tell them
- * apart. Its PostgreSQL would outlive its agent, and confirm commits that no seal accounts for.
+ * Keeps a clone of this host out of the commit quorum. The clone has the standby's name and certificate, so the primary can tell them
+ * apart only while both replicate (CLONE-3). Its PostgreSQL would outlive its agent, and confirm commits that no seal accounts for.
  *
  * CLONE-1. An agent whose host lacks the address of the topology detaches its standbys and exits. It cannot start again there.
  * CLONE-2. Behind NAT, a clone may have the same local address. An agent that exits as a duplicate (RIVAL-2, RIVAL-3) detaches its

@@ -71,6 +71,8 @@ export interface ServerContext {
   readonly rejectedSettings?: string;
 }
 
+const refusedAddressesMax = 100;
+
 export class ServerFiles {
   #context: ServerContext;
   /** The database and role names of a cluster that Holdfast created. */
@@ -248,6 +250,17 @@ export class ServerFiles {
    */
   async rewriteAccessFiles(): Promise<void> {
     await this.#rewrite(await accessFilesFor(this.#context));
+  }
+
+  /** CLONE-3. The refusal lasts until this agent restarts. */
+  async refuseReplicationFrom(addresses: ReadonlySet<string>): Promise<void> {
+    const { conf } = this.#context;
+    const refusedAddresses = [...addresses.union(new Set(conf.refusedAddresses))].slice(
+      0,
+      refusedAddressesMax,
+    );
+    this.#context = { ...this.#context, conf: { ...conf, refusedAddresses } };
+    await this.rewriteAccessFiles();
   }
 
   /** Admits the new address of a member whose DNS name has changed. */

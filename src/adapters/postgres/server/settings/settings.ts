@@ -99,6 +99,8 @@ export interface ServerConfig {
   readonly appRole: string | null;
   /** Further CIDR ranges from which members replicate, for networks that translate addresses. */
   readonly replicationFrom: readonly string[];
+  /** The addresses of clones, which may not replicate (CLONE-3). */
+  readonly refusedAddresses?: readonly string[];
   readonly overrides: Settings;
   /** Defaults that fit this host. */
   readonly hostDefaults?: Settings;
@@ -238,6 +240,10 @@ export function hbaConf(
   // A certificate identifies a peer better than its source address, which changes when its host gains another one.
   const isAnySource = config.tls?.isRequired === true && config.replicationFrom.length === 0;
   const hosts = new Set(isAnySource ? ["all"] : ["samehost", ...memberAddresses, ...config.replicationFrom]);
+  // The topology may since have given a clone's address to a member.
+  const refused = (config.refusedAddresses ?? [])
+    .map(hbaAddress)
+    .filter((one) => !memberAddresses.includes(one));
   const { adopted, appRole } = config;
   const [type, method] = replicatorAccess(config.tls);
   const replicator = [...hosts].flatMap((host) => [
@@ -264,6 +270,7 @@ export function hbaConf(
       : [
           `host ${quoteName(config.database)} ${quoteName(appRole)},${quoteName(secondLogin(appRole))} samehost scram-sha-256`,
         ]),
+    ...refused.map((address) => `host replication replicator ${address} reject`),
     ...replicator,
     ...activeActiveRules,
     ...(adopted && adopted.superuser !== "holdfast"
