@@ -346,7 +346,9 @@ export const guardSetupSql = `
     `begin update ${definitions} set rewrite = rewrite | pg_event_trigger_table_rewrite_reason()
       where (definition->>'oid')::oid = pg_event_trigger_table_rewrite_oid(); end`,
   )}
-  ${onEvent("check_index", "ddl_command_start when tag in ('CREATE INDEX')", guardConcurrentIndex, false)}`;
+  ${onEvent("check_index", "ddl_command_start when tag in ('CREATE INDEX')", guardConcurrentIndex, false)}
+  -- A new release may know further obstacles. The guard would take those that a table has already for new ones, and refuse all DDL.
+  select ${schema}.remember(name) from ${definitions};`;
 
 /**
  * Stores the table's current definition, and guards it from then on. Run it as the superuser, after creating

@@ -20,7 +20,30 @@ const columns = (table: string) =>
   `pg_attribute a join pg_type y on y.oid = a.atttypid and a.attrelid = ${table} and a.attnum > 0 and not a.attisdropped`;
 const isOwnTrigger = `(select pronamespace from pg_proc where oid = tgfoid) = to_regnamespace('${schema}')`;
 
-/** Rows of `reason` and `hint`: what would make a row mean or become something else in another region. */
+/**
+ * Oids of the functions of ordinary roles that a merge into the table runs: those of its checks, indexes, generated columns and domains.
+ * They run as the replication role, which may read and write every replicated table.
+ */
+const mergedCodeOf = (table: string) => `
+  with recursive used (class, id) as (
+    select 'pg_class'::regclass::oid, ${table}
+    union select next.* from used, lateral (
+      select refclassid, refobjid from pg_depend where classid = class and objid = id and class <> 'pg_proc'::regclass
+      union all select tableoid, oid from pg_constraint where contype in ('c', 'x') and class = 'pg_class'::regclass and conrelid = id
+      union all select tableoid, oid from pg_constraint where class = 'pg_type'::regclass and contypid = id
+      union all select 'pg_class'::regclass, indexrelid from pg_index where class = 'pg_class'::regclass and indrelid = id
+      union all select 'pg_class'::regclass, typrelid from pg_type where class = 'pg_type'::regclass and oid = id and typrelid <> 0
+      union all select d.tableoid, d.oid from pg_attrdef d join pg_attribute g on (attrelid, attnum) = (adrelid, adnum)
+        where class = 'pg_class'::regclass and adrelid = id and attgenerated <> '') next)
+  select p.oid from used join pg_proc p on class = 'pg_proc'::regclass and p.oid = id join pg_roles on pg_roles.oid = proowner and not rolsuper`;
+
+/** This table as `mine`, and as `theirs` each replicated table of another owner. */
+const withOtherOwners = (table: string) => `
+  pg_class mine join pg_class theirs on mine.oid = ${table} and theirs.relowner <> mine.relowner
+    and theirs.oid in (select tgrelid from pg_trigger where tgname = 'holdfast_inserted' and ${isOwnTrigger})`;
+const oneOwnerHint = "Give the replicated tables one owner, or make a superuser the owner of that function.";
+
+/** Rows of `reason` and `hint`: what would make a row mean or become something else in another region, or reach another owner's table. */
 export const hazardsOf = (table: string) =>
   [
     obstacle(
@@ -42,6 +65,19 @@ export const hazardsOf = (table: string) =>
       "Drop the cast from or to text, or define it WITH INOUT.",
       `${columns(table)} join pg_cast k on (k.castsource, k.casttarget) in ((y.oid, 'text'::regtype), ('text'::regtype, y.oid))
         join pg_proc f on f.oid = k.castfunc join pg_roles o on o.oid = f.proowner and not o.rolsuper`,
+    ),
+    obstacle(
+      "function %s would run during merges, and could then read and change the replicated tables of other owners",
+      "code.oid::regprocedure",
+      oneOwnerHint,
+      `(${mergedCodeOf(table)}) code where exists (
+        select from ${withOtherOwners(table)} where not pg_has_role(mine.relowner, theirs.relowner, 'usage'))`,
+    ),
+    obstacle(
+      "the replicated table %s of another owner runs a function during merges, which could then read and change this table",
+      "theirs.oid::regclass",
+      oneOwnerHint,
+      `${withOtherOwners(table)} where not pg_has_role(theirs.relowner, mine.relowner, 'usage') and exists (${mergedCodeOf("theirs.oid")})`,
     ),
     obstacle(
       "the column name %I is reserved for row versions",
