@@ -8,7 +8,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { posix } from "node:path";
 import { gzipSync } from "node:zlib";
 import { build } from "esbuild";
-import { Marked, type Token, type Tokens } from "marked";
+import { Marked, Renderer, type Token, type Tokens } from "marked";
 
 /** What a search can find: a heading, and the text up to the next one. */
 interface Section {
@@ -79,6 +79,13 @@ function renderPage(source: string): string {
 
   marked.use({
     renderer: {
+      // On a phone, each row is a block, and each cell shows the heading of its column (`style.css`).
+      table(token) {
+        const labels = token.header.map((cell) => escapeHtml(textOf(cell.tokens).trim()));
+        let cell = 0;
+        const html = Renderer.prototype.table.call(this, token);
+        return html.replace(/<td\b/g, () => `<td data-label="${labels[cell++ % labels.length]}"`);
+      },
       tablerow({ text }) {
         const name = /^<td><code>(Holdfast[A-Z]\w+)/.exec(text)?.[1];
         return `<tr${name === undefined ? "" : ` id="${name}"`}>\n${text}</tr>\n`;
