@@ -1,7 +1,9 @@
 /** Loads and runs the requested command. */
+
 import { Command, CommanderError, Help, Option } from "commander";
 import { version } from "../core/model/version.ts";
 import { currentBuild, isInstalled } from "../host/program-file.ts";
+import { guardOutput } from "../host/terminal.ts";
 import { exit, exitHelp, exitWith } from "./exit.ts";
 import { orReportError } from "./failure.ts";
 import { overview, spellingOf, subcommandsOf, withoutNoun } from "./help/nouns.ts";
@@ -45,6 +47,8 @@ export async function runCommandLine(commands: Commands): Promise<void> {
   // Otherwise `upgrade` would take the option --to of its subcommand.
   program.enablePositionalOptions(requested === "upgrade" && next === "postgres");
   const isServer = ["agent", "edge", "fencer", "run"].includes(requested);
+  // The log of a server escapes its own text.
+  if (!isServer) for (const stream of [process.stdout, process.stderr]) guardOutput(stream);
   const isKnown = Object.hasOwn(commands, requested);
   if (suggestion !== null) {
     process.stderr.write(

@@ -6,6 +6,7 @@ import { type Command, type CommandOptions, Option } from "commander";
 import { AgentClient, operatorConnector } from "../adapters/client.ts";
 import { HoldfastError } from "../core/model/error-code.ts";
 import { hostsOf } from "../core/model/hosts.ts";
+import { shellWord } from "../core/model/primitives/shell-word.ts";
 import type { Address } from "../core/model/topology.ts";
 import { dnsCacheFile, loadDnsCache } from "../host/network/dns-cache.ts";
 import { readToken } from "../host/token.ts";
@@ -85,7 +86,7 @@ async function findDemo({ state, topology }: ConnectOptions): Promise<ConnectOpt
   } catch (error) {
     // Defer the error until an agent is called. Some commands, such as comparing two files, need none.
     return new Error(
-      `cannot read the demo's state file ${file}: ${(error as Error).message}; start one with "holdfast demo --no-load --state ${file}"`,
+      `cannot read the demo's state file ${file}: ${(error as Error).message}; start one with "holdfast demo --no-load --state ${shellWord(file)}"`,
     );
   }
 }

@@ -5,6 +5,7 @@ import type { ProposalView } from "../core/model/access/users.ts";
 import { forcedFailoverCommand } from "../core/model/pending-decision.ts";
 import { lostBySwitchover } from "../core/model/planned-change.ts";
 import { describeNames } from "../core/model/primitives/describe.ts";
+import { shellWord } from "../core/model/primitives/shell-word.ts";
 import type { RequestRecord } from "../core/model/record.ts";
 import {
   type DataStoreView,
@@ -16,7 +17,6 @@ import type { LevelRecord } from "../core/model/traffic/degradation.ts";
 import type { DrainRecord } from "../core/model/traffic/drain.ts";
 import type { Action } from "./action-dialog.ts";
 import { send } from "./api-client.ts";
-import { quoted } from "./components.ts";
 import { html } from "./html.ts";
 import { done, resultOfDrain, resultOfLevel } from "./results.ts";
 
@@ -33,7 +33,7 @@ function requested(
   return {
     about,
     needs: { rule: kind, dataStore: about.name, ...(target.toRegion && { region: target.toRegion }) },
-    command: (why) => `${line} --if-epoch ${about.epoch} --reason ${quoted(why)}`,
+    command: (why) => `${line} --if-epoch ${about.epoch} --reason ${shellWord(why)}`,
     run: ({ by, why, key }) => send<RequestRecord>("POST", "/v1/requests", { ...body, by, why }, key),
   };
 }
@@ -75,7 +75,7 @@ export function dataLoss(store: DataStoreView, price: string): Action {
     verb: "Promote, and accept the loss",
     typed: name,
     ...requested(store, "allow-data-loss", "holdfast failover"),
-    command: (why) => forcedFailoverCommand(name, store.epoch, quoted(why)),
+    command: (why) => forcedFailoverCommand(name, store.epoch, shellWord(why)),
   };
 }
 
@@ -111,7 +111,7 @@ export function degrade(service: ServiceView, level: number, forMs: number): Act
       : html`<p>Features that the topology disables at level ${level} are turned off everywhere${forMs > 0 ? `, for ${forMs / 60_000} minutes` : ", until an operator turns them on"}.</p>`,
     verb: isBack ? "Turn on" : "Degrade",
     command: (why) =>
-      `holdfast traffic degrade ${name} --level ${level}${forMs > 0 ? ` --for ${forMs / 60_000}m` : ""} --reason ${quoted(why)}`,
+      `holdfast traffic degrade ${name} --level ${level}${forMs > 0 ? ` --for ${forMs / 60_000}m` : ""} --reason ${shellWord(why)}`,
     needs: { rule: "degrade", service: name },
     run: async ({ by, why, key }) =>
       resultOfLevel(await send<LevelRecord>("PUT", `/v1/levels/${name}`, { level, forMs, by, why }, key)),
@@ -136,7 +136,7 @@ export function drain({ services }: StatusView, region: string): Action {
     effect: html`<p>For two hours ${region} gets no more requests; those in progress finish. Its databases stay as they are.</p>
       ${effects.length > 0 && html`<ul class="effects">${effects.map((effect) => html`<li>${effect}</li>`)}</ul>`}`,
     verb: "Drain",
-    command: (why) => `holdfast traffic drain ${region} --for 2h --reason ${quoted(why)}`,
+    command: (why) => `holdfast traffic drain ${region} --for 2h --reason ${shellWord(why)}`,
     ...ordered(region, 100, twoHours),
   };
 }
@@ -199,7 +199,7 @@ export function settlement(id: string, text: string): Action {
     effect: html`<p>${text}.</p><p>It no longer needs attention, in the status or in notifications. The files stay where they are.</p>`,
     verb: "Settle",
     loss: id,
-    command: (why) => `holdfast incident settle ${id} --reason ${quoted(why)}`,
+    command: (why) => `holdfast incident settle ${id} --reason ${shellWord(why)}`,
     needs: { rule: "review" },
     async run({ by, why, key }) {
       await send("POST", `/v1/losses/${encodeURIComponent(id)}`, { by, why }, key);

@@ -142,11 +142,6 @@ function selectText(line: string): void {
   area.remove();
 }
 
-/** Quotes a shell argument if necessary. */
-export function quoted(word: string): string {
-  return /^[\w.,:/@=-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
-}
-
 export function Card(props: {
   readonly title: string;
   readonly id?: string;

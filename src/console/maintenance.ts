@@ -2,6 +2,7 @@
 
 import type { VNode } from "preact";
 import { describeNames } from "../core/model/primitives/describe.ts";
+import { shellWord } from "../core/model/primitives/shell-word.ts";
 import type { RunView } from "../core/model/run.ts";
 import { primariesIn, quorumStandbysIn, shutdownBlockers } from "../core/model/shutdown-blockers.ts";
 import type { DrainView, RegionView, StatusView } from "../core/model/status.ts";
@@ -13,7 +14,7 @@ import {
 import type { Action } from "./action-dialog.ts";
 import { preservedBy } from "./actions.ts";
 import { type ApiError, apiGet, send } from "./api-client.ts";
-import { pause, quoted } from "./components.ts";
+import { pause } from "./components.ts";
 import { html } from "./html.ts";
 import { done } from "./results.ts";
 
@@ -29,7 +30,7 @@ export function beginMaintenance(view: StatusView, region: string): Action {
         ${primaries.length > 0 && html` ${describeNames(primaries.map(({ name }) => name))} will switch over to another region: writes wait for a moment. ${preservedBy(...primaries)}`}</p>
       <p>Before you switch the hosts off, run the command below as well: it waits for requests that are in progress, and checks etcd.</p>`,
     verb: "Begin",
-    command: (why) => `holdfast maintenance ${region} --begin --reason ${quoted(why)}`,
+    command: (why) => `holdfast maintenance ${region} --begin --reason ${shellWord(why)}`,
     needs: { rule: "drain", region },
     run: async ({ by, why, key }) => {
       await runPlan({ direction: "leave", region }, by, why, key);
@@ -51,7 +52,7 @@ export function allowAloneAction(view: StatusView, region: string, drain: DrainV
     effect: html`<p>Without the hosts of ${region}, ${needs.map(({ because }) => because).join("; ")}.</p>
       <p>Writes then do not pause when you switch them off. <b>Until ${region} is back, no member can take over, and a lost primary loses writes.</b></p>`,
     verb: "Continue without it",
-    command: (why) => `holdfast maintenance ${region} --begin --alone --reason ${quoted(why)}`,
+    command: (why) => `holdfast maintenance ${region} --begin --alone --reason ${shellWord(why)}`,
     needs: { rule: "drain", region },
     run: async ({ by, why, key }) => {
       await runPlan({ direction: "leave", region, alone: true }, by, why, key);

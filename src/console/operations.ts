@@ -1,10 +1,12 @@
 /** Everything that is in progress, with its owner, reason, age and progress. */
+
 import type { VNode } from "preact";
 import { cancelCommand, type Operation, ownerOf } from "../core/model/operations/operation.ts";
+import { shellWord } from "../core/model/primitives/shell-word.ts";
 import type { StatusView } from "../core/model/status.ts";
 import { type Action, ActionButton } from "./action-dialog.ts";
 import { send } from "./api-client.ts";
-import { Ago, Card, quoted, StatusIcon, useTruncatedList } from "./components.ts";
+import { Ago, Card, StatusIcon, useTruncatedList } from "./components.ts";
 import { html } from "./html.ts";
 import { done } from "./results.ts";
 
@@ -32,7 +34,7 @@ function cancellation(operation: Operation): Action {
     title: `Stop the ${operation.title}`,
     effect: html`<p>${ownerOf(operation)} has started it, and may rely on it. ${effect}</p>`,
     verb: "Stop it",
-    command: (why) => `${cancelCommand(operation)} --reason ${quoted(why)}`,
+    command: (why) => `${cancelCommand(operation)} --reason ${shellWord(why)}`,
     needs: { rule: "cancel" },
     async run({ by, why, key }) {
       await send("POST", `/v1/operations/${operation.id}/cancel`, { by, why }, key);

@@ -1,8 +1,10 @@
 /** Plan runs, which an operator starts, follows and responds to. */
+
 import type { VNode } from "preact";
 import type { Subject } from "../core/model/access/users.ts";
 import type { PlanView } from "../core/model/plan.ts";
 import { describeSpan, withoutCommand } from "../core/model/primitives/describe.ts";
+import { shellWord } from "../core/model/primitives/shell-word.ts";
 import type { RunEnd, RunResponse, RunStepView, RunSummary, RunView } from "../core/model/run.ts";
 import { regionOfScope } from "../core/model/scope.ts";
 import { isWaiting } from "../features/plans/decisions/answers.ts";
@@ -10,7 +12,7 @@ import { stepsIn } from "../features/plans/decisions/page.ts";
 import { promptText } from "../features/plans/decisions/run-view.ts";
 import { type Action, ActionButton } from "./action-dialog.ts";
 import { send } from "./api-client.ts";
-import { Ago, Card, Command, quoted, readable, StatusIcon, type Tone, timeOf } from "./components.ts";
+import { Ago, Card, Command, readable, StatusIcon, type Tone, timeOf } from "./components.ts";
 import { html } from "./html.ts";
 import { done } from "./results.ts";
 
@@ -25,7 +27,7 @@ export function startAction(plan: PlanView): Action {
     effect: html`<ul class="effects">${effects.map((effect) => html`<li>${withoutCommand(effect)}</li>`)}</ul>
       <ol class="plan">${stepsIn(plan, now).map(({ id, text }) => html`<li key=${id}>${text}</li>`)}</ol>`,
     verb: "Start",
-    command: (why) => `holdfast plan run ${name} --reason ${quoted(why)}`,
+    command: (why) => `holdfast plan run ${name} --reason ${shellWord(why)}`,
     needs: { rule: "run-plan", ...subjectOf(name) },
     run: async ({ by, why, key }) => {
       const { id } = await send<RunView>("POST", "/v1/runs", { plan: name, by, why }, key);
@@ -65,7 +67,7 @@ export function responseAction(
     effect: html`<p>${promptText(step)}</p><p>${effects[answer]}</p>`,
     verb: verbs[answer],
     ...((answer === "done" || answer === "approve" || answer === "again") && { isReasonNeeded: false }),
-    command: (why) => `holdfast plan answer ${id} ${answer} --step ${step.id} --reason ${quoted(why)}`,
+    command: (why) => `holdfast plan answer ${id} ${answer} --step ${step.id} --reason ${shellWord(why)}`,
     ...responding({ id, plan }, answer, step.id),
   };
 }
@@ -76,7 +78,7 @@ export function stopAction({ id, plan }: Pick<RunView, "id" | "plan">, answer: "
     title: `${verbs[answer]}: ${plan}`,
     effect: html`<p>${effects[answer]} A step that is in progress runs to completion.</p>`,
     verb: verbs[answer],
-    command: (why) => `holdfast plan answer ${id} ${answer} --reason ${quoted(why)}`,
+    command: (why) => `holdfast plan answer ${id} ${answer} --reason ${shellWord(why)}`,
     ...responding({ id, plan }, answer),
   };
 }

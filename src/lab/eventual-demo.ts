@@ -10,6 +10,7 @@ import { dirname, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { loadOrMakeSecrets } from "../adapters/adapters.ts";
 import { activeActiveRole } from "../core/model/database/postgres.ts";
+import { shellWord } from "../core/model/primitives/shell-word.ts";
 import { compileLayout, layOut } from "./layout.ts";
 import { asAdmin, openSession } from "./sql-session.ts";
 import { prepareDirectories, World } from "./world.ts";
@@ -130,7 +131,7 @@ export async function showEventual({
       return print("  To try that, and your own SQL: holdfast demo --eventual --no-load\n\n");
     print(`\nWEST='${urlOf(west)}'\nCENTRAL='${urlOf(central)}'\n\n`);
     reportProgress(
-      `ready: "holdfast conflicts --state ${stateFile}", or write as examples/cart does; Ctrl-C stops and removes everything`,
+      `ready: "holdfast conflicts --state ${shellWord(stateFile)}", or write as examples/cart does; Ctrl-C stops and removes everything`,
     );
     if (!signal.aborted) await once(signal, "abort");
   } finally {

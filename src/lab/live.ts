@@ -1,5 +1,6 @@
 /** The live view of a lab in a terminal: the primary, the speed, and the latest events. */
 
+import { clearScreen, hideCursor, ownSequences, showCursor } from "../host/terminal.ts";
 import { dataStoreName } from "./layout.ts";
 import type { LiveStats } from "./load/stats.ts";
 import type { Observer } from "./observer.ts";
@@ -28,7 +29,7 @@ export class LiveView {
   constructor(parts: LiveParts) {
     this.#parts = parts;
     this.#timer = setInterval(() => this.#draw(), 500);
-    process.stdout.write("\u001b[?25l");
+    process.stdout.write(ownSequences(hideCursor, process.stdout));
   }
 
   reportProgress(text: string): void {
@@ -38,7 +39,7 @@ export class LiveView {
 
   close(): void {
     clearInterval(this.#timer);
-    process.stdout.write("\u001b[?25h\n");
+    process.stdout.write(`${ownSequences(showCursor, process.stdout)}\n`);
   }
 
   #draw(): void {
@@ -78,6 +79,6 @@ export class LiveView {
       );
     }
     lines.push("", ...this.#events.map((line) => paint("dim", line)), "", this.#parts.hint);
-    process.stdout.write(`\u001b[2J\u001b[H${lines.join("\n")}\n`);
+    process.stdout.write(`${ownSequences(clearScreen, process.stdout)}${lines.join("\n")}\n`);
   }
 }

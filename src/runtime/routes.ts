@@ -1,5 +1,7 @@
 /** What the route tables of the API and of the features have in common. */
+
 import { z } from "zod";
+import { terminalText } from "../core/model/primitives/terminal-text.ts";
 
 /** Defaults for a read-only route, open to every user with the `see` permission. */
 export const readRoute = {
@@ -24,5 +26,7 @@ export const text = z.string();
 /** Today's values; a later version may have more. */
 export const openEnum = <const Known extends string>(...known: readonly Known[]) =>
   z.union([z.enum(known), z.string()]);
-export const by = z.string().min(1).max(200).describe("the requesting user");
-export const why = z.string().max(1000).default("");
+/** A text that users fill, and that others see within a line. A line feed becomes a space, so that it cannot forge a further line. */
+export const line = z.string().overwrite((given) => terminalText(given.replace(/[\r\n]+/g, " ")));
+export const by = line.min(1).max(200).describe("the requesting user");
+export const why = line.max(1000).default("");

@@ -1,5 +1,7 @@
 /** An agent's log on stderr: JSON lines, or plain lines on a terminal. */
+
 import { styleText } from "node:util";
+import { terminalText } from "../../core/model/primitives/terminal-text.ts";
 import type { LogRecord } from "../../host/telemetry/log-exporter.ts";
 import { linesTo, type Send, toStderr } from "../../host/telemetry/log-lines.ts";
 
@@ -62,7 +64,7 @@ function prettyLine(level: LogLevel, text: string, details: Readonly<Record<stri
   const time = new Date().toISOString().slice(11, 23);
   const paint = (colour: (typeof colours)[LogLevel], part: string) =>
     styleText(colour, part, { stream: process.stderr });
-  return `${paint("gray", time)} ${paint(colours[level], level.padEnd(5))} ${text}${paint("gray", rest)}`;
+  return `${paint("gray", time)} ${paint(colours[level], level.padEnd(5))} ${terminalText(text)}${paint("gray", terminalText(rest))}`;
 }
 
 /** Ids by which other programs join lines with traces and metrics. */

@@ -2,7 +2,7 @@
 
 import { z } from "zod";
 import { sessionWaitMaxMs } from "../../core/model/session.ts";
-import { by, why } from "../../runtime/routes.ts";
+import { by, line, why } from "../../runtime/routes.ts";
 import { memberReport } from "../store/decode.ts";
 
 const nameSchema = (error?: string) =>
@@ -166,7 +166,7 @@ export const drainBodySchema = z
     ],
   });
 
-const boundedText = (maxLength: number) => z.string().trim().min(1).max(maxLength);
+const boundedText = (maxLength: number) => line.trim().min(1).max(maxLength);
 
 export const settleVersionBodySchema = z.strictObject({
   act: z.enum(["bring-back", "leave"]).describe("restore the losing row version, or keep the current row"),
@@ -179,7 +179,7 @@ export const settleBodySchema = z.strictObject({
 });
 
 export const reviewBodySchema = z.discriminatedUnion("add", [
-  z.strictObject({ add: z.literal("note"), text: boundedText(4000), by }),
+  z.strictObject({ add: z.literal("note"), text: z.string().trim().min(1).max(4000), by }),
   z.strictObject({
     add: z.literal("action"),
     text: boundedText(1000),
@@ -204,7 +204,7 @@ export const reviewBodySchema = z.discriminatedUnion("add", [
   }),
 ]);
 
-const sentence = z.string().max(300);
+const sentence = line.max(300);
 const nullableDuration = z.number().min(0).nullable();
 
 /** About 12 KB at most. */
@@ -221,7 +221,7 @@ export const drillBodySchema = z.strictObject({
   objectives: z
     .array(
       z.strictObject({
-        label: z.string().max(100),
+        label: line.max(100),
         unit: z.enum(["ms", "count"]),
         atMost: z.number(),
         measured: z.number().nullable(),
@@ -233,10 +233,10 @@ export const drillBodySchema = z.strictObject({
   detectedMs: nullableDuration.default(null),
   recoveredMs: nullableDuration.default(null),
   events: z
-    .array(z.strictObject({ atMs: z.number(), who: z.string().max(100), what: sentence }))
+    .array(z.strictObject({ atMs: z.number(), who: line.max(100), what: sentence }))
     .max(20)
     .default([]),
-  version: z.string().max(50),
+  version: line.max(50),
   report: z
     .union([z.literal(""), z.url({ protocol: /^https?$/ }).max(1000)])
     .default("")

@@ -10,6 +10,7 @@ import type { HoldfastError } from "../../core/model/error-code.ts";
 import { describeOperation } from "../../core/model/operations/operation.ts";
 import { blockerOf, wholeInstallation } from "../../core/model/operations/overlaps.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
+import { shellWord } from "../../core/model/primitives/shell-word.ts";
 import type { RolloutView, TopologyView } from "../../core/model/rollout.ts";
 import type { Topology } from "../../core/model/topology.ts";
 import { baseOf } from "../../features/rollout/base.ts";
@@ -235,7 +236,7 @@ async function applyOnce(
   report(describePlan(plan, paintFor(process.stdout), loaded.text));
   for (const { region } of others)
     report(
-      `\n${region} runs a different topology than ${running.region}: see "holdfast config diff ${file} --running"`,
+      `\n${region} runs a different topology than ${running.region}: see "holdfast config diff ${shellWord(file)} --running"`,
     );
   const current = { text: running.text, base: baseOf(before) };
   if (!edited && isStale(loaded.text, current, connection.origin)) {

@@ -12,6 +12,7 @@ import { parseDuration } from "../../core/config/decoding/units.ts";
 import { type Diagnostic, worstOf } from "../../core/model/diagnostic.ts";
 import { checkJson } from "../../core/model/diagnostic-json.ts";
 import { describeSpan } from "../../core/model/primitives/describe.ts";
+import { shellWord } from "../../core/model/primitives/shell-word.ts";
 import { exit, exitWith } from "../exit.ts";
 import { countOf, sourceFrame } from "../output/diagnostics.ts";
 import { type Paint, paintFor } from "../output/paint.ts";
@@ -51,7 +52,7 @@ export function register(program: Command): void {
       const loaded = isOutdated ? { ...running, file: "the running topology" } : own;
       if (!options.json && isOutdated)
         process.stderr.write(
-          `${own.file} differs from the running topology; "holdfast config check ${own.file}" checks the file\n`,
+          `${own.file} differs from the running topology; "holdfast config check ${shellWord(own.file)}" checks the file\n`,
         );
       if (!options.json) printWarnings(loaded);
       if (!options.json && file === defaultFile) warnIfRunningDiffers(file, loaded.topology);

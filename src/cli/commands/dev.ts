@@ -6,6 +6,7 @@
 import { existsSync } from "node:fs";
 import { createServer } from "node:net";
 import { join, resolve } from "node:path";
+import { stripVTControlCharacters } from "node:util";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { packageDirectory } from "../../host/program-file.ts";
 import { writeReport } from "../../lab/demo.ts";
@@ -166,7 +167,9 @@ async function run(command: readonly string[], options: Options): Promise<void> 
       show: (region, line) => {
         if (!regions.includes(region)) regions.push(region);
         const colour = colours[regions.indexOf(region) % colours.length] ?? "blue";
-        process.stderr.write(`${paint(colour, `${region.padEnd(width)} |`)} ${line}\n`);
+        process.stderr.write(
+          `${paint(colour, `${region.padEnd(width)} |`)} ${stripVTControlCharacters(line)}\n`,
+        );
       },
       signal: stop.signal,
     });

@@ -1,12 +1,14 @@
 /**
  * `holdfast evidence`: one directory for auditors, signed, that opens and can be checked without Holdfast.
  */
+
 import { createPublicKey, verify } from "node:crypto";
 import { mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
 import { parseAuditEntry, verifyAuditCopies } from "../../core/auth/chain.ts";
 import type { AuditEntry } from "../../core/model/access/audit.ts";
+import { shellWord } from "../../core/model/primitives/shell-word.ts";
 import { evidenceOf, incompleteBefore } from "../../core/review/evidence.ts";
 import { userName } from "../../host/accounts.ts";
 import { digest } from "../../host/digest.ts";
@@ -80,7 +82,7 @@ async function run(directory: string, options: Options): Promise<void> {
   writeOutputFile(join(directory, signature), Buffer.from(signed.signature, "base64"));
   writeOutputFile(join(directory, "key.pem"), signed.publicKey);
   process.stdout.write(
-    `${items.length} records from ${from} to ${to}: open ${join(directory, "index.html")}, check with "holdfast security evidence --check ${directory}"\n`,
+    `${items.length} records from ${from} to ${to}: open ${join(directory, "index.html")}, check with "holdfast security evidence --check ${shellWord(directory)}"\n`,
   );
 }
 

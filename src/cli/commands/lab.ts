@@ -3,6 +3,7 @@
 import { join, resolve } from "node:path";
 import { Argument, type Command, InvalidArgumentError, Option } from "commander";
 import { layouts } from "../../core/config/starter.ts";
+import { shellWord } from "../../core/model/primitives/shell-word.ts";
 import { leaseProfiles } from "../../core/model/profile.ts";
 import { readTextFile } from "../../host/files/text-file.ts";
 import { packagedDrivers } from "../../lab/drivers/workload.ts";
@@ -182,7 +183,7 @@ async function up(options: UpOptions): Promise<void> {
           ({ name, host, ports }) =>
             `${name.padEnd(12)} ${host.padEnd(12)} edge http://${host}:${ports.edge}  agent http://${host}:${ports.agent}`,
         ),
-        `status:         holdfast status --state ${lab.stateFile}`,
+        `status:         holdfast status --state ${shellWord(lab.stateFile)}`,
         ...(own ? [`enter the lab:  ${[...commandPrefix, "sh"].join(" ")}`] : []),
         `enter a region: ${[...commandPrefix, ...(lab.network.regions[0]?.prefix ?? []), "sh"].join(" ")}`,
         "Ctrl-C stops and removes everything",

@@ -5,6 +5,7 @@ import type { Command } from "commander";
 import { HoldfastError } from "../../core/model/error-code.ts";
 import { isUnserved } from "../../core/model/shutdown-blockers.ts";
 import type { StatusView } from "../../core/model/status.ts";
+import { clearScreen, ownSequences } from "../../host/terminal.ts";
 import { agentCommand, type Connection, type ConnectOptions, connect } from "../connect.ts";
 import { exit, exitWith, reportError } from "../exit.ts";
 import { describeFailure } from "../failure.ts";
@@ -30,7 +31,8 @@ export function register(program: Command): void {
         // Operators watch during failures, and agents may be back in a moment.
         const isGone = view instanceof HoldfastError && view.code === "HOLDFAST_AGENT_UNREACHABLE";
         if (view instanceof Error && !(options.watch && isGone)) throw view;
-        if (options.watch && process.stdout.isTTY) process.stdout.write("\u001b[2J\u001b[H");
+        if (options.watch && process.stdout.isTTY)
+          process.stdout.write(ownSequences(clearScreen, process.stdout));
         if (view instanceof Error) {
           reportError(describeFailure(view)?.text ?? view.message, exit.unreachable);
           await sleep(1000);

@@ -4,10 +4,12 @@
  * Each region has its own mount, and they change at different times. So a pod acts on a change of its mount, not on a difference from the
  * running topology, and ignores a change that the cluster has already been through.
  */
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { compileFor } from "../../agent/process/stored-topology.ts";
+import { shellWord } from "../../core/model/primitives/shell-word.ts";
 import { scopesInMaintenance } from "../../core/model/shutdown-blockers.ts";
 import { digest } from "../../host/digest.ts";
 import { noInspector } from "../../host/exec.ts";
@@ -53,7 +55,7 @@ export function pendingTopology(
   const history = observeMount(before, digest(text), digest(runningText));
   if (history.settled !== before?.settled && text !== runningText)
     log(
-      `the mounted topology may be older than the running one, so it is not applied automatically: to apply it, run "holdfast config apply ${filesIn(from).topology}"`,
+      `the mounted topology may be older than the running one, so it is not applied automatically: to apply it, run "holdfast config apply ${shellWord(filesIn(from).topology)}"`,
     );
   if (JSON.stringify(history) !== stored) replaceFile(historyFile(configDir), JSON.stringify(history));
   return history.settled === digest(text) ? null : text;

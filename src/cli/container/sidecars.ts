@@ -4,9 +4,11 @@
  * Before each start, a sidecar creates a file in `requests/`. This container prepares the start, writes a script to `commands/`, which
  * sidecars can only read, and removes the request. Sidecars keep running while this container restarts.
  */
+
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { shellWord } from "../../core/model/primitives/shell-word.ts";
 import { replaceFile } from "../../host/files/atomic-file.ts";
 import type { HostProcess, ProcessName } from "../setup/processes.ts";
 import { runOnce } from "../setup/supervisor.ts";
@@ -55,5 +57,5 @@ export async function serveSidecars(
 
 function scriptOf({ command, args, env }: HostProcess): string {
   const words = [...Object.entries(env()).map((pair) => pair.join("=")), command, ...args];
-  return `exec env ${words.map((word) => `'${word.replaceAll("'", "'\\''")}'`).join(" ")}\n`;
+  return `exec env ${words.map(shellWord).join(" ")}\n`;
 }

@@ -4,7 +4,9 @@
  * The scripts do not start Node, because speed matters more than completeness. They extract region and data
  * store names from the host's topology, assuming its usual formatting.
  */
+
 import type { Argument, Command, Option } from "commander";
+import { shellQuoted } from "../../core/model/primitives/shell-word.ts";
 import { nouns } from "./nouns.ts";
 
 export const shells = ["bash", "zsh", "fish"] as const;
@@ -156,11 +158,10 @@ complete -o default -F _holdfast holdfast
 }
 
 /** In single quotes. */
-const quoted = (text: string) => `'${text.replaceAll("'", "'\\''")}'`;
 
 function forZsh(levels: readonly Level[]): string {
   const described = (all: readonly Word[]) =>
-    all.map(({ word, about }) => quoted(`${word}:${about}`)).join(" ");
+    all.map(({ word, about }) => shellQuoted(`${word}:${about}`)).join(" ");
   const ofLevels = levels.map(
     ({ path, commands, options, values }) =>
       `    "${path}") commands=(${described(commands)}); options=(${described(options)}); values=($(echo ${shellWords(values)})) ;;`,
@@ -187,17 +188,17 @@ if [[ $funcstack[1] == _holdfast ]]; then _holdfast "$@"; else compdef _holdfast
 
 function forFish(levels: readonly Level[]): string {
   const lines = levels.flatMap(({ path, commands, options, values }) => {
-    const here = `complete -c holdfast -n ${quoted(`__holdfast_at ${quoted(path)}`)}`;
+    const here = `complete -c holdfast -n ${shellQuoted(`__holdfast_at ${shellQuoted(path)}`)}`;
     return [
-      ...commands.map(({ word, about }) => `${here} -f -a ${word} -d ${quoted(about)}`),
-      ...(values.length > 0 ? [`${here} -f -a ${quoted(fishWords(values))}`] : []),
+      ...commands.map(({ word, about }) => `${here} -f -a ${word} -d ${shellQuoted(about)}`),
+      ...(values.length > 0 ? [`${here} -f -a ${shellQuoted(fishWords(values))}`] : []),
       ...options.map(
         ({ word, about, values: of }) =>
-          `${here} -l ${word.slice(2)} -d ${quoted(about)}${of === null ? "" : of.length > 0 ? ` -x -a ${quoted(fishWords(of))}` : " -r"}`,
+          `${here} -l ${word.slice(2)} -d ${shellQuoted(about)}${of === null ? "" : of.length > 0 ? ` -x -a ${shellQuoted(fishWords(of))}` : " -r"}`,
       ),
     ];
   });
-  const paths = levels.filter(({ path }) => path !== "").map(({ path }) => quoted(path));
+  const paths = levels.filter(({ path }) => path !== "").map(({ path }) => shellQuoted(path));
   return `# ${head}
 function __holdfast_at
     set -l at ""

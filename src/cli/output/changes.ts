@@ -2,6 +2,7 @@
 import { parseAllDocuments, stringify } from "yaml";
 import type { Change } from "../../core/config/diff.ts";
 import { formatDuration } from "../../core/model/primitives/describe.ts";
+import { terminalText } from "../../core/model/primitives/terminal-text.ts";
 import type { Colour, Paint } from "./paint.ts";
 
 const marks: Readonly<Record<Change["kind"], readonly [mark: string, ink: Colour]>> = {
@@ -19,8 +20,9 @@ export function changeLines(changes: readonly Change[], paint: Paint, text: stri
   const lines = changes.flatMap((change) => {
     const [mark, colour] = marks[change.kind];
     const order = change.kind === "reordered" ? " order" : "";
-    const head = `${paint(colour, mark)} ${paint("bold", `${toFilePath(change.path)}${order}`)}`;
-    const warning = change.beware === "" ? [] : [`    ${paint("yellow", "warning")}: ${change.beware}`];
+    const head = `${paint(colour, mark)} ${paint("bold", `${terminalText(toFilePath(change.path))}${order}`)}`;
+    const warning =
+      change.beware === "" ? [] : [`    ${paint("yellow", "warning")}: ${terminalText(change.beware)}`];
     return resourcePath.test(change.path)
       ? [head, ...warning, ...(isNew(change) ? specLines(resources.get(change.path) ?? {}) : [])]
       : [`${head}: ${addedIn(resources, change) ?? valuesOf(change)}`, ...warning];
@@ -65,7 +67,8 @@ function valuesOf({ path, before, after }: Change): string {
 }
 
 function formatValue(value: unknown, path: string): string {
-  return stringify(toFileSyntax(value, path), { collectionStyle: "flow", lineWidth: 0 }).trimEnd();
+  const options = { collectionStyle: "flow", lineWidth: 0, blockQuote: false } as const;
+  return terminalText(stringify(toFileSyntax(value, path), options).trimEnd().replace(/\n\s*/g, " "));
 }
 
 /** Recursively converts `keepMs: 3600000` to `keep: 1h`, and omits unset fields. */

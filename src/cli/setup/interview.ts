@@ -1,4 +1,5 @@
 /** The questions of `holdfast init`, for what no option has answered. */
+
 import { hostname } from "node:os";
 import { createInterface } from "node:readline/promises";
 import { InvalidArgumentError } from "commander";
@@ -13,6 +14,7 @@ import {
   type StarterRegion,
 } from "../../core/config/starter.ts";
 import type { PolicyMode } from "../../core/model/topology.ts";
+import { forLineEditor } from "../../host/terminal.ts";
 import { parseArchive, parsePager, placements } from "./offers.ts";
 import { parseHost, parseMaxAge, parseName, parseRpo, parseService, parseZones } from "./questions.ts";
 
@@ -44,7 +46,7 @@ export interface Dialog {
 
 /** Returns null if the operator cancels the questions with Ctrl-C or Ctrl-D. */
 export async function interview(given: Choices): Promise<Choices | null> {
-  const terminal = createInterface({ input: process.stdin, output: process.stderr });
+  const terminal = createInterface({ input: process.stdin, output: forLineEditor(process.stderr) });
   const gone = new AbortController();
   terminal.on("close", () => gone.abort());
   try {

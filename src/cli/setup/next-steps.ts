@@ -1,6 +1,7 @@
 /**
  * What an operator types after `holdfast init`, in the order in which no data store begins empty by mistake.
  */
+import { shellWord } from "../../core/model/primitives/shell-word.ts";
 import type { StatusView } from "../../core/model/status.ts";
 import type { FoundCluster } from "./survey.ts";
 
@@ -37,7 +38,7 @@ function beforeJoining(store: string, clusters: readonly FoundCluster[]): string
     return `${begins} To use an existing database, run "holdfast adopt ${store}" before that; to restore one from its archive, "holdfast restore ${store} --to latest --as-first".\n`;
   const adopting = clusters.map(
     ({ name, port, dataDir }) =>
-      `  PostgreSQL ${name} on port ${port}\n    holdfast adopt ${store} --no-wait --data-dir ${dataDir}\n`,
+      `  PostgreSQL ${name} on port ${port}\n    holdfast adopt ${store} --no-wait --data-dir ${shellWord(dataDir)}\n`,
   );
   return `${begins} To use a database that exists on this host, run this first:\n\n${adopting.join("\n")}`;
 }

@@ -1,10 +1,12 @@
 /** `holdfast test practice --topology`: a tabletop exercise in the simulator, which contacts no host. */
+
 import { randomInt } from "node:crypto";
 import { accessSync, constants, statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { createInterface } from "node:readline";
 import { describeNames } from "../../core/model/primitives/describe.ts";
 import { Random } from "../../core/model/primitives/random.ts";
+import { shellWord } from "../../core/model/primitives/shell-word.ts";
 import type { DataStore, Topology } from "../../core/model/topology.ts";
 import { userName } from "../../host/accounts.ts";
 import { writeOutputFile } from "../../host/files/atomic-file.ts";
@@ -67,7 +69,7 @@ export async function runTabletop(chosen: string | undefined, options: TabletopO
   const report = reportOf(exercise, conduct, { by: userName(), at, seed });
   terminal.print(debriefText(report));
   writeOutputFile(file, `${JSON.stringify(report, null, 2)}\n`);
-  terminal.print(`\nTo file this as a simulated drill: holdfast test drill record ${file}`);
+  terminal.print(`\nTo file this as a simulated drill: holdfast test drill record ${shellWord(file)}`);
   if (terminal.isInterrupted()) exitWith(exit.interrupted);
   else if (report.problems.length > 0) exitWith(exit.failed);
   else exitWith(report.objectivesMet ? exit.ok : exit.objectivesNotMet);

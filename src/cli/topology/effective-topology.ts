@@ -10,6 +10,7 @@ import {
   readStoredTopology,
   storedTopologyName,
 } from "../../agent/process/stored-topology.ts";
+import { shellWord } from "../../core/model/primitives/shell-word.ts";
 import { withStoredDefaults } from "../../core/model/stored/defaults.ts";
 import type { ActiveTopology } from "../../features/rollout/record.ts";
 import { recordedStateDir } from "./host-directories.ts";
@@ -109,7 +110,7 @@ function chooseTopology(
   const storedFile = join(stateDir, storedTopologyName);
   if (local.kind !== "valid") {
     process.stderr.write(
-      `warning: ${file} cannot be used (see "holdfast config validate ${file}"); the last topology that this host ran is in force\n`,
+      `warning: ${file} cannot be used (see "holdfast config validate ${shellWord(file)}"); the last topology that this host ran is in force\n`,
     );
     const text = stored.changed ?? "";
     const changed = compileInPlace(file, text);

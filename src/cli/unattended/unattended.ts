@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:net";
 import { resolve } from "node:path";
 import { missingVolumeProblem } from "../../agent/volumes.ts";
+import { shellWord } from "../../core/model/primitives/shell-word.ts";
 import { digest } from "../../host/digest.ts";
 import { exit, exitWith, reportError } from "../exit.ts";
 import { describeFailure } from "../failure.ts";
@@ -63,7 +64,7 @@ function warnOfDifference(file: string, input: InstallInput, { topologyDiffers }
   if (!topologyDiffers || (input.given.apply && isChanged)) return;
   const advice = isChanged
     ? "add --apply to roll the file out"
-    : `the file has not changed since this host last used it. If it is the newer one, run "cd / && holdfast config apply ${file === "-" ? "FILE" : resolve(file)}" on a database host`;
+    : `the file has not changed since this host last used it. If it is the newer one, run "cd / && holdfast config apply ${file === "-" ? "FILE" : shellWord(resolve(file))}" on a database host`;
   process.stderr.write(`warning: the running topology differs from ${file}, and stays in force: ${advice}\n`);
 }
 

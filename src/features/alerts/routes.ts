@@ -1,7 +1,7 @@
 /** The routes of alerts. */
 import { z } from "zod";
 import { silenceMaxMs } from "../../core/model/review/silence.ts";
-import { by, millis, text, writeRoute } from "../../runtime/routes.ts";
+import { by, line, millis, text, writeRoute } from "../../runtime/routes.ts";
 
 const actorBodySchema = z.strictObject({ by });
 
@@ -19,7 +19,7 @@ export const alertRoutes = {
     requestSchema: z.strictObject({
       ...scope,
       by,
-      why: text.trim().min(1).max(1000),
+      why: line.trim().min(1).max(1000),
       forMs: z.int().min(0).max(silenceMaxMs).describe("0 ends the silence"),
     }),
     answers: {

@@ -3,18 +3,18 @@
 import { z } from "zod";
 import { tokenForMaxMs } from "../../core/auth/directory.ts";
 import { roles } from "../../core/model/access/users.ts";
-import { readRoute, text, writeRoute } from "../../runtime/routes.ts";
+import { line, readRoute, text, writeRoute } from "../../runtime/routes.ts";
 
 const timestamp = z.number().describe("milliseconds since 1970");
 const role = z.enum(roles);
 const scopeFields = {
   services: z
-    .array(text.max(63))
+    .array(line.max(63))
     .max(100)
     .default([])
     .describe("the account may act only on these services; empty: all"),
   regions: z
-    .array(text.max(63))
+    .array(line.max(63))
     .max(100)
     .default([])
     .describe("the account may act only on these regions; empty: all"),
@@ -23,7 +23,7 @@ const accountName = text
   .regex(/^[\p{L}\p{N}][\p{L}\p{N}._@+-]{0,99}$/u, "letters, digits and . _ @ + -, at most 100")
   .describe("user name in audit records; with an identity provider, the value of its claim");
 const tokenLifetime = z.number().min(60_000).max(tokenForMaxMs).describe("milliseconds, at most 366 days");
-const by = text
+const by = line
   .min(1)
   .max(200)
   .describe("name of the requesting user; used only with the regions' shared token");
@@ -62,9 +62,9 @@ export const usersBodySchema = z.discriminatedUnion("act", [
   z.strictObject({
     act: z.literal("provider"),
     issuer: z.url({ protocol: /^https?$/ }).max(500),
-    clientId: text.min(1).max(200),
-    claim: text.min(1).max(100).default("email"),
-    groups: z.record(text, role).default({}).describe("group -> role, for users without an account"),
+    clientId: line.min(1).max(200),
+    claim: line.min(1).max(100).default("email"),
+    groups: z.record(line, role).default({}).describe("group -> role, for users without an account"),
     by,
   }),
   z.strictObject({ act: z.literal("no-provider"), by }),
@@ -115,7 +115,7 @@ const breakGlassMaxMs = 4 * 3_600_000;
 
 export const breakGlassBodySchema = z.strictObject({
   by,
-  why: text.min(1).max(1000),
+  why: line.min(1).max(1000),
   forMs: z
     .number()
     .min(0)

@@ -31,6 +31,7 @@ import {
   type UsersChange,
   type UsersRecord,
 } from "../../core/model/access/users.ts";
+import { shellWord } from "../../core/model/primitives/shell-word.ts";
 import { recordKeys } from "../../core/model/record.ts";
 import { canonicalJson } from "../../core/traffic/canonical.ts";
 import { digest } from "../../host/digest.ts";
@@ -288,7 +289,7 @@ export class Users {
     const role = roles.findLast((one) => groupRoles.includes(one));
     if (!account && role === undefined)
       throw new Error(
-        `${name} has no account here and is in no group with a role (groups: ${groups.join(", ") || "none"}${groupsWarning && `; ${groupsWarning}`}): an admin adds one with "holdfast auth users add ${name} --role ROLE"`,
+        `${name} has no account here and is in no group with a role (groups: ${groups.join(", ") || "none"}${groupsWarning && `; ${groupsWarning}`}): an admin adds one with "holdfast auth users add ${shellWord(name)} --role ROLE"`,
       );
     const { services, regions } = account ?? { services: [], regions: [] };
     return this.#openSession({

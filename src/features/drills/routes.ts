@@ -1,9 +1,9 @@
 /** Routes for live drills: faults in Holdfast's own processes on this installation. */
 
 import { z } from "zod";
-import { by, readRoute, writeRoute } from "../../runtime/routes.ts";
+import { by, line, readRoute, writeRoute } from "../../runtime/routes.ts";
 
-const name = z.string().min(1).max(100);
+const name = line.min(1).max(100);
 
 const faultBodySchema = z.strictObject({
   id: name.describe("chosen by the client; a request with a known id starts no second drill"),
@@ -23,7 +23,7 @@ const faultBodySchema = z.strictObject({
   region: name.describe("region of the primary, or of the affected edges"),
   forMs: z.number().min(1000).max(3_600_000).describe("the time limit"),
   by,
-  why: z.string().min(1).max(250),
+  why: line.min(1).max(250),
 });
 
 export const faultResponse = z.looseObject({

@@ -1,12 +1,12 @@
 /** The routes that cancel an operation, and wait for one. The status lists them. */
 import { z } from "zod";
 import { type OperationKind, operationKinds } from "../../core/model/operations/operation.ts";
-import { by, text, wholeNumber, why, writeRoute } from "../../runtime/routes.ts";
+import { by, line, text, wholeNumber, why, writeRoute } from "../../runtime/routes.ts";
 import { operationSchema } from "./record.ts";
 
 const limit = "needed by a user who is limited to some services or regions";
 
-const names = z.array(text.max(200)).max(1000);
+const names = z.array(line.max(200)).max(1000);
 
 export const operationRoutes = {
   queue: {

@@ -1,7 +1,16 @@
 /** The routes of secret rotation, with their bodies and responses. */
 import { z } from "zod";
 import { secretNames } from "../../core/model/secrets.ts";
-import { by, millis, openEnum, readRoute, text, wholeNumber, writeRoute } from "../../runtime/routes.ts";
+import {
+  by,
+  line,
+  millis,
+  openEnum,
+  readRoute,
+  text,
+  wholeNumber,
+  writeRoute,
+} from "../../runtime/routes.ts";
 
 const secretsBodySchema = z.strictObject({
   act: z
@@ -19,7 +28,7 @@ const secretsBodySchema = z.strictObject({
           .string()
           .regex(/^[0-9A-F]{2,40}$/)
           .describe("hexadecimal, in capital letters"),
-        process: z.string().min(1).max(200).describe("the owner of the certificate"),
+        process: line.min(1).max(200).describe("the owner of the certificate"),
       }),
     )
     .min(1)

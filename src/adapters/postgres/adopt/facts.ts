@@ -1,5 +1,7 @@
 /** Queries a running cluster for the facts that the adoption checks need. */
+
 import type { Client } from "pg";
+import { shellWord } from "../../../core/model/primitives/shell-word.ts";
 import { quoteIdentifier } from "../server/quote.ts";
 import { maintenanceDatabase } from "../server/storage/adopted-settings.ts";
 
@@ -72,7 +74,7 @@ export async function rowsOf<T>(client: Client, statement: string): Promise<read
 export function commandFor({ psql }: ClusterConnection, statement: string, database?: string): string {
   const statements =
     database === undefined ? [statement] : [`\\connect ${quoteIdentifier(database)}`, statement];
-  return [psql, ...statements.map((one) => `-c '${one.replaceAll("'", "'\\''")}'`)].join(" ");
+  return [psql, ...statements.map((one) => `-c ${shellWord(one)}`)].join(" ");
 }
 
 export async function findDatabases(

@@ -11,6 +11,7 @@ import { readdir, realpath, rm, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { promisify } from "node:util";
 import type { Client } from "pg";
+import { shellWord } from "../../../core/model/primitives/shell-word.ts";
 import { loadFileIfAny } from "../../../host/files/atomic-file.ts";
 import { watchProgress } from "../../../host/stall.ts";
 import { DatabaseError } from "../database-error.ts";
@@ -224,7 +225,7 @@ export async function startFormer(former: FormerCluster, account: OsUser): Promi
   if (unit !== "" && process.getuid?.() === 0) await runStart(log, "systemctl", ["start", unit]);
   else if (kind === "debian") await runStart(log, "pg_ctlcluster", [String(major), name, "start"]);
   else {
-    const options = withoutDataDir(args, dataDir).map(quoteWord).join(" ");
+    const options = withoutDataDir(args, dataDir).map(shellWord).join(" ");
     const how = ["start", "-w", "-D", dataDir, "-l", log, ...(options === "" ? [] : ["-o", options])];
     // The server would inherit our output, and keep it open for as long as it lives.
     await runStart(log, join(program, "..", "pg_ctl"), how, { ...asAccount, cwd: dataDir });
@@ -283,9 +284,4 @@ function withoutDataDir(args: readonly string[], dataDir: string): readonly stri
   return at < 0
     ? args.filter((one) => one !== `-D${dataDir}`)
     : [...args.slice(0, at), ...args.slice(at + 2)];
-}
-
-/** Quotes a word for the shell that `pg_ctl` starts the server with. */
-function quoteWord(word: string): string {
-  return /^[\w./:=@%+,-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`;
 }
