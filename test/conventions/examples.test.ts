@@ -6,8 +6,14 @@ import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { parseAllDocuments } from "yaml";
 import { openHostCommands } from "../../src/adapters/system/host-commands.ts";
-import { type DecodeProblem, decode, nodesMax, type Scope } from "../../src/core/config/decoding/decode.ts";
-import { pairOf, type Range, readText, type TextDocument } from "../../src/core/config/decoding/read.ts";
+import { type DecodeProblem, decode, type Scope } from "../../src/core/config/decoding/decode.ts";
+import {
+  nodesMax,
+  pairOf,
+  type Range,
+  readText,
+  type TextDocument,
+} from "../../src/core/config/decoding/read.ts";
 import { object, required, type Shape } from "../../src/core/config/decoding/shape.ts";
 import { documentShape, type KindName, kindNames, kinds } from "../../src/core/config/language.ts";
 import { readScenario } from "../../src/lab/scenarios/scenario.ts";

@@ -66,7 +66,7 @@ const spaces: Correction = (lines) =>
     lines.map((line) =>
       line
         .replace(/^\s+/, (indent) => indent.replace(oddSpaces, " "))
-        .replace(/(?<=[:,\-[{])\s+|\s+(?=[#\]},]|\r?$)/g, (gap) => gap.replace(oddSpaces, " "))
+        .replace(/(?<=[:,\-[{])\s+|(?<!\s)\s+(?=[#\]},]|\r?$)/g, (gap) => gap.replace(oddSpaces, " "))
         .replace(/[\u200b-\u200f\u2060\ufeff]+(?=\s*$)/, ""),
     ),
     null,

@@ -2,10 +2,11 @@
 import type { Node } from "yaml";
 import type { Topology } from "../model/topology.ts";
 import { assemble } from "./assemble.ts";
-import { type DecodeProblem, decode, nodesMax, type Scope } from "./decoding/decode.ts";
+import { type DecodeProblem, decode, type Scope } from "./decoding/decode.ts";
 import { type Invalid, type Problem, type SourceSpan, sortProblems } from "./decoding/problem.ts";
 import {
   formatPath,
+  nodesMax,
   type ParsedText,
   type Path,
   pairOf,

@@ -456,6 +456,9 @@ test("deeply nested, oversized or alias-heavy input is rejected without hanging"
     ["[".repeat(10_000), /^the file has too many nested levels$/],
     [`a: ${"[".repeat(50_000)}${"]".repeat(50_000)}`, /^the file has too many nested levels$/],
     ["{a: ".repeat(20_000), /^the file has too many nested levels$/],
+    [`a:\n${" ".repeat(1000)}b: 1`, /^the file has too many nested levels$/],
+    ["- ".repeat(100), /^the file has too many nested levels$/],
+    [`a: [${"x,".repeat(200_001)}]`, /^this document is too large$/],
     ["x".repeat(10_000_001), /^the file has 10000001 characters$/],
   ];
   for (const [text, message] of refused) {

@@ -93,4 +93,15 @@ test("an alert's link opens its entry, and a search finds an error code", { time
   await first.click();
   await page.waitForURL(/errors\.html#holdfast_outcome_unknown$/);
   await assertShows("HOLDFAST_OUTCOME_UNKNOWN");
+
+  for (const name of ["topology", "cli"]) {
+    await page.goto(new URL(`${name}.html`, page.url()).href);
+    const widths = await page.evaluate<number[]>(
+      '[...document.querySelectorAll("td:not(:empty)")].map((cell) => cell.getBoundingClientRect().width)',
+    );
+    assert.ok(
+      widths.length > 0 && widths.every((one) => 0.8 * width < one && one < width),
+      `cells of ${name}`,
+    );
+  }
 });

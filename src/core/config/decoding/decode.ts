@@ -32,9 +32,6 @@ export interface Scope {
   nodesLeft: number;
 }
 
-/** More nodes than any text of the permitted size has without anchors. */
-export const nodesMax = 200_000;
-
 interface Spot {
   readonly node: Node | null;
   readonly path: Path;

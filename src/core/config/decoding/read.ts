@@ -22,6 +22,10 @@ import { variable, variableHint } from "./scalar.ts";
 export const textMax = 10_000_000;
 /** A topology has about ten levels. The parser needs seconds to fail on thousands. */
 const bracketDepthMax = 100;
+/** The same for levels of indentation: 1,000 spaces, or 100 dashes that each open a list. */
+const deepLine = /^(?: {1000}| *(?:[-?] +){100})/m;
+/** The nodes of one document, after its anchors are expanded. */
+export const nodesMax = 200_000;
 
 export interface ParsedText {
   readonly file: string;
@@ -60,7 +64,16 @@ export function readText(text: string, file: string): ParsedText {
     reportError([0, 1], `the file has ${text.length} characters`, `a topology has ${textMax} at most`);
     return { file, documents: [], problems, spanOf };
   }
-  const tooDeepAt = findDeepBracket(text);
+  const excess = findExcess(text);
+  if (excess?.of === "nodes") {
+    reportError(
+      [excess.offset, excess.offset + 1],
+      "this document is too large",
+      `a document has ${nodesMax} nodes at most`,
+    );
+    return { file, documents: [], problems, spanOf };
+  }
+  const tooDeepAt = excess?.offset ?? null;
   const parsed = tooDeepAt === null ? parse(text) : null;
   const nestingError = parsed
     ?.flatMap(({ errors }) => errors)
@@ -153,15 +166,22 @@ function containsDocumentSeparator({ contents }: Document.Parsed, text: string):
   return contents !== null && /\n---(\s|$)/.test(text.slice(contents.range[0], contents.range[2]));
 }
 
-/** The offset of the first bracket beyond `bracketDepthMax`, or null. */
-function findDeepBracket(text: string): number | null {
-  let [depth, offset] = [0, 0];
+/** Finds where the text first exceeds a limit, before the parser spends seconds on it. */
+function findExcess(text: string): { readonly of: "levels" | "nodes"; readonly offset: number } | null {
+  const deepLineAt = text.search(deepLine);
+  if (0 <= deepLineAt) return { of: "levels", offset: deepLineAt };
+  // Each counts some of a document's nodes.
+  let [depth, offset, items, values] = [0, 0, 0, 0];
   for (const token of new Lexer().lex(text)) {
     if (token === "[" || token === "{") depth++;
     else if (token === "]" || token === "}") depth = Math.max(0, depth - 1);
     // The lexer has left an unclosed bracket, which the parser reports.
     else if (token === CST.FLOW_END) depth = 0;
-    if (bracketDepthMax < depth) return offset;
+    else if (token === "," || token === "-") items++;
+    else if (token === ":") values++;
+    else if (token === "---") [items, values] = [0, 0];
+    if (bracketDepthMax < depth) return { of: "levels", offset };
+    if (nodesMax < Math.max(items, values)) return { of: "nodes", offset };
     // The lexer adds markers that are not in the text.
     if (text.startsWith(token, offset)) offset += token.length;
   }

@@ -1,7 +1,7 @@
 /** `pg_cancel_backend` through a gate: it acknowledges no unconfirmed commit, and takes no process ID from before a move. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import type { Client } from "pg";
+import type { Client, QueryConfig } from "pg";
 import { until } from "../../../edge/parts/edges.ts";
 import { SqlWorld } from "../../../edge/parts/sql-world.ts";
 
@@ -39,7 +39,7 @@ for (const processes of [1, 2])
           text: "select pg_terminate_backend(pid) from pg_stat_activity where usename = $1 and pid = $2",
           values: ["app", outdated],
         },
-      ])
+      ] as QueryConfig[])
         await assert.rejects((await world.connect()).query(request), { code: "22023" }, request.text);
 
       const sleep = assert.rejects(moved.query("select pg_sleep(30)"), { code: "57014" });

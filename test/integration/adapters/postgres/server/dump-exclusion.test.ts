@@ -40,7 +40,7 @@ for (const { name, binDir } of (await installations()).filter(({ binDir }) =>
       await assert.rejects(dumpAndRestore(database), /permission denied|must be owner/);
     }
     const isRepaired = async () => {
-      await member.inspect(within(5000));
+      await member.inspect(5000);
       return await dumpAndRestore("billing").catch(() => undefined);
     };
     await until(isRepaired, 200, within(30_000));
