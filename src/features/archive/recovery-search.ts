@@ -3,7 +3,6 @@
  *
  * A recovered primary archives a branch like any other, and its epoch counts the recoveries (RECOVERY-4). So no further mark is needed.
  */
-import { recordName } from "../../core/archive/layout.ts";
 import type { AgentState } from "../../core/machine/state.ts";
 import type { ArchivedTimeline } from "../../core/model/archive.ts";
 import { hostOf } from "../../core/model/hosts.ts";
@@ -75,6 +74,6 @@ async function readLastBranches(objects: Objects, signal: AbortSignal): Promise<
   for (let at = 0; at < names.length; at += readsAtATime)
     await Promise.all(names.slice(at, at + readsAtATime).map(read));
   for (const { parent } of [...branches.values()])
-    if (parent !== null) branches.delete(recordName("timelines", parent));
+    if (parent !== null) branches.delete(`timelines/${parent}.json`);
   return [...branches.values()];
 }
