@@ -7,6 +7,7 @@ import type { Client } from "pg";
 import { captureSetupSql } from "../../../../../src/adapters/postgres/active-active/capture.ts";
 import { saveLostRows } from "../../../../../src/adapters/postgres/changes/lost-rows.ts";
 import { agentOptions, privilegedClient } from "../../../../../src/adapters/postgres/server/client.ts";
+import { includeInDumpsSql } from "../../../../../src/adapters/postgres/server/dump-exclusion.ts";
 import { writeEpochRow } from "../../../../../src/adapters/postgres/server/epoch-row.ts";
 import { findOsUser } from "../../../../../src/adapters/postgres/server/os-user.ts";
 import { mirrorRoleSql } from "../../../../../src/adapters/postgres/server/passwords.ts";
@@ -173,7 +174,7 @@ test("saving lost rows does not plan a query on a table whose index calls a user
 });
 
 test("a schema named holdfast that a user created is neither written nor granted on", async () => {
-  await admin.query("drop schema holdfast cascade");
+  await admin.query(`${includeInDumpsSql}; drop schema holdfast cascade`);
   await app.query(`
     create schema holdfast;
     create table holdfast.epoch (singleton boolean primary key default true, epoch bigint, member text, at timestamptz,
