@@ -45,10 +45,12 @@ stop() {
 if [ "$mode" = singleton ]; then
   : > "${RUNTIME_DIRECTORY:?}/$word" && echo ready >&9 && read -r line <&9 && [ "$line" = start ] || exit 2
 fi
-{ "$mode" "$@"; kill -KILL -- -$$; } &
+# Without the wait, systemd would log after each run that it has killed the subshell.
+trap 'wait; kill -KILL -- -$$' USR2
+{ "$mode" "$@"; kill -USR2 $$; } &
 trap stop TERM
-# A signal interrupts read with a status above 128.
+# A signal or the timeout gives a status above 128. The timeout runs a trap whose signal came just before read blocked.
 while :; do
-  if read -r _ <&9; then stop; elif (($? <= 128)); then break; fi
+  if read -r -t 2 _ <&9; then stop; elif (($? <= 128)); then break; fi
 done
 kill -KILL -- -$$
